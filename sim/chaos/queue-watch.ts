@@ -10,7 +10,8 @@ export function watchQueues(world: World): WorkOutcome {
   const routedMs = new Map<string, number>()
   const shared: WorkOutcome['shared'][number][] = []
   world.clock.repeat(LOOK_MS, () => {
-    const here = world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
+    const isAllRouted = routedMs.size === world.queues.length
+    const here = isAllRouted ? [] : world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
     for (const { name, partitions = 1 } of world.queues) {
       const routed = here.filter(queue => queue.name === name && queue.isRouted)
       if (!routedMs.has(name) && new Set(routed.map(({ partition }) => partition)).size === partitions)
@@ -18,8 +19,10 @@ export function watchQueues(world: World): WorkOutcome {
     }
     const owners = world.nodes
       .filter(({ broker, isStopped }) => !isStopped && broker?.coordinator.mayAcknowledge() === true)
-      .flatMap(({ broker, nodeId }) => (broker?.queues.here() ?? []).map(queue => ({ ...queue, at: nodeId })))
-    for (const [queue, same] of Map.groupBy(owners, labelOf)) {
+      .flatMap(({ broker, nodeId }) =>
+        (broker?.queues.here() ?? []).map(queue => ({ label: labelOf(queue), at: nodeId })),
+      )
+    for (const [queue, same] of Map.groupBy(owners, ({ label }) => label)) {
       const nodes = same.map(({ at }) => at)
       if (nodes.length > 1) shared.push({ queue, nodes, atMs: world.clock.now() })
     }

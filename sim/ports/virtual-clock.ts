@@ -115,41 +115,35 @@ export class VirtualClock implements Clock {
 
   #push(task: Task): void {
     const heap = this.#tasks
-    heap.push(task)
-    for (let child = heap.length - 1; child > 0;) {
-      const parent = (child - 1) >> 1
-      if (!this.#swapIfEarlier(child, parent)) break
-      child = parent
+    let at = heap.length
+    for (
+      let parent = (at - 1) >> 1;
+      at > 0 && isEarlier(task, heap[parent] as Task);
+      parent = (at - 1) >> 1
+    ) {
+      heap[at] = heap[parent] as Task
+      at = parent
     }
+    heap[at] = task
   }
 
   #pop(): void {
     const heap = this.#tasks
     const last = heap.pop()
     if (last === undefined || heap.length === 0) return
-    heap[0] = last
-    for (let parent = 0; ;) {
-      let earliest = parent * 2 + 1
-      if (earliest >= heap.length) break
-      if (earliest + 1 < heap.length && this.#isEarlier(earliest + 1, earliest)) earliest++
-      if (!this.#swapIfEarlier(earliest, parent)) break
-      parent = earliest
+    let at = 0
+    for (let child = 1; child < heap.length; child = at * 2 + 1) {
+      if (child + 1 < heap.length && isEarlier(heap[child + 1] as Task, heap[child] as Task)) child++
+      if (!isEarlier(heap[child] as Task, last)) break
+      heap[at] = heap[child] as Task
+      at = child
     }
+    heap[at] = last
   }
+}
 
-  #isEarlier(a: number, b: number): boolean {
-    const left = this.#tasks[a] as Task
-    const right = this.#tasks[b] as Task
-    return left.dueMs < right.dueMs || (left.dueMs === right.dueMs && left.order < right.order)
-  }
-
-  #swapIfEarlier(child: number, parent: number): boolean {
-    if (!this.#isEarlier(child, parent)) return false
-    const held = this.#tasks[child] as Task
-    this.#tasks[child] = this.#tasks[parent] as Task
-    this.#tasks[parent] = held
-    return true
-  }
+function isEarlier(one: Task, other: Task): boolean {
+  return one.dueMs < other.dueMs || (one.dueMs === other.dueMs && one.order < other.order)
 }
 
 /** Lets every promise that can settle without time passing do so. */

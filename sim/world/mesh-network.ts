@@ -126,7 +126,9 @@ class LinkEnd {
       return false
     }
     this.#queuedBytes.set(channel, queued + frame.length)
-    const copy = new Uint8Array(frame)
+    // Of Node's pool, which is cheap, but no Buffer: the port promises none.
+    const { buffer, byteOffset } = Buffer.from(frame)
+    const copy = new Uint8Array(buffer, byteOffset, frame.length)
     const { trace } = this.#context
     trace.detail(this.owner.nodeId, `→ ${this.peer.nodeId} ${channel} ${copy.length} B`)
     trace.bytes(copy)

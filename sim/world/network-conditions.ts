@@ -22,7 +22,14 @@ export interface LatencyProfile {
 interface Clog {
   readonly bytesPerMs: number
   readonly sinceMs: number
-  readonly freeAtMs: number
+  freeAtMs: number
+}
+
+/** From one site to another. */
+interface Direction {
+  blocks: number
+  extraMs: number
+  clog: Clog | undefined
 }
 
 /**
@@ -32,9 +39,7 @@ interface Clog {
 export class NetworkConditions {
   readonly #profile: LatencyProfile
   readonly #random: Random
-  readonly #blocks = new Map<string, number>()
-  readonly #extraMs = new Map<string, number>()
-  readonly #clogs = new Map<string, Clog>()
+  readonly #directions = new Map<Site, Map<Site, Direction>>()
   readonly #listeners = new Set<() => void>()
   /** When directions had a queue that is over: until what was sent while they had little bandwidth had come. */
   readonly queues: { readonly fromMs: number; readonly toMs: number }[] = []
@@ -48,38 +53,37 @@ export class NetworkConditions {
   }
 
   isBlocked(from: Site, to: Site): boolean {
-    return (this.#blocks.get(directionOf(from, to)) ?? 0) > 0
+    return this.#direction(from, to).blocks > 0
   }
 
   /** Nothing moves from one to the other until `unblock`; what is under way is held, as by retransmissions. */
   block(from: Site, to: Site): void {
-    const direction = directionOf(from, to)
-    this.#blocks.set(direction, (this.#blocks.get(direction) ?? 0) + 1)
+    this.#direction(from, to).blocks++
   }
 
   unblock(from: Site, to: Site): void {
-    const direction = directionOf(from, to)
-    this.#blocks.set(direction, Math.max(0, (this.#blocks.get(direction) ?? 0) - 1))
+    const direction = this.#direction(from, to)
+    direction.blocks = Math.max(0, direction.blocks - 1)
     for (const listener of [...this.#listeners]) listener()
   }
 
   /** Makes a direction slower by so much; 0 ends it. */
   slow(from: Site, to: Site, extraMs: number): void {
-    this.#extraMs.set(directionOf(from, to), extraMs)
+    this.#direction(from, to).extraMs = extraMs
   }
 
   /** So few bytes get through a direction that they queue up. */
   clog(from: Site, to: Site, bytesPerMs: number): void {
     const nowMs = this.#now()
-    this.#clogs.set(directionOf(from, to), { bytesPerMs, sinceMs: nowMs, freeAtMs: nowMs })
+    this.#direction(from, to).clog = { bytesPerMs, sinceMs: nowMs, freeAtMs: nowMs }
   }
 
   /** What is queued keeps its place; what is sent from now on comes after it. */
   unclog(from: Site, to: Site): void {
-    const direction = directionOf(from, to)
-    const clog = this.#clogs.get(direction)
+    const direction = this.#direction(from, to)
+    const { clog } = direction
     if (clog !== undefined) this.queues.push({ fromMs: clog.sinceMs, toMs: clog.freeAtMs })
-    this.#clogs.delete(direction)
+    direction.clog = undefined
   }
 
   /** One way, for a message of so many bytes; drawn anew for each. */
@@ -87,21 +91,23 @@ export class NetworkConditions {
     const { baseMs, jitterMs, tailShare, tailMs, bytesPerMs } = this.#profile
     const jitter = -Math.log(1 - this.#random.fraction()) * jitterMs
     const tail = this.#random.fraction() < tailShare ? tailMs : 0
-    const direction = directionOf(from, to)
-    const onTheWayMs = baseMs + jitter + tail + (this.#extraMs.get(direction) ?? 0)
-    const clog = this.#clogs.get(direction)
+    const { extraMs, clog } = this.#direction(from, to)
+    const onTheWayMs = baseMs + jitter + tail + extraMs
     if (clog === undefined) return onTheWayMs + bytes / bytesPerMs
-    const freeAtMs = Math.max(this.#now(), clog.freeAtMs) + bytes / clog.bytesPerMs
-    this.#clogs.set(direction, { ...clog, freeAtMs })
-    return onTheWayMs + freeAtMs - this.#now()
+    clog.freeAtMs = Math.max(this.#now(), clog.freeAtMs) + bytes / clog.bytesPerMs
+    return onTheWayMs + clog.freeAtMs - this.#now()
   }
 
   onChanged(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
-}
 
-function directionOf(from: Site, to: Site): string {
-  return `${from}>${to}`
+  #direction(from: Site, to: Site): Direction {
+    const known = this.#directions.get(from)?.get(to)
+    if (known !== undefined) return known
+    const direction = { blocks: 0, extraMs: 0, clog: undefined }
+    this.#directions.set(from, new Map(this.#directions.get(from)).set(to, direction))
+    return direction
+  }
 }
