@@ -62,6 +62,7 @@ export const memberSchema = z.object({
   accessDiffers: z
     .boolean()
     .describe('Whether it judges clients by other users or rules than the node that answers.'),
+  zone: z.string().optional().describe('Its node.zone; absent: it names none.'),
   copy: copySchema
     .optional()
     .describe('Of its store on another machine, as it last said; absent: it is to have none.'),

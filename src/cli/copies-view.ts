@@ -3,10 +3,15 @@ import { dateTime, duration } from './table.ts'
 
 type Members = ClusterStatusView['members']
 
-/** One more column of a table of nodes: who has a copy of each one's store. Empty while no node is to have one. */
-export function copyColumn(members: Members, nowMs: number): readonly [header: string[], cells: string[][]] {
-  if (members.every(({ copy }) => copy === undefined)) return [[], members.map(() => [])]
-  return [['COPY AT'], members.map(member => [cell(member, nowMs)])]
+/** More columns of a table of nodes: the zone of each, and who has a copy of its store. Each is left out where no node has any. */
+export function copyColumns(members: Members, nowMs: number): readonly [header: string[], cells: string[][]] {
+  const hasZones = members.some(({ zone }) => zone !== undefined)
+  const hasCopies = members.some(({ copy }) => copy !== undefined)
+  const row = (zone: string, copy: string): string[] => [
+    ...(hasZones ? [zone] : []),
+    ...(hasCopies ? [copy] : []),
+  ]
+  return [row('ZONE', 'COPY AT'), members.map(member => row(member.zone ?? '-', cell(member, nowMs)))]
 }
 
 function cell({ copy }: Members[number], nowMs: number): string {

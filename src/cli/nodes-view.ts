@@ -1,10 +1,10 @@
 import type { NodesView } from '../admin/control-schemas.ts'
-import { copyColumn, copyLines } from './copies-view.ts'
+import { copyColumns, copyLines } from './copies-view.ts'
 import { duration, printable, table } from './table.ts'
 
 /** `grapevine nodes` for people; `*` marks the node that answered. */
 export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: number): string {
-  const [copyHeader, copies] = copyColumn(nodes, nowMs)
+  const [copyHeader, copies] = copyColumns(nodes, nowMs)
   const header = [
     ...['NODE', 'STATE', 'LEADER', 'LINK', 'INTEREST', 'FILTERS', 'CLIENTS', 'SESSIONS', ...copyHeader],
     ...['UPTIME', 'INCARNATION', 'VERSION', 'MQTT', 'ADMIN'],

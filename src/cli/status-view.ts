@@ -1,5 +1,5 @@
 import type { NodeStatusView } from '../admin/status-schemas.ts'
-import { copyColumn, copyLines } from './copies-view.ts'
+import { copyColumns, copyLines } from './copies-view.ts'
 import { duration, table } from './table.ts'
 
 const EVENTS_SHOWN = 8
@@ -7,7 +7,7 @@ const EVENTS_SHOWN = 8
 /** `grapevine status` for people: the cluster, its nodes, the clients of the node that answered, what happened last. */
 export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: number): string {
   const { local, members, gone } = cluster
-  const [copyHeader, copies] = copyColumn(members, nowMs)
+  const [copyHeader, copies] = copyColumns(members, nowMs)
   const header = [
     'NODE',
     'STATE',

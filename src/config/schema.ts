@@ -37,6 +37,13 @@ export const configSchema = z.strictObject({
         )
         .default('grapevine')
         .describe('name of the cluster; nodes with another name are strangers'),
+      zone: z
+        .string()
+        .refine(isNodeId, 'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first')
+        .optional()
+        .describe(
+          'rack, room or availability zone of this machine; the copy of its sessions is kept in another one, if there is any',
+        ),
       dataDir: z.string().min(1).default('./grapevine-data').describe('directory of this node alone'),
       workers: z
         .union([z.int().min(1).max(64), z.literal('auto')], 'expected a number from 1 to 64, or auto')

@@ -235,7 +235,7 @@ export class BrokerNode implements NodeStatusSource {
     if (copying !== undefined)
       this.#copies = new NodeCopies(
         { clock, timeline, copying, standIns, coordinator },
-        { nodeId: options.nodeId, machine: options.workers?.[0] },
+        { nodeId: options.nodeId, ...placeOf(options) },
       )
     this.control = this.#makeControl()
     this.routing = this.#makeInspector()
@@ -272,7 +272,7 @@ export class BrokerNode implements NodeStatusSource {
       adminUrl,
       startedAtMs: clock.wallNow(),
       ...(access.digest === undefined ? {} : { access: access.digest }),
-      ...(this.#options.workers?.[0] === undefined ? {} : { machine: this.#options.workers[0] }),
+      ...placeOf(this.#options),
       ...(standIn === undefined ? {} : { standIn }),
     })
     await this.#copies?.begin(incarnation)
@@ -527,4 +527,8 @@ export class BrokerNode implements NodeStatusSource {
     if (first === nodeId) this.#ports.events?.nodeChanged('node.joined', nodeId)
     for (const listener of this.#onServing.splice(0)) listener()
   }
+}
+
+function placeOf({ workers: [machine] = [], zone }: BrokerOptions): Pick<Member, 'machine' | 'zone'> {
+  return { ...(machine !== undefined && { machine }), ...(zone !== undefined && { zone }) }
 }

@@ -70,6 +70,7 @@ export interface BrokerOptions {
   readonly dataDirId?: string
   /** The processes of the node that this one is a part of. The first has the node's own id, and speaks for all; absent: it is alone. */
   readonly workers?: readonly NodeId[]
+  readonly zone?: string | undefined
   /** As `CoordinatorOptions`. */
   readonly isRenamed?: boolean
   /**

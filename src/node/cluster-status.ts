@@ -59,6 +59,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       suspended: self && !coordinator.mayAcknowledge(),
       health: member.health ?? null,
       accessDiffers: member.access !== undefined && access !== undefined && member.access !== access,
+      ...(member.zone === undefined ? {} : { zone: member.zone }),
       ...(copy === undefined ? {} : { copy: copyOf(copy) }),
       ...(member.standIn === undefined ? {} : { standIn: nodeOf(member.standIn) }),
     }

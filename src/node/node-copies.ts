@@ -5,6 +5,7 @@ import type { CopyLedger } from '../core/ports/copy-ledger.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import { machineOf, type Member, type MemberCopy } from '../core/ports/membership.ts'
 import type { StandIns, StoreCopying } from '../core/ports/store-copying.ts'
+import { isBetterKeeper, keeperOf, type Placed } from './keeper-choice.ts'
 
 interface NodeCopiesPorts {
   readonly clock: Clock
@@ -22,14 +23,10 @@ const MOVE_MS = 600_000
 const LOOK_MS = 5000
 const RETIRE_AGAIN_MS = 500
 
-/**
- * Who keeps the copy of this node's store, and who goes on here.
- *
- * The keeper is the next member in the order of ids that is on another machine: so each member has one copy to keep.
- */
+/** When the copy of this node's store gets another keeper, and who goes on here. */
 export class NodeCopies {
   readonly #ports: NodeCopiesPorts
-  readonly #self: Pick<Member, 'nodeId' | 'machine'>
+  readonly #self: Placed
   #members: readonly Member[] = []
   #keeper: NodeId | undefined
   #keeperSeenMs = 0
@@ -41,13 +38,9 @@ export class NodeCopies {
   #told: MemberCopy = {}
   #looks: Timer | undefined
 
-  constructor(
-    ports: NodeCopiesPorts,
-    self: Pick<Member, 'nodeId'> & { readonly machine: NodeId | undefined },
-  ) {
-    const { nodeId, machine } = self
+  constructor(ports: NodeCopiesPorts, self: Placed) {
     this.#ports = ports
-    this.#self = machine === undefined ? { nodeId } : { nodeId, machine }
+    this.#self = self
   }
 
   /** Once the node is registered, and before links come up. Rejects with COORDINATION_UNAVAILABLE. */
@@ -138,15 +131,18 @@ export class NodeCopies {
         machineOf(member) !== machineOf(this.#self) &&
         !copying.isUnable(member.nodeId),
     )
-    const next = candidates.find(({ nodeId }) => nodeId > this.#self.nodeId) ?? candidates[0]
+    const next = keeperOf(this.#self, candidates)
+    const present = candidates.find(({ nodeId }) => nodeId === this.#keeper)
     const nowMs = clock.now()
-    if (candidates.some(({ nodeId }) => nodeId === this.#keeper)) this.#keeperSeenMs = nowMs
+    if (present !== undefined) this.#keeperSeenMs = nowMs
     if (next === undefined || next.nodeId === this.#keeper) this.#keeperRightMs = nowMs
     const isGone = this.#members.some(
       ({ nodeId, standIn }) => nodeId === this.#keeper && standIn !== undefined,
     )
     const mayReturn = !isGone && nowMs - this.#keeperSeenMs < KEEPER_AWAY_MS
-    if (this.#keeper !== undefined && mayReturn && nowMs - this.#keeperRightMs < MOVE_MS) return
+    const isUrgent = next !== undefined && present !== undefined && isBetterKeeper(this.#self, next, present)
+    const isDue = isUrgent || nowMs - this.#keeperRightMs >= MOVE_MS
+    if (this.#keeper !== undefined && mayReturn && !isDue) return
     this.#keeper = next?.nodeId
     this.#keeperSeenMs = this.#keeperRightMs = nowMs
     copying.copyTo(this.#keeper)

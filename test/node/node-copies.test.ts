@@ -55,14 +55,14 @@ describe('The copy of a node', () => {
     copying = new SteeredCopying()
     const { clock } = cluster
     const ports = { clock, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
-    copies = new NodeCopies(ports, { nodeId: 'b', machine: undefined })
+    copies = new NodeCopies(ports, { nodeId: 'b', zone: 'east' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
   })
 
   afterEach(() => copies.stop())
 
   const member = (nodeId: NodeId, more: Partial<Member> = {}): Member => ({
-    ...{ ...a.description, nodeId, incarnation: 1 },
+    ...{ ...a.description, nodeId, incarnation: 1, zone: 'east' },
     ...more,
   })
   const meet = (...members: Member[]): void => copies.setMembers([member('b'), ...members])
@@ -119,6 +119,20 @@ describe('The copy of a node', () => {
     await cluster.advance(5 * MINUTE_MS)
     assert.equal(copying.keeper, 'a')
     await cluster.advance(10 * MINUTE_MS)
+    assert.equal(copying.keeper, 'c')
+  })
+
+  it('goes to another zone as soon as there is one', () => {
+    meet(member('c'))
+    meet(member('a', { zone: 'west' }), member('c'))
+    assert.equal(copying.keeper, 'a')
+  })
+
+  it('goes to its own worker of a machine as soon as that has started', () => {
+    const second = member('c.w1', { machine: 'c' })
+    meet(second)
+    assert.equal(copying.keeper, 'c.w1')
+    meet(member('c', { machine: 'c' }), second)
     assert.equal(copying.keeper, 'c')
   })
 })

@@ -76,6 +76,7 @@ function summary({ cluster: { members } }, received, sent, spreadMs) {
 
 /** @param {NodeStatusView} status @param {Map<string, Traffic | undefined>} traffic */
 function nodeTable({ cluster: { members, gone = [] } }, traffic) {
+  const hasZones = members.some(({ zone }) => zone !== undefined)
   const hasCopies = members.some(({ copy }) => copy !== undefined)
   const shown = table(
     'Nodes',
@@ -87,6 +88,7 @@ function nodeTable({ cluster: { members, gone = [] } }, traffic) {
       '#sessions',
       '#messages in/s',
       '#out/s',
+      ...(hasZones ? ['zone'] : []),
       ...(hasCopies ? ['copy at'] : []),
       'version',
       'since',
@@ -101,6 +103,7 @@ function nodeTable({ cluster: { members, gone = [] } }, traffic) {
         member.load === null ? '–' : amount(member.load.sessions),
         amount(now?.received ?? NaN),
         amount(now?.sent ?? NaN),
+        ...(hasZones ? [foreign(member.zone ?? '–')] : []),
         ...(hasCopies ? [copyAt(member)] : []),
         foreign(member.version),
         moment(member.startedAtMs),

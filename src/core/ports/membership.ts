@@ -44,6 +44,8 @@ export interface MemberDescription {
   readonly access?: string
   /** Of a worker: the node it is a part of. Whatever has to lie in two places lies on two machines. */
   readonly machine?: NodeId
+  /** Machines of one zone may fail together; absent: it names none. */
+  readonly zone?: string
   /** Some seconds old; absent: its store is to have none. */
   readonly copy?: MemberCopy
   /** Of a node that is gone: the member that goes on in its place. */

@@ -273,6 +273,7 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
   return {
     nodeId: config.node.id,
     cluster: config.node.cluster,
+    zone: config.node.zone,
     version: packageVersion(),
     coordination: { ...coordination, onOwnerLost, keptWillBytesMax, standInAfterMs },
     routing: config.routing,

@@ -67,6 +67,8 @@ export interface MemberStatus {
   readonly health: string | null
   /** Whether it judges by other users or rules than the node that answers. */
   readonly accessDiffers: boolean
+  /** Its `node.zone`. */
+  readonly zone?: string
   /** Of its store on another machine, as it last said; absent: it is to have none. */
   readonly copy?: CopyStatus
   /** The node itself is gone: this one goes on in its place, and gives the members what it had. */
