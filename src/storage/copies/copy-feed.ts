@@ -51,6 +51,8 @@ export class CopyFeed {
   #nextFrame = 0
   /** With the groups up to here the comparison under way is over; undefined: not yet known. */
   #levelAt: number | undefined
+  /** The last group that the copy can have; undefined: it has not been compared, and what it says of itself counts for nothing. */
+  #offered: number | undefined
   /** Changes with every link and comparison, so that what belongs to an earlier one ends. */
   #round = 0
   #onNeed: ((keys: readonly string[]) => void) | undefined
@@ -72,6 +74,7 @@ export class CopyFeed {
   }
 
   take(group: EncodedGroup): void {
+    if (this.#offered !== undefined) this.#offered = group.number
     this.#backlog.push(group)
     this.#backlogBytes += group.bytes
     const isSent = this.#pump()
@@ -92,16 +95,19 @@ export class CopyFeed {
   }
 
   onState(state: CopyState): void {
-    const isOurs = state.name !== '' && state.life === this.#context.life
-    if (this.#phase === 'asking') {
-      if (!isOurs || state.number < this.#since) return this.#compare()
-      this.#confirm(state.number)
-      this.#nextGroup = this.#nextFrame = 0
-    } else if (this.#phase === 'comparing') {
+    const isOurs =
+      state.name !== '' && state.life === this.#context.life && state.number <= (this.#offered ?? -1)
+    if (this.#phase === 'down') return
+    if (this.#phase === 'comparing') {
       if (!isOurs || state.number < (this.#levelAt ?? Infinity)) return
-      this.#confirm(state.number)
-    } else if (this.#phase === 'level') this.#confirm(state.number)
-    else return
+    } else if (!isOurs) {
+      this.#offered = undefined
+      return this.#compare()
+    } else if (this.#phase === 'asking') {
+      if (state.number < this.#since) return this.#compare()
+      this.#nextGroup = this.#nextFrame = 0
+    }
+    this.#confirm(state.number)
     this.#phase = 'level'
     this.#pump()
     this.#context.onConfirmed(this.nodeId, state)
@@ -176,7 +182,7 @@ export class CopyFeed {
     // The copy is whole with the groups up to this moment: what was read is of no later one.
     store.pass()
     while (!this.#pump()) if (!(await this.#drain(round))) return
-    this.#levelAt = store.appended
+    this.#offered = this.#levelAt = store.appended
     await this.#send(round, encodeLevel(this.#levelAt))
   }
 

@@ -91,11 +91,74 @@ describe('A copy of a node’s store', function () {
     assert.deepEqual(lab.disconnects, [])
   })
 
-  /** Schedules 1, 2, 6 and 13 of those that broke earlier rules come about here by themselves, and many others. */
+  it('does not count once its disk fails, holds up nothing for long, and is made again', async () => {
+    const lab = await levelLab()
+    lab.isFull = lab.followerDisk.isFull = true
+    const sequence = lab.put('session/a/0', 'x')
+    await lab.advance(2500)
+    assert.deepEqual([lab.committed, lab.isInSync], [sequence, false])
+    lab.isFull = lab.followerDisk.isFull = false
+    lab.put('session/b/0', 'y')
+    await lab.advance(50)
+    await lab.link()
+    await lab.advance(31_000)
+    assert.deepEqual([lab.copyOf('session/a/0'), lab.isInSync], ['x', true])
+  })
+
+  for (const [what, lie] of [
+    ['groups that there never were', { number: 1000 }],
+    ['those of another life', { life: 77, number: 1 }],
+  ] as const) {
+    it(`is not believed when it says that it has ${what}`, async () => {
+      const lab = await levelLab()
+      lab.followerDisk.writeMs = 200
+      const sequence = lab.put('session/a/0', 'x')
+      lab.claim(lie)
+      await lab.advance(20)
+      assert.ok(lab.committed < sequence)
+      await lab.advance(5000)
+      assert.deepEqual([lab.committed, lab.copyOf('session/a/0'), lab.isInSync], [sequence, 'x', true])
+    })
+  }
+
+  it('takes nothing of a group that is older than what it has', async () => {
+    const lab = await levelLab()
+    const older = lab.put('session/a/0', 'old')
+    lab.put('session/a/0', 'new')
+    await lab.advance(50)
+    lab.sendGroup(older, 'session/a/0', 'old')
+    await lab.advance(50)
+    assert.equal(lab.copyOf('session/a/0'), 'new')
+  })
+
+  it('keeps nothing of a copy of another cluster in its place, though the numbers of that fit', async () => {
+    const foreign = await levelLab()
+    foreign.put('session/stranger/0', 'x')
+    await foreign.advance(50)
+    const lab = await CopyLab.begin(new SeededRandom(8))
+    lab.put('session/a/0', 'ours')
+    for (const [key, value] of foreign.followerDisk.entries) lab.followerDisk.entries.set(key, value)
+    await lab.restartFollower(false)
+    await lab.advance(200)
+    assert.deepEqual(
+      [lab.copyOf('session/stranger/0'), lab.copyOf('session/a/0'), lab.isInSync],
+      [undefined, 'ours', true],
+    )
+  })
+
+  /** Among what comes about: a copy ahead of its owner, lost answers of the ledger, power cuts, keys that come and go in a comparison. */
   it('is as the store was after all that was committed, whatever happens to either process', async () => {
     for (let seed = 1; seed <= 150; seed++) await runAtRandom(seed)
   })
 })
+
+async function levelLab(): Promise<CopyLab> {
+  const lab = await CopyLab.begin(new SeededRandom(7))
+  await lab.link()
+  await lab.advance(200)
+  assert.ok(lab.isInSync)
+  return lab
+}
 
 async function runAtRandom(seed: number): Promise<void> {
   const random = new SeededRandom(seed)

@@ -6,6 +6,7 @@ import { CrashDisk } from '../../../sim/world/crash-disk.ts'
 import { ProcessClock } from '../../../sim/world/process-clock.ts'
 import type { CopyLedger, NamedCopy } from '../../../src/core/ports/copy-ledger.ts'
 import { CopiedStore } from '../../../src/storage/copies/copied-store.ts'
+import { type CopyState, encodeOperations, encodeState } from '../../../src/storage/copies/copy-frames.ts'
 import { LocalStoreCopying } from '../../../src/storage/copies/local-store-copying.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../../support/sim-peer-network.ts'
@@ -124,6 +125,18 @@ export class CopyLab {
 
   copyOf(key: string): string | undefined {
     return text(this.followerDisk.entries.get(key))
+  }
+
+  /** The keeper says so, whatever it has. */
+  claim(changes: Partial<CopyState>): void {
+    const state = JSON.parse(this.copyOf('copy') ?? '') as CopyState
+    this.#follower.transport.send('owner', 'copies', encodeState({ ...state, ...changes }))
+  }
+
+  /** The owner's process sends a group that its store knows nothing of. */
+  sendGroup(number: number, key: string, value: string): void {
+    for (const frame of encodeOperations('group', number, [{ type: 'put', key, value: Buffer.from(value) }]))
+      this.#owner.transport.send('follower', 'copies', frame)
   }
 
   async link(): Promise<void> {
