@@ -60,6 +60,10 @@ export class CopyRecord implements CopyLedger {
     return [...new Map(named.map(copy => [copy.name, copy])).values()]
   }
 
+  get namesOne(): boolean {
+    return this.#counting().length > 0
+  }
+
   want(copy: NamedCopy | undefined): void {
     this.#wanted = copy
     this.#tell()

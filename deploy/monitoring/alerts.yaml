@@ -53,7 +53,7 @@ groups:
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: the sessions of {{ $labels.instance }} are on its own disk alone
+          summary: the sessions of {{ $labels.instance }} are on its own disk alone, or its acknowledgements wait
           runbook: The copy of a broker is behind
       - alert: GrapevineStandsIn
         expr: grapevine_stand_ins > 0

@@ -106,8 +106,8 @@ async function runSeed(
   seed: number,
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
-  const { nodes, minutes, isRoaming, isOperated, copies, hasQueues, keptFaults } = plan
-  const options = { seed, nodes, minutes, isRoaming, isOperated, copies, hasQueues, keptFaults }
+  const { nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasQueues, keptFaults } = plan
+  const options = { seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasQueues, keptFaults }
   const result = await run(options)
   if (result.violations.length === 0) return { result, failure: undefined }
   const faults = plan.isShrinking ? await shrink(options, result, run) : undefined
@@ -171,6 +171,7 @@ function failureOf(
     ...(plan.isRoaming ? [] : ['--clients sticky']),
     ...(plan.isOperated === true ? ['--operator'] : []),
     ...(plan.copies === 2 ? [] : ['--copies 1']),
+    ...(plan.copiesMin === 2 ? ['--copies-min 2'] : []),
     ...(plan.hasQueues === true ? ['--queues'] : []),
     ...(kept === undefined ? [] : [`--faults ${kept.join(',') || 'none'}`]),
   ]

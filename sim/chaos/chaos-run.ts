@@ -31,6 +31,8 @@ export interface ChaosOptions {
   readonly isOperated?: boolean | undefined
   /** On how many disks what a node keeps is; with more than one, nodes also die for ever. Default: 1. */
   readonly copies?: number | undefined
+  /** As `sessions.copiesMin`. */
+  readonly copiesMin?: number | undefined
   /** Others work for durable queues beside. */
   readonly hasQueues?: boolean | undefined
   /** Which of the faults the seed draws befall it, by index; undefined: all. */
@@ -177,6 +179,7 @@ function makeWorld({
   nodes,
   minutes,
   copies = 1,
+  copiesMin = 1,
   isDetailed = false,
   hasQueues = false,
 }: ChaosOptions): World {
@@ -188,6 +191,7 @@ function makeWorld({
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },
     isDetailed,
     copies,
+    copiesMin,
     eventsMax: nodes * (minutes + 1) * EVENTS_PER_NODE_MINUTE_MAX,
   })
 }

@@ -180,7 +180,7 @@ export class FaultInjector {
     const { availability, clock, storeReplacedMs } = this.#world
     const isStoreNew = clock.now() - (storeReplacedMs.at(-1) ?? -Infinity) < STORE_SETTLED_MS
     // What it acknowledges from now on is on its disk alone, though the store has not heard of that.
-    const isLeavingOut = broker !== undefined && broker.copy?.behindSinceMs !== undefined
+    const isLeavingOut = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
     const isOtherGone = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
     if (
       !this.#isCopied(name) ||

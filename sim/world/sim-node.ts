@@ -204,7 +204,11 @@ export class SimNode {
     const store = new CopiedStore(disk, clock)
     const places = new CopyPlacesInUse(this.#copyDisks.places(clock))
     const context = { store, places, transport, clock, logger }
-    const copying = new LocalStoreCopying(context, { ...COPIES, random: this.#world.processRandom() })
+    const copying = new LocalStoreCopying(context, {
+      ...COPIES,
+      isRequired: this.#world.copiesMin > 1,
+      random: this.#world.processRandom(),
+    })
     const standIns: StandIns = {
       isThere: ({ nodeId }) => Promise.resolve(this.#world.takesConnections(this.nodeId, nodeId)),
       start: (copy, ownStore, retire) => {

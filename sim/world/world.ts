@@ -34,6 +34,8 @@ export interface WorldOptions {
   readonly mode?: SubscriptionMode
   /** On how many disks what a node keeps is. Default: 1. */
   readonly copies?: number
+  /** As `sessions.copiesMin`. */
+  readonly copiesMin?: number
   /** Durable queues that every node declares. Default: none. */
   readonly queues?: readonly QueueOptions[]
   /** How much may happen at all, see `VirtualClock`. Default: without end. */
@@ -75,6 +77,7 @@ export class World {
   onProcess: (broker: BrokerNode) => void = () => undefined
   readonly mode: SubscriptionMode
   readonly copies: number
+  readonly copiesMin: number
   readonly queues: readonly QueueOptions[]
   readonly #seed: number
   readonly #processes: Random
@@ -92,9 +95,11 @@ export class World {
     eventsMax,
     mode,
     copies = 1,
+    copiesMin = 1,
     queues = [],
   }: WorldOptions) {
     this.copies = copies
+    this.copiesMin = copiesMin
     this.queues = queues
     this.mode = mode ?? 'gossip'
     this.#seed = seed

@@ -28,6 +28,10 @@ const copySchema = z.object({
     .describe(
       'Since when no copy counts, so that the sessions are on the own disk alone, Unix time in milliseconds; null: this one has everything.',
     ),
+  isAwaited: z
+    .boolean()
+    .optional()
+    .describe('Acknowledgements wait until it has caught up, as sessions.copiesMin says.'),
 })
 
 const goneSchema = z.object({

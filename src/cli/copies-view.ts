@@ -28,8 +28,16 @@ export function copyLines(members: Members, gone: ClusterStatusView['gone'] = []
         const left = load === null ? 'its sessions' : `its sessions, ${load.sessions} of which are left,`
         return [`${nodeId} is gone: ${standIn} stands in for it, and gives ${left} to the members`]
       }
+      if (copy === undefined || copy.behindSinceMs === null) return []
+      if (copy.isAwaited === true) {
+        const until =
+          copy.at === null
+            ? 'a member on another machine keeps a copy'
+            : `its copy at ${copy.at} has caught up`
+        return [`acknowledgements of ${nodeId} wait until ${until} (sessions.copiesMin)`]
+      }
       // Of a cluster of one it goes without saying.
-      if (copy === undefined || copy.behindSinceMs === null || members.length + gone.length === 1) return []
+      if (members.length + gone.length === 1) return []
       const since = `no copy of ${nodeId} has counted since ${dateTime(copy.behindSinceMs)} UTC, so its sessions are on its own disk alone`
       if (copy.at === null) return [`${since}: no member on another machine can keep one`]
       return [

@@ -17,6 +17,7 @@ export function crossFieldFaults(config: NodeConfig, isElseRight = true): Config
   const faults = [
     ...workerFaults(config),
     ...leaseFaults(config),
+    ...copyFaults(config),
     ...etcdFaults(config),
     ...listenerFaults(config),
     ...exposureFaults(config),
@@ -39,6 +40,22 @@ function workerFaults({ node: { id, workers } }: NodeConfig): ConfigFault[] {
       message: `may have ${WORKERS_NODE_ID_LENGTH_MAX} characters with node.workers, it is "${id}"`,
     },
   ]
+}
+
+function copyFaults({ sessions: { copies, copiesMin }, coordination }: NodeConfig): ConfigFault[] {
+  const path = 'sessions.copiesMin'
+  if (copiesMin > copies)
+    return [
+      { path, message: `is more than sessions.copies, which is ${copies}; set both to 2, or leave it out` },
+    ]
+  if (copiesMin > 1 && coordination.store !== 'etcd')
+    return [
+      {
+        path,
+        message: 'needs another machine to keep a copy; set coordination.store to etcd, or leave it out',
+      },
+    ]
+  return []
 }
 
 function queueFaults({ queues: { declared } }: NodeConfig): ConfigFault[] {

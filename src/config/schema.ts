@@ -199,6 +199,14 @@ export const configSchema = z.strictObject({
         .describe(
           'disks on which what a node keeps of its sessions is before it is acknowledged; with 2 another node goes on with them when this one dies for ever. It is 1 without etcd, and while there is no other machine',
         ),
+      copiesMin: z
+        .int()
+        .min(1)
+        .max(2)
+        .default(1)
+        .describe(
+          'what a node does while its copy is late or missing: with 1 it goes on alone and says so, with 2 acknowledgements wait',
+        ),
       copiesLagMs: z
         .int()
         .min(100)

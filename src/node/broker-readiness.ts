@@ -83,17 +83,19 @@ export function brokerReadiness({
       ok: isServing,
       detail: isServing ? 'serving clients' : `not serving clients: ${phase}`,
     },
-    // A node without one is as good to clients as any other.
+    // Also where acknowledgements wait for it: the node that is to keep it may be started only once this one is ready.
     ...(copy === undefined ? [] : [{ name: 'copy', ok: true, detail: copyDetail(copy) } as const]),
   ]
 }
 
-function copyDetail({ at, behindSinceMs }: MemberCopy): string {
+function copyDetail({ at, behindSinceMs, isAwaited }: MemberCopy): string {
   if (behindSinceMs === undefined) return `${at} has all that was acknowledged`
-  const since = new Date(behindSinceMs).toISOString()
+  const what =
+    isAwaited === true ? 'acknowledgements wait (sessions.copiesMin)' : 'the sessions are on this disk alone'
+  const warning = `a warning: ${what} since ${new Date(behindSinceMs).toISOString()}`
   return at === undefined
-    ? `a warning: the sessions are on this disk alone since ${since}: no member on another machine can keep a copy`
-    : `a warning: the sessions are on this disk alone since ${since}, until the copy at ${at} has caught up`
+    ? `${warning}: no member on another machine can keep a copy`
+    : `${warning}, until the copy at ${at} has caught up`
 }
 
 /** Who is refused by most others has the wrong clock; who is refused by few is not to blame (PROTOCOL 10). */

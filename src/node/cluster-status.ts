@@ -33,9 +33,10 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
     const member = coordinator.members.find(other => other.nodeId === nodeId)
     return member === undefined ? nodeId : machineOf(member)
   }
-  const copyOf = ({ at, behindSinceMs }: MemberCopy): CopyStatus => ({
+  const copyOf = ({ at, behindSinceMs, isAwaited }: MemberCopy): CopyStatus => ({
     at: at === undefined ? null : nodeOf(at),
     behindSinceMs: behindSinceMs ?? null,
+    ...(isAwaited === true && { isAwaited }),
   })
   const access = coordinator.members.find(({ nodeId }) => nodeId === options.nodeId)?.access
   const describeMember = (member: Member): MemberStatus => {

@@ -16,7 +16,7 @@ interface NodeCopiesPorts {
   readonly coordinator: Coordinator
 }
 
-/** A keeper that is away for longer is replaced: a restart is shorter. So is one at once for whom another member stands in. */
+/** A keeper that is away for longer is replaced: a restart is shorter. At once, where acknowledgements wait or somebody stands in for it. */
 const KEEPER_AWAY_MS = 60_000
 /** For so long another one should be the keeper, before the copy moves: it is all sent again. */
 const MOVE_MS = 600_000
@@ -80,7 +80,11 @@ export class NodeCopies {
     const named = this.#note()
     if (named !== undefined) return { at: named }
     const behindSinceMs = this.#behindSinceMs ?? this.#ports.clock.wallNow()
-    return { ...(this.#keeper === undefined ? {} : { at: this.#keeper }), behindSinceMs }
+    return {
+      ...(this.#keeper === undefined ? {} : { at: this.#keeper }),
+      behindSinceMs,
+      ...(this.#ports.copying.isRequired && { isAwaited: true }),
+    }
   }
 
   setMembers(members: readonly Member[]): void {
@@ -139,10 +143,11 @@ export class NodeCopies {
     const isGone = this.#members.some(
       ({ nodeId, standIn }) => nodeId === this.#keeper && standIn !== undefined,
     )
-    const mayReturn = !isGone && nowMs - this.#keeperSeenMs < KEEPER_AWAY_MS
+    const isWaitedFor = !copying.isRequired && nowMs - this.#keeperSeenMs < KEEPER_AWAY_MS
+    const mayStay = !isGone && (present !== undefined || isWaitedFor)
     const isUrgent = next !== undefined && present !== undefined && isBetterKeeper(this.#self, next, present)
     const isDue = isUrgent || nowMs - this.#keeperRightMs >= MOVE_MS
-    if (this.#keeper !== undefined && mayReturn && !isDue) return
+    if (this.#keeper !== undefined && mayStay && !isDue) return
     this.#keeper = next?.nodeId
     this.#keeperSeenMs = this.#keeperRightMs = nowMs
     copying.copyTo(this.#keeper)

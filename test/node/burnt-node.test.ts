@@ -18,18 +18,19 @@ describe('A client whose node has a copy on another machine', function () {
   let keeper: SimNode
   let other: SimNode
 
-  beforeEach(async () => {
+  async function begin(copiesMin: number): Promise<void> {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    world = new World({ seed: 1, nodes: 3, copies: 2, latency, gossip, isDetailed: false })
+    world = new World({ seed: 1, nodes: 3, copies: 2, copiesMin, latency, gossip, isDetailed: false })
     history = new History()
     ;[home, keeper, other] = world.nodes as unknown as readonly [SimNode, SimNode, SimNode]
     for (const node of world.nodes) node.boot()
     await world.clock.advance(READY_MS)
     assert.equal(home.broker?.copy?.at, keeper.nodeId)
     assert.equal(home.broker.copy.behindSinceMs, undefined)
-  })
+  }
 
+  beforeEach(() => begin(1))
   afterEach(() => assert.deepEqual(world.broken, []))
 
   async function connect(clientId: string, nodeId: string): Promise<SimClient> {
@@ -134,5 +135,53 @@ describe('A client whose node has a copy on another machine', function () {
     client.connect(other.nodeId)
     await world.clock.advance(BACK_MS)
     assert.ok(isResumed('c'))
+  })
+
+  describe('with sessions.copiesMin 2', () => {
+    let client: SimClient
+    let publisher: SimClient
+
+    beforeEach(async () => {
+      await begin(2)
+      client = await connect('c', home.nodeId)
+      client.subscribe({ filter: 't', qos: 1, barrier: 'all' })
+      await world.clock.advance(500)
+      client.disconnect()
+      publisher = await connect('p', home.nodeId)
+    })
+
+    it('is acknowledged nothing while the copy is out of reach, and all when it is back', async () => {
+      world.conditions.block(home.nodeId, keeper.nodeId)
+      publisher.publish('t', 1)
+      await world.clock.advance(8000)
+      assert.deepEqual([publisher.outstanding, home.broker?.copy?.isAwaited], [1, true])
+      assert.match(
+        home.broker?.readiness().find(({ name }) => name === 'copy')?.detail ?? '',
+        /acknowledgements wait/,
+      )
+      world.conditions.unblock(home.nodeId, keeper.nodeId)
+      await world.clock.advance(8000)
+      assert.deepEqual([publisher.outstanding, home.broker?.copy], [0, { at: keeper.nodeId }])
+    })
+
+    it('has its session elsewhere though the node burns while its copy is late', async () => {
+      publisher.publish('t', 1)
+      await world.clock.advance(200)
+      world.conditions.block(home.nodeId, keeper.nodeId)
+      publisher.publish('t', 1)
+      await world.clock.advance(8000)
+      burn(home)
+      client.connect(other.nodeId)
+      await world.clock.advance(2 * BACK_MS)
+      assert.ok(isResumed('c'))
+      assert.equal(history.deliveries[0]?.payload, payloadOf('p', 1))
+    })
+
+    it('is acknowledged again within seconds when the machine with the copy burns', async () => {
+      burn(keeper)
+      publisher.publish('t', 1)
+      await world.clock.advance(BACK_MS)
+      assert.deepEqual([publisher.outstanding, home.broker?.copy], [0, { at: other.nodeId }])
+    })
   })
 })

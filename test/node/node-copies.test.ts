@@ -11,6 +11,7 @@ const MINUTE_MS = 60_000
 /** Of `b`; the test says what the keeper has. */
 class SteeredCopying implements StoreCopying {
   readonly isCopied = true
+  readonly isRequired = false
   isInSync = false
   keeper: NodeId | undefined
   ledger: CopyLedger | undefined

@@ -118,6 +118,8 @@ function copyAt({ copy }) {
   if (copy === undefined) return '–'
   const at = copy.at === null ? 'nobody' : foreign(copy.at)
   if (copy.behindSinceMs === null) return at
+  if (copy.isAwaited === true)
+    return element('span', { class: 'bad' }, at, ', acknowledgements wait since ', moment(copy.behindSinceMs))
   return element('span', { class: 'warn' }, at, ', behind since ', moment(copy.behindSinceMs))
 }
 

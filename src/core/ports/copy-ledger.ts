@@ -14,6 +14,8 @@ export interface NamedCopy {
  */
 export interface CopyLedger {
   readonly possible: readonly NamedCopy[]
+  /** Whether the record, as last read or written, names a copy that counts. */
+  readonly namesOne: boolean
   /** Writes the record, until it is written. `possible` has the copy at once, and those before until they are known to be out. */
   want(copy: NamedCopy | undefined): void
   onChanged(listener: () => void): void

@@ -17,6 +17,8 @@ export interface MemberCopy {
   readonly at?: NodeId
   /** Wall clock ms since when no copy counts, so that the member's sessions are on its own disk alone; absent: this one has everything. */
   readonly behindSinceMs?: number
+  /** While it is behind nothing that is to be kept is acknowledged (`sessions.copiesMin`). */
+  readonly isAwaited?: boolean
 }
 
 /** What a node publishes about itself under its lease. */

@@ -20,6 +20,8 @@ export interface HeldCopy {
 export interface StoreCopying {
   /** Whether this node's store is to have copies. */
   readonly isCopied: boolean
+  /** Whether nothing is committed without one. */
+  readonly isRequired: boolean
   /** Whether a copy counts that has all which was acknowledged. */
   readonly isInSync: boolean
   /** Opens what is kept of others. Before links come up. */

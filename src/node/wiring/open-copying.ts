@@ -45,6 +45,7 @@ export async function openCopying(
     {
       random: ports.random,
       lagMs: config.sessions.copiesLagMs,
+      isRequired: config.sessions.copiesMin > 1,
       machineRun: config.storage.sync === 'always' ? '' : await machineRun(),
       changesBytesMax: limits.copyChangesBytesMax,
       backlogBytesMax: limits.copyBacklogBytesMax,

@@ -15,8 +15,8 @@ export interface CopyTarget {
   take(group: CopiedGroup): void
   /** Sequence up to which every copy that counts has everything; Infinity: no copy counts. */
   readonly confirmed: number
-  /** Whether the copies that count have every group. Until then changes are gathered: what is done by then travels no more. */
-  readonly isLevel: boolean
+  /** False while a group is on its way to the copies that count. Meanwhile changes are gathered: what is done by then travels no more. */
+  readonly takesGroup: boolean
 }
 
 /**
@@ -50,7 +50,7 @@ export class CopiedStore implements Store {
 
   /** `CopyTarget.confirmed` may have changed. */
   settle(): void {
-    if (this.#target?.isLevel === true) this.pass()
+    if (this.#target?.takesGroup === true) this.pass()
     const { committed } = this.#store
     const passed = this.#gathering === undefined ? committed : this.#passed
     const upTo = Math.min(committed, passed, this.#target?.confirmed ?? committed)

@@ -58,6 +58,10 @@ export class LocalStoreCopying implements StoreCopying {
     return this.#context.store !== undefined
   }
 
+  get isRequired(): boolean {
+    return this.#options.isRequired === true
+  }
+
   get isInSync(): boolean {
     return this.#own?.isInSync === true
   }

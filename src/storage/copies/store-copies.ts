@@ -22,6 +22,8 @@ export interface StoreCopiesOptions {
   readonly life: number
   /** A copy that is later does not count. */
   readonly lagMs: number
+  /** Nothing is committed without a copy: a late one counts, and is waited for, until another one has its place. */
+  readonly isRequired?: boolean
   /** Bytes of groups kept for a copy that lacks them; beyond it the whole is compared. */
   readonly backlogBytesMax: number
 }
@@ -55,6 +57,8 @@ export class StoreCopies implements CopyTarget {
   #lateCheck: Timer | undefined
   /** The ledger has been told that no copy counts. */
   #isLeavingOut = false
+  /** The last group that a required copy did not have in time. */
+  #overdue = 0
 
   /** From here on copies count. */
   constructor(context: StoreCopiesContext, options: StoreCopiesOptions) {
@@ -77,6 +81,7 @@ export class StoreCopies implements CopyTarget {
     const { possible } = this.#context.ledger
     return (
       !this.#isLeavingOut &&
+      this.confirmed >= this.#overdue &&
       this.#joining === undefined &&
       possible.some(({ name }) => this.#confirmed.has(name))
     )
@@ -125,14 +130,18 @@ export class StoreCopies implements CopyTarget {
   }
 
   get confirmed(): number {
-    const { possible } = this.#context.ledger
+    const { ledger, store } = this.#context
     let least = this.#joining === undefined ? Infinity : this.#confirmedBy(this.#joining.copy.name)
-    for (const { name } of possible) least = Math.min(least, this.#confirmedBy(name))
+    if (this.#options.isRequired === true && !ledger.namesOne)
+      least = Math.min(least, Math.max(this.#beganAt, store.committed))
+    for (const { name } of ledger.possible) least = Math.min(least, this.#confirmedBy(name))
     return least >= this.#lastGroup ? Infinity : least
   }
 
-  get isLevel(): boolean {
-    return this.confirmed === Infinity
+  get takesGroup(): boolean {
+    const { confirmed } = this
+    // A required copy may be waited for without end, and what is gathered has no bound.
+    return confirmed === Infinity || confirmed < this.#overdue
   }
 
   stop(): void {
@@ -199,23 +208,39 @@ export class StoreCopies implements CopyTarget {
   /** What was changed by now must be at every copy that counts within the lag. */
   #watchLate(): void {
     if (this.#lateCheck !== undefined || this.confirmed === Infinity) return
-    const { clock, ledger, logger, store } = this.#context
+    const { clock, store } = this.#context
     const number = this.#lastGroup
     this.#lateCheck = clock.schedule(this.#options.lagMs, () => {
       this.#lateCheck = undefined
       if (this.#joining !== undefined && this.#confirmedBy(this.#joining.copy.name) < number)
         this.#joining = undefined
-      const late = ledger.possible.filter(({ name }) => this.#confirmedBy(name) < number)
-      if (late.length > 0 && !this.#isLeavingOut) {
-        this.#isLeavingOut = true
-        logger.warn('the copy of this node is late and does not count until it is level again', {
-          at: late.map(({ nodeId }) => nodeId),
-          lagMs: this.#options.lagMs,
-        })
-        ledger.want(undefined)
-      }
+      if (this.#options.isRequired === true) this.#noteOverdue(number)
+      else this.#leaveOutLate(number)
       store.settle()
       this.#watchLate()
     })
+  }
+
+  #noteOverdue(number: number): void {
+    const { confirmed } = this
+    if (confirmed >= number) return
+    if (confirmed >= this.#overdue)
+      this.#context.logger.warn(
+        'acknowledgements wait until a copy of this node has caught up, as sessions.copiesMin says',
+        { at: this.#follower },
+      )
+    this.#overdue = number
+  }
+
+  #leaveOutLate(number: number): void {
+    const { ledger, logger } = this.#context
+    const late = ledger.possible.filter(({ name }) => this.#confirmedBy(name) < number)
+    if (late.length === 0 || this.#isLeavingOut) return
+    this.#isLeavingOut = true
+    logger.warn('the copy of this node is late and does not count until it is level again', {
+      at: late.map(({ nodeId }) => nodeId),
+      lagMs: this.#options.lagMs,
+    })
+    ledger.want(undefined)
   }
 }

@@ -299,6 +299,9 @@ export class CopyLab {
       get possible() {
         return ledger.possible
       },
+      get namesOne() {
+        return written !== undefined
+      },
       want: copy => {
         wanted = copy
         if (copy !== undefined) ledger.possible = [...ledger.possible, copy]

@@ -9,6 +9,7 @@ export interface RunArguments {
   readonly clients: string
   readonly operator: boolean
   readonly copies?: string
+  readonly 'copies-min'?: string
   readonly queues: boolean
   readonly json: boolean
 }
@@ -47,6 +48,12 @@ export const runOptions = {
     default: '2',
     describe: 'disks on which sessions are, 1 or 2; with 2, brokers also die for ever with theirs',
   },
+  'copies-min': {
+    type: 'string',
+    requiresArg: true,
+    default: '1',
+    describe: 'with 2, acknowledgements wait while a copy is late or missing',
+  },
   queues: {
     type: 'boolean',
     default: false,
@@ -55,12 +62,22 @@ export const runOptions = {
   json: { type: 'boolean', default: false, describe: 'one JSON document on stdout' },
 } as const
 
-export function runOf({ nodes, minutes, hours, clients, operator, copies = '2', queues }: RunArguments): {
+export function runOf({
+  nodes,
+  minutes,
+  hours,
+  clients,
+  operator,
+  copies = '2',
+  'copies-min': copiesMin = '1',
+  queues,
+}: RunArguments): {
   nodes: number
   minutes: number
   isRoaming: boolean
   isOperated: boolean
   copies: number
+  copiesMin: number
   hasQueues: boolean
 } {
   if (minutes !== undefined && hours !== undefined)
@@ -74,6 +91,7 @@ export function runOf({ nodes, minutes, hours, clients, operator, copies = '2', 
     isRoaming: clients === 'roaming',
     isOperated: operator,
     copies: wholeNumber('copies', copies, 1, 2),
+    copiesMin: wholeNumber('copies-min', copiesMin, 1, Number(copies)),
     hasQueues: queues,
   }
 }

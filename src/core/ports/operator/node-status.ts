@@ -80,6 +80,8 @@ export interface CopyStatus {
   readonly at: NodeId | null
   /** Wall clock ms since when no copy counts, so that the node's sessions are on its own disk alone; null: this one has everything. */
   readonly behindSinceMs: number | null
+  /** While it is behind nothing that is to be kept is acknowledged (`sessions.copiesMin`). */
+  readonly isAwaited?: boolean
 }
 
 /** A node that is no member, and for whose sessions messages are kept. */
