@@ -20,6 +20,8 @@ const ASKS_PER_LOOK = 64
 const HEAP_FULL = 0.85
 const HEAP_ROOMY = 0.75
 const HEAP_EXHAUSTED = 0.95
+/** From here on it is looked how much is alive while a guest loads. */
+const HEAP_GUEST = 0.8
 /** A collection is worth its time when so much has come since the last one. */
 const HEAP_COLLECTIBLE = 0.02
 const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
@@ -42,6 +44,8 @@ export class RoomWatch implements Room {
   #isExhausted = false
   /** Share of the heap that the last collection asked for left. */
   #collectedShare = 0
+  /** A guest did not fit: what it had loaded is garbage, and no reason to be full. */
+  #hasGuestGarbage = false
   #isDiskFull = false
   #freeBytes: number | undefined
 
@@ -73,6 +77,14 @@ export class RoomWatch implements Room {
   get isExhausted(): boolean {
     if (++this.#asks >= ASKS_PER_LOOK) this.#lookAtHeap()
     return this.#isExhausted
+  }
+
+  /** Whether a node that this one stands in for may load more: only as long as that takes nothing from this node's own clients. */
+  hasRoomForGuest(): boolean {
+    if (this.#heapShare() < HEAP_GUEST) return true
+    this.#components.resources.collectGarbage()
+    this.#hasGuestGarbage = this.#heapShare() >= HEAP_ROOMY
+    return !this.#hasGuestGarbage
   }
 
   get shortage(): string | undefined {
@@ -109,7 +121,9 @@ export class RoomWatch implements Room {
   #lookAtHeap(): void {
     this.#asks = 0
     let share = this.#heapShare()
-    if (share >= HEAP_EXHAUSTED && share >= this.#collectedShare + HEAP_COLLECTIBLE) {
+    const isWorthIt = share >= HEAP_EXHAUSTED && share >= this.#collectedShare + HEAP_COLLECTIBLE
+    if (isWorthIt || (this.#hasGuestGarbage && share >= HEAP_FULL)) {
+      this.#hasGuestGarbage = false
       this.#components.resources.collectGarbage()
       share = this.#collectedShare = this.#heapShare()
     }

@@ -32,12 +32,20 @@ export class BrokerProcess {
   }
 
   /** Starts it and waits until it takes clients; rejects with its output when it does not. */
-  static async start(directory: string, extra: ExtraConfig = {}): Promise<BrokerProcess> {
+  static async start(
+    directory: string,
+    extra: ExtraConfig = {},
+    nodeArgs: readonly string[] = [],
+  ): Promise<BrokerProcess> {
     const file = join(directory, 'grapevine.yaml')
     await writeFile(file, stringify(configuration(directory, extra)))
-    const child = spawn(process.execPath, [...collectingNodeArgs(), command, 'start', '--config', file], {
-      stdio: ['ignore', 'pipe', 'pipe'],
-    })
+    const child = spawn(
+      process.execPath,
+      [...collectingNodeArgs(), ...nodeArgs, command, 'start', '--config', file],
+      {
+        stdio: ['ignore', 'pipe', 'pipe'],
+      },
+    )
     const output: string[] = []
     const joined = Promise.withResolvers<{ port: number; adminUrl: string }>()
     const keep = (line: string): void => {

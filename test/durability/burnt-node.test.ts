@@ -10,6 +10,12 @@ import { BrokerProcess } from './broker-process.ts'
 const nodeIds = ['a', 'b', 'c'] as const
 const MESSAGES = 200
 
+interface Boot {
+  readonly zone?: string
+  readonly copiesMin?: number
+  readonly heapMib?: number
+}
+
 describe('A broker that dies for ever, with its disk', function () {
   this.timeout(120_000)
   let etcd: PrivateEtcd
@@ -17,29 +23,28 @@ describe('A broker that dies for ever, with its disk', function () {
   const brokers = new Map<string, BrokerProcess>()
   const clients: MqttClient[] = []
 
-  before(async () => {
+  beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'grapevine-burnt-'))
     etcd = await startPrivateEtcd()
-    await Promise.all(nodeIds.map(boot))
   })
 
-  after(async () => {
-    for (const client of clients) client.end(true)
+  afterEach(async () => {
+    for (const client of clients.splice(0)) client.end(true)
     await Promise.all(Array.from(brokers.values(), broker => broker.kill()))
     await etcd.close()
     await rm(directory, { recursive: true, force: true })
   })
 
-  async function boot(id: string): Promise<void> {
+  async function boot(id: string, { zone, copiesMin, heapMib }: Boot = {}): Promise<void> {
     const home = join(directory, id)
-    await rm(home, { recursive: true, force: true })
-    await mkdir(home)
+    await mkdir(home, { recursive: true })
     const coordination = {
       ...{ store: 'etcd', etcd: { endpoints: [etcd.url] } },
       ...{ leaseTtlMs: 3000, renewIntervalMs: 500, leaseMarginMs: 500 },
     }
-    const node = { id, cluster: 'burnt', dataDir: join(home, 'data') }
-    brokers.set(id, await BrokerProcess.start(home, { node, coordination }))
+    const node = { id, zone, cluster: 'burnt', dataDir: join(home, 'data') }
+    const heap = heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`]
+    brokers.set(id, await BrokerProcess.start(home, { node, coordination, sessions: { copiesMin } }, heap))
   }
 
   function connect(id: string, options: { clientId: string; clean: boolean }): MqttClient {
@@ -54,6 +59,7 @@ describe('A broker that dies for ever, with its disk', function () {
   }
 
   it('has its sessions served elsewhere, with every message that was acknowledged', async () => {
+    await Promise.all(nodeIds.map(id => boot(id)))
     const subscriber = connect('a', { clientId: 'keeps', clean: true })
     await connected(subscriber)
     await subscriber.subscribeAsync('t/#', { qos: 1 })
@@ -74,6 +80,45 @@ describe('A broker that dies for ever, with its disk', function () {
     while (got.size < MESSAGES) await new Promise<void>(resolve => again.once('message', () => resolve()))
     await boot('a')
     assert.ok(brokers.get('a')?.isRunning)
+  })
+
+  it('has them served in another zone when its own is lost, from the first acknowledgement on with sessions.copiesMin', async () => {
+    const start = (id: string, zone: string): Promise<void> => boot(id, { zone, copiesMin: 2 })
+    await start('c', 'west')
+    await Promise.all([start('a', 'east'), start('b', 'east')])
+    const client = connect('a', { clientId: 'keeps', clean: true })
+    await connected(client)
+    await client.subscribeAsync('t/#', { qos: 1 })
+    await Promise.all(['a', 'b'].map(async id => brokers.get(id)?.kill()))
+    client.end(true)
+    await start('d', 'west')
+    const { sessionPresent } = await connected(connect('c', { clientId: 'keeps', clean: false }))
+    assert.equal(sessionPresent, true)
+  })
+
+  it('takes nothing from the clients of a keeper that has no memory for its sessions, which wait until that has more', async () => {
+    await Promise.all([boot('a'), boot('b', { heapMib: 128 })])
+    // Filters of 40 KB, 120 MB in all.
+    for (let i = 0; i < 300; i++) {
+      const client = connect('a', { clientId: `large-${i}`, clean: true })
+      await connected(client)
+      await client.subscribeAsync(Array.from({ length: 10 }, (_, j) => `${i}/${j}/`.padEnd(40_000, 'x')))
+      await client.endAsync()
+    }
+    while ((await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) !== 1) await pause(50)
+    const own = connect('b', { clientId: 'own', clean: true })
+    await connected(own)
+    await brokers.get('a')?.kill()
+    const keeper = brokers.get('b') as BrokerProcess
+    while (keeper.isRunning && !keeper.output.includes('do not fit into the heap')) await pause(50)
+    assert.ok(keeper.isRunning, keeper.output)
+    await own.subscribeAsync('t', { qos: 1 })
+    await own.publishAsync('t', 'goes on', { qos: 1 })
+    assert.doesNotMatch(keeper.output, /keeps nothing new/)
+    await keeper.stop()
+    await boot('b')
+    const { sessionPresent } = await connected(connect('b', { clientId: 'large-299', clean: false }))
+    assert.equal(sessionPresent, true)
   })
 })
 

@@ -98,4 +98,14 @@ describe('RoomWatch', () => {
     await clock.advance(1000)
     assert.deepEqual([room.isExhausted, collections], [true, 2])
   })
+
+  it('has room for a node that it stands in for until 75 % are alive, and is not full of what that leaves', async () => {
+    ;[heapMib, garbageMib] = [810, 100]
+    assert.equal(room.hasRoomForGuest(), true)
+    heapMib = 810
+    assert.equal(room.hasRoomForGuest(), false)
+    ;[heapMib, garbageMib] = [870, 400]
+    await clock.advance(250)
+    assert.deepEqual([room.isFull, logged], [false, []])
+  })
 })

@@ -1,4 +1,4 @@
-import { errorMessage } from '../../core/errors.ts'
+import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -12,6 +12,7 @@ import { storeJournals } from '../../storage/store-journals.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import type { Mesh } from '../mesh.ts'
+import type { RoomWatch } from '../room-watch.ts'
 import { continuedLine, standIn } from '../stand-in.ts'
 import type { CopyPlacesInUse } from '../../storage/copies/copy-places-in-use.ts'
 
@@ -22,7 +23,7 @@ interface LocalStandInsContext {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  readonly room: Room
+  readonly room: RoomWatch
   readonly coordinationStore: CoordinationStore
   readonly storeSize: { isNearQuota(): boolean }
   readonly storeRefusal: { readonly reason: string | undefined }
@@ -35,6 +36,8 @@ type Retire = Parameters<StandIns['start']>[2]
 
 /** After it has failed, it is tried again. */
 const AGAIN_MS = 5000
+/** After it did not fit: each try fills the heap, and has it collected. */
+const TOO_LARGE_AGAIN_MS = 60_000
 
 /** Nodes that are gone, as brokers of this process: each with its own store and links, and no listeners. */
 export class LocalStandIns implements StandIns {
@@ -82,11 +85,17 @@ export class LocalStandIns implements StandIns {
         this.#running.delete(nodeId)
         await store.close()
         if (this.#isClosed) return
+        const isTooLarge = systemErrorCode(error) === 'HEAP_TOO_SMALL'
         logger.warn('what a node had that is gone cannot be given away now; trying again', {
           standsInFor: nodeId,
-          reason: errorMessage(error),
+          reason: isTooLarge
+            ? 'its sessions do not fit into the heap beside those of this node; nothing is lost: start this node again with more memory, or a larger heap (NODE_OPTIONS=--max-old-space-size=MIB)'
+            : errorMessage(error),
         })
-        clock.schedule(AGAIN_MS, () => void this.#startAgain(copy, retire, isGivenUp))
+        clock.schedule(
+          isTooLarge ? TOO_LARGE_AGAIN_MS : AGAIN_MS,
+          () => void this.#startAgain(copy, retire, isGivenUp),
+        )
       })
   }
 
@@ -121,6 +130,7 @@ export class LocalStandIns implements StandIns {
       {
         ...{ ...this.#context, ...journals, logger, transport, gossip },
         timelineMemory: continuedLine(journals.timelineMemory, copy, clock),
+        room: guestRoom(this.#context.room),
         portMetrics: [],
         access: {},
       },
@@ -143,5 +153,19 @@ export class LocalStandIns implements StandIns {
     this.#running.delete(nodeId)
     await mesh.close()
     return last
+  }
+}
+
+function guestRoom(host: RoomWatch): Room {
+  return {
+    get isFull() {
+      return host.isFull
+    },
+    get isExhausted() {
+      return !host.hasRoomForGuest()
+    },
+    get shortage() {
+      return host.shortage
+    },
   }
 }

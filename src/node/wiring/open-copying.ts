@@ -12,6 +12,7 @@ import { machineRun } from '../../system/machine-run.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import type { Mesh } from '../mesh.ts'
 import { keptCopyMetrics } from '../metrics/copy-metrics.ts'
+import type { RoomWatch } from '../room-watch.ts'
 import { UnneededCopies } from '../unneeded-copies.ts'
 import { CopyPlacesInUse } from '../../storage/copies/copy-places-in-use.ts'
 import { LocalStandIns } from './local-stand-ins.ts'
@@ -19,8 +20,8 @@ import { openMesh } from './open-mesh.ts'
 
 type CopyingPorts = Pick<
   BrokerPorts,
-  'clock' | 'random' | 'logger' | 'room' | 'coordinationStore' | 'storeSize' | 'storeRefusal'
->
+  'clock' | 'random' | 'logger' | 'coordinationStore' | 'storeSize' | 'storeRefusal'
+> & { readonly room: RoomWatch }
 
 /** Copies of this node's store elsewhere, if `store` is given, and of others' here. */
 export async function openCopying(
