@@ -44,7 +44,7 @@ export async function readStructures(lab: Lab): Promise<Reading[]> {
     {
       name: 'queue.bytesPerHadId',
       runs: runs.map(({ perHadId }) => perHadId),
-      how: `heap of ${10 * filters}`,
+      how: 'heap of as many as a queue knows at most',
     },
     {
       name: 'node.cpuUsPerAppliedChange',

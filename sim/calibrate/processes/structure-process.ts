@@ -7,6 +7,7 @@ import { measureChanges, fillIndex } from '../../../bench/calls/remote-changes.t
 import { bytesPerSubscription } from '../../../bench/calls/subscription-bytes.ts'
 import { HashedRemoteIndex } from '../../../routing/index/remote-index.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
+import { limits } from '../../../src/core/limits.ts'
 import { inJournal } from '../../../src/core/retained-entry.ts'
 import { HadIds } from '../../../src/mqtt/queues/had-ids.ts'
 import { RetainedTally } from '../../../src/mqtt/retained/retained-tally.ts'
@@ -51,10 +52,11 @@ function retained(): number {
 function hadIds(): number {
   const grown = heapGrowth(() => {
     const ids = new HadIds()
-    for (let number = 0; number < count * 10; number++) ids.add({ incarnation: 1000, number: 1e6 + number })
+    for (let number = 0; number < limits.queueIdsMax; number++)
+      ids.add({ incarnation: 1000, number: 1e6 + number })
     return ids
   })
-  return grown / (count * 10)
+  return grown / limits.queueIdsMax
 }
 
 /** What was built before is garbage for certain once nothing on the stack may refer to it. */

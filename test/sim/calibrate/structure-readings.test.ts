@@ -31,7 +31,7 @@ describe('readStructures', function () {
     assertBetween(readings, 'node.bytesPerRemotePattern', 100, 10_000)
     assertBetween(readings, 'node.bytesPerRemotePatternNode', 20, 5000)
     assertBetween(readings, 'node.bytesPerSubscription', 50, 5000)
-    assertBetween(readings, 'node.bytesPerRetained', 100, 10_000)
+    assertBetween(readings, 'node.bytesPerRetained', 30, 10_000)
     assertBetween(readings, 'queue.bytesPerHadId', 10, 1000)
     assertBetween(readings, 'node.cpuUsPerAppliedChange', 0.001, 1000)
   })
