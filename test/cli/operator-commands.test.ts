@@ -195,6 +195,13 @@ describe('the operator’s commands', () => {
   })
 
   for (const command of ['status', 'nodes']) {
+    it(`${command}: names zones, and nodes whose acknowledgements wait for a copy`, async () => {
+      first.copies = { 'node-0': { zone: 'east', copy: { at: 'node-1', behindSinceMs: 0, isAwaited: true } } }
+      const said = await run(command)
+      assert.match(said, /^NODE .* ZONE +COPY AT .*\nnode-0 \* .* east +node-1, behind /m)
+      assert.match(said, /^acknowledgements of node-0 wait until its copy at node-1 has caught up/m)
+    })
+
     it(`${command}: says who has a copy of whom, and what is amiss with it; nothing where there are none`, async () => {
       assert.doesNotMatch(await run(command), /copy/i)
       first.copies = { 'node-0': { copy: { at: 'node-1', behindSinceMs: null } } }

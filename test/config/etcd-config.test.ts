@@ -39,4 +39,16 @@ describe('configuration of etcd', () => {
 
   it('knows no password that could be seen in a file or a process list', () =>
     refuses({ username: 'u', password: 'p' } as EtcdInput, /password/))
+
+  it('refuses sessions.copiesMin 2 where there can be no copy: nothing would ever be acknowledged', () => {
+    const auth = { anonymous: true }
+    assert.throws(
+      () => parseConfig({ auth, sessions: { copiesMin: 2 } }),
+      /sessions\.copiesMin: needs another machine/,
+    )
+    assert.throws(
+      () => parseConfig({ auth, coordination: { store: 'etcd' }, sessions: { copies: 1, copiesMin: 2 } }),
+      /sessions\.copiesMin: is more than sessions\.copies/,
+    )
+  })
 })
