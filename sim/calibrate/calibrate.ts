@@ -3,7 +3,7 @@ import { describeMachine } from '../../bench/machine.ts'
 import { etcd } from '../../bench/peers/etcd.ts'
 import {
   constantMeanings,
-  shippedConstants,
+  assumedConstant,
   type Constant,
   type Constants,
   type ConstantName,
@@ -13,6 +13,7 @@ import { compareClaims } from './compare-claims.ts'
 import { compareGossip, readChanges, readPauses, realGossip } from './compare-gossip.ts'
 import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
+import { readCopies } from './copy-readings.ts'
 import { compareMemory, idleClients, readIdleClients } from './idle-clients.ts'
 import type { Lab } from './lab.ts'
 import { readLinks } from './link-readings.ts'
@@ -29,7 +30,15 @@ export interface Calibration {
 }
 
 /** What can be measured by itself: each what the part's constants are of, and its models. */
-export const calibrationParts = ['gossip', 'structures', 'queues', 'etcd', 'traffic', 'clients'] as const
+export const calibrationParts = [
+  'gossip',
+  'structures',
+  'queues',
+  'etcd',
+  'traffic',
+  'copies',
+  'clients',
+] as const
 
 export type CalibrationPart = (typeof calibrationParts)[number]
 
@@ -62,6 +71,7 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     ...(await inPart('queues', () => readQueues(lab))),
     ...(await inPart('etcd', () => readStore(lab))),
     ...(await inPart('traffic', () => readTraffic(lab))),
+    ...(await inPart('copies', () => readCopies(lab))),
     ...(await inPart('clients', async () => [...readIdleClients(idle), ...(await readSessions(lab))])),
   ]
   const named = { measuredOn: today, machine: machineLine() }
@@ -77,17 +87,13 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
   return { constants, comparisons }
 }
 
-/** What was not measured is that of this version, from another machine, and here no more than assumed. */
 function valuesOf(readings: readonly Reading[]): Constants['values'] {
   const measured = new Map<ConstantName, Constant>(
     readings.map(reading => [reading.name, constantOf(reading)]),
   )
   const names = Object.keys(constantMeanings) as ConstantName[]
   return Object.fromEntries(
-    names.map((name): [ConstantName, Constant] => {
-      const { value, how } = shippedConstants.values[name]
-      return [name, measured.get(name) ?? { value, origin: 'assumed', how: `not measured here: ${how}` }]
-    }),
+    names.map(name => [name, measured.get(name) ?? assumedConstant(name)]),
   ) as Constants['values']
 }
 

@@ -24,6 +24,12 @@ export const workloadParameters = {
   churnPerHour: real(1, 0, 1_000_000, 'subscriptions each client changes an hour beside reconnecting'),
   publishesPerMinute: real(1, 0, 1_000_000, 'messages each client publishes a minute'),
   messageBytes: whole(1_000, 1, 16_777_216, 'bytes of a message on the wire, headers included'),
+  acknowledgedShare: real(
+    0,
+    0,
+    1,
+    'share of messages at QoS 1, which sessions keep on two disks; the others are at QoS 0',
+  ),
   deliveriesPerPublish: real(1, 0, 1_000_000, 'subscribers a message goes to'),
   crossNodeShare: real(0.3, 0, 1, 'share of messages that other nodes want'),
   nodesPerForward: real(1, 1, limits.clusterNodesMax - 1, 'other nodes that want such a message'),

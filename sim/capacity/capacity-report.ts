@@ -4,6 +4,7 @@ import type { Constants } from '../constants/constants.ts'
 import type { BarChart, Cell, Report, Section, Table } from '../report/report.ts'
 import type { CapacityRun, CapacityResult } from './capacity-command.ts'
 import { assumptionSection } from './assumption-section.ts'
+import { copySection } from './copy-section.ts'
 import { sumOf } from './node-load.ts'
 import { structureSection } from './structure-section.ts'
 import type { Load, ProfileLoad, Resource, Unit } from './resources.ts'
@@ -21,6 +22,7 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
       wallSection(result),
       memorySection(result),
       profileSection(result),
+      copySection(result, constants),
       structureSection(result, measured),
       eventSection(result),
       assumptionSection(result, constants),

@@ -16,6 +16,11 @@ function queuesHere({ nodes, durableQueues }: Asked): number {
   return Math.ceil(durableQueues / nodes)
 }
 
+/** Messages that come into its queues, and are done. */
+export function durablePerSecondHere(asked: Asked): number {
+  return (asked.durablePerSecond * queuesHere(asked)) / asked.durableQueues
+}
+
 function waitingEach({ durableQueues, durableWaiting }: Asked): number {
   return durableWaiting / durableQueues
 }
@@ -35,10 +40,8 @@ export function durableBytes(asked: Asked): number {
 
 /** Cores. `hopUs`: µs of CPU for a message that goes to another node, at both ends. */
 export function durableCores(asked: Asked, { values }: Constants, hopUs: number): number {
-  const { durableQueues, durablePerSecond } = asked
-  const here = (durablePerSecond * queuesHere(asked)) / durableQueues
   const each = values['queue.cpuUsPerAppended'].value + values['queue.cpuUsPerDone'].value
-  return (here * each + durableHops(asked) * hopUs) / 1e6
+  return (durablePerSecondHere(asked) * each + durableHops(asked) * hopUs) / 1e6
 }
 
 /** Bytes of memory: the first messages of each queue, and the ids that it has read at a start. */

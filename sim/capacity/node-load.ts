@@ -10,6 +10,7 @@ import type { Constants } from '../constants/constants.ts'
 import { expectedErrorShare } from './bloom-error.ts'
 import { expectedHeld, nodeSubscriptions, type Limits, type Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
+import { copyCores, keptPerSecond } from './copy-load.ts'
 import { settledChunks } from './forward-chunks.ts'
 import { durableBytes, durableCores, durableDisk, durableMemory } from './durable-load.ts'
 import type { GossipLoad } from './gossip-load.ts'
@@ -155,13 +156,14 @@ export interface NodeTraffic {
   readonly bytesOut: number
 }
 
-export function nodeTraffic(workload: Workload, structures: Structures, gossipBytes = 0): NodeTraffic {
+/** `otherBytes`: of gossip and copies, each way. */
+export function nodeTraffic(workload: Workload, structures: Structures, otherBytes = 0): NodeTraffic {
   const { messageBytes, publishesPerMinute, deliveriesPerPublish } = workload
   const publishes = (workload.clients / workload.nodes) * (publishesPerMinute / 60)
   const forwards = publishes * workload.crossNodeShare * workload.nodesPerForward
   const wasted = publishes * structures.wastedPerMessage
   const deliveries = publishes * deliveriesPerPublish
-  const between = (forwards + wasted) * messageBytes + gossipBytes + durableBytes(workload)
+  const between = (forwards + wasted) * messageBytes + otherBytes + durableBytes(workload)
   return {
     publishes,
     deliveries,
@@ -177,6 +179,10 @@ export interface NodeProcessor {
   readonly publishes: number
   readonly deliveries: number
   readonly forwards: number
+  /** What messages at QoS 1 for stored sessions cost beyond those at QoS 0, on one disk. */
+  readonly kept: number
+  /** Of these, and of those in durable queues. */
+  readonly copies: number
   /** Durable queues, with all that their publishers and consumers cost. */
   readonly durable: number
   /** Of clients that come back to where they were. */
@@ -204,6 +210,8 @@ export function nodeProcessor(
   const others = {
     publishes: cores(traffic.publishes, values['node.cpuUsPerPublishAlone'].value),
     deliveries: cores(traffic.deliveries, values['node.cpuUsPerDeliveryAlone'].value),
+    kept: cores(keptPerSecond(workload), values['node.cpuUsPerKeptAlone'].value),
+    copies: copyCores(workload, constants),
     durable: durableCores(workload, constants, out.each + into.each),
     connects: cores(staying / nodes, values['node.cpuUsPerConnect'].value),
     moves:

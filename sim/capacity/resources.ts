@@ -11,6 +11,7 @@ import {
   type CoordinationLoad,
   type ReconnectProfile,
 } from './coordination-load.ts'
+import { copyBytes } from './copy-load.ts'
 import { gossipLoad, type GossipLoad } from './gossip-load.ts'
 import {
   expectedStructures,
@@ -72,7 +73,8 @@ export function loadOf(plan: CapacityPlan, constants: Constants, built?: Structu
   const profiles = reconnectProfiles.map((profile): ProfileLoad => {
     const coordination = coordinationLoad(workload, profile, constants)
     const gossip = gossipLoad(workload, coordination, constants)
-    const traffic = nodeTraffic(workload, structures, gossip.bytesPerSecond)
+    const otherBytes = gossip.bytesPerSecond + copyBytes(workload, coordination, constants)
+    const traffic = nodeTraffic(workload, structures, otherBytes)
     const processor = nodeProcessor(workload, traffic, coordination, gossip, constants)
     return { profile, coordination, gossip, traffic, processor }
   })
@@ -175,7 +177,7 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
     'bits/s',
     (usual?.traffic.bytesIn ?? 0) * 8,
     networkMax,
-    'clients, forwards, durable queues, gossip',
+    'clients, forwards, durable queues, gossip, copies',
   )
   add(
     'network out',
@@ -183,7 +185,7 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
     'bits/s',
     (usual?.traffic.bytesOut ?? 0) * 8,
     networkMax,
-    'deliveries, forwards, durable queues, gossip',
+    'deliveries, forwards, durable queues, gossip, copies',
   )
   add('disk', 'node', 'bytes', sumOf(load.disk), limits.diskPerNodeGb * 1e9, 'sessions, queues, retained')
   const { exactFilters } = nodeSubscriptions(workload)

@@ -55,6 +55,10 @@ export const constantMeanings = {
   'node.bytesPerRetained': 'bytes of memory per retained message, whose payload is on disk',
   'node.bytesPerQueuedMessage': 'bytes of memory per message waiting in a session, beside its payload',
   'node.cpuUsPerAppliedChange': 'µs of CPU to apply one remote change of subscription, decoding included',
+  'node.cpuUsPerKeptAlone':
+    'µs of CPU, both nodes together, that a message for a stored session costs more at QoS 1 than at QoS 0, with one disk, when it comes alone to busy nodes',
+  'copy.cpuUsPerMessageAlone': 'µs of CPU, owner and keeper together, that it costs more with two disks',
+  'copy.cpuUsPerMessage': 'µs of CPU, the same, many at a time',
   'queue.cpuUsPerAppended':
     'µs of CPU, all threads together, to take a message of 256 B from its publisher into a durable queue, many at a time',
   'queue.cpuUsPerDone':
@@ -84,3 +88,9 @@ export interface Constants {
 
 /** Those that come with this version. */
 export const shippedConstants: Constants = shipped as Constants
+
+/** For a calibration that lacks it: that of this version, which is from another machine, and there no more than assumed. */
+export function assumedConstant(name: ConstantName): Constant {
+  const { value, how } = shippedConstants.values[name]
+  return { value, origin: 'assumed', how: `not measured here: ${how}` }
+}

@@ -1,7 +1,15 @@
 import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
-import { constantMeanings, type Constant, type Constants, type ConstantName } from './constants.ts'
+import {
+  assumedConstant,
+  constantMeanings,
+  type Constant,
+  type Constants,
+  type ConstantName,
+} from './constants.ts'
 
 const names = Object.keys(constantMeanings) as ConstantName[]
+/** What calibrations of the first release lack. */
+const OPTIONAL = /^(queue\.|copy\.|node\.cpuUsPerKeptAlone$)/
 
 /**
  * The constants in a document as `sim calibrate` writes it. `source` names it in complaints. Throws CONFIG_INVALID with every
@@ -45,6 +53,7 @@ function constantOf(
 ): Constant | undefined {
   const path = `values.${name}`
   if (!Object.hasOwn(given, name)) {
+    if (OPTIONAL.test(name)) return assumedConstant(name)
     faults.push(`${path}: is missing`)
     return undefined
   }

@@ -42,6 +42,19 @@ describe('capacity arithmetic', () => {
     near(memoryBytes, 10e9)
   })
 
+  it('has copies cost what stored sessions get at QoS 1, and durable queues, once more on the network', () => {
+    const constants = constantsWith({ 'copy.cpuUsPerMessageAlone': 30, 'copy.cpuUsPerMessage': 10 })
+    const usual = (flags: Record<string, string>) =>
+      loadOf(plan({ clients: '12000000', ...flags }), constants).profiles[0]!
+    // 10,000 messages of 1,000 B a second and node.
+    const [none, half] = [usual({}), usual({ 'acknowledged-share': '0.5' })]
+    assert.equal(none.processor.copies, 0)
+    near(half.processor.copies, 0.15)
+    near(half.traffic.bytesOut - none.traffic.bytesOut, 5000 * 1150)
+    assert.equal(usual({ 'acknowledged-share': '1', 'persistent-share': '0' }).processor.copies, 0)
+    near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.5)
+  })
+
   it('has 20,000 rewrites a second of 150 B at 11 GB of history an hour', () => {
     // So many minutes that (nodes - 1) / nodes of the clients make 20,000 moves a second.
     const workload = { ...plan().workload, reconnectMinutes: (10e6 * 0.95) / 20_000 / 60 }

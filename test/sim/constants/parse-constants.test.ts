@@ -76,4 +76,24 @@ describe('parseConstants', () => {
     assert.match(message, /measuredOn: expected a date like 2026-11-27, got "yesterday"/)
     assert.match(message, /machine: expected text, got ""/)
   })
+
+  it('takes a calibration of the first release, and assumes what that did not measure', () => {
+    const later = [
+      'queue.cpuUsPerAppended',
+      'queue.cpuUsPerDone',
+      'queue.bytesPerHadId',
+      'node.cpuUsPerKeptAlone',
+      'copy.cpuUsPerMessage',
+      'copy.cpuUsPerMessageAlone',
+    ] as const
+    const text = changed(({ values }) => {
+      for (const name of later) Reflect.deleteProperty(values, name)
+    })
+    const { values } = parseConstants(text, 'mine.json')
+    for (const name of later)
+      assert.deepEqual(
+        [values[name].origin, values[name].value],
+        ['assumed', shippedConstants.values[name].value],
+      )
+  })
 })

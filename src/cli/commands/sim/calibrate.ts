@@ -40,7 +40,7 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
         type: 'string',
         requiresArg: true,
         describe:
-          'measure one part of it, or several separated by commas: gossip, structures, queues, etcd, traffic, clients; the rest is as shipped',
+          'measure one part of it, or several separated by commas: gossip, structures, queues, etcd, traffic, copies, clients; the rest is as shipped',
       })
       .conflicts('only', 'skip')
       .option('json', { type: 'boolean', default: false, describe: 'one JSON document on stdout' }),

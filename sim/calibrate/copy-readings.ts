@@ -1,0 +1,64 @@
+import type { FlowSpec } from '../../bench/load/flow-spec.ts'
+import { median } from '../../bench/report/statistics.ts'
+import { acknowledgedWindow, pairs } from '../../bench/scenarios/flow-scenario.ts'
+import { repeated, sized, type Lab } from './lab.ts'
+import { withPair, type Pair } from './node-pair.ts'
+import type { Reading } from './reading.ts'
+import { windows } from './traffic-readings.ts'
+
+/**
+ * Each has one message under way: every packet is a read or a write of its own, as in a fleet, and the nodes are busy. At a fixed rate nothing
+ * could be told apart: a node with time to spare spends it on smaller commits.
+ */
+const LONE_PAIRS = 100
+const kept = { qos: 1, cleanSession: false } as const
+
+/** What it costs to keep a message for a session until that has it, and to do so on a second disk. */
+export async function readCopies(lab: Lab): Promise<Reading[]> {
+  const runs = await repeated(lab, async round => {
+    lab.progress(`messages on one disk and on two, run ${round + 1} of ${lab.repetitions}`)
+    return { one: await costsWith(lab, 1), two: await costsWith(lab, 2) }
+  })
+  const singly = `256 B by ${sized(lab, LONE_PAIRS)} publishers with one message under way, each to a stored session at another node`
+  return [
+    {
+      name: 'node.cpuUsPerKeptAlone',
+      runs: runs.map(({ one }) => one.alone - one.unkept),
+      how: `${singly}, QoS 1 less QoS 0`,
+    },
+    {
+      name: 'copy.cpuUsPerMessageAlone',
+      runs: runs.map(({ one, two }) => two.alone - one.alone),
+      how: `${singly}, two disks less one`,
+    },
+    {
+      name: 'copy.cpuUsPerMessage',
+      runs: runs.map(({ one, two }) => two.bulk - one.bulk),
+      how: '10 publishers to 10 stored sessions at another node, 256 B at QoS 1, windows full, two disks less one',
+    },
+  ]
+}
+
+function costsWith(lab: Lab, copies: number): Promise<Record<'bulk' | 'alone' | 'unkept', number>> {
+  const clients = sized(lab, LONE_PAIRS)
+  const lone: FlowSpec = { ...pairs, publishers: clients, subscribers: clients, window: 1 }
+  const measure = async (pair: Pair) => {
+    const bulk = await perMessage(pair, { ...pairs, ...kept, window: acknowledgedWindow })
+    pair.leaveLoad()
+    return { bulk, unkept: await perMessage(pair, lone), alone: await perMessage(pair, { ...lone, ...kept }) }
+  }
+  return withPair(lab, 'all', measure, { copies })
+}
+
+/** µs of CPU, both nodes together. */
+async function perMessage(pair: Pair, spec: FlowSpec): Promise<number> {
+  // Code that runs for the first time is no part of it.
+  await pair.flow(spec, 'second')
+  const results = await windows(pair, spec, 'second')
+  return median(
+    results.map(
+      ({ brokerCores, subscriberBrokerCores = Number.NaN, deliveredPerSecond }) =>
+        (1e6 * (brokerCores + subscriberBrokerCores)) / deliveredPerSecond,
+    ),
+  )
+}

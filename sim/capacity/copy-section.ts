@@ -1,0 +1,43 @@
+import type { Constants } from '../constants/constants.ts'
+import { bitsPerSecondText, bytesText, countText, percentText } from '../figures.ts'
+import type { Section } from '../report/report.ts'
+import type { CapacityResult } from './capacity-command.ts'
+import { copyBytes } from './copy-load.ts'
+import { sumOf } from './node-load.ts'
+import { loadOf } from './resources.ts'
+
+/** What of a node's load is for the second disk: with the workload as it was asked for, and with every message acknowledged. */
+export function copySection({ plan, loads }: CapacityResult, constants: Constants): Section {
+  const { workers } = plan.asked
+  const tables = [...new Set([plan.workload.acknowledgedShare, 1])].map(acknowledgedShare => {
+    const workload = { ...plan.workload, acknowledgedShare }
+    const { disk, profiles } = loadOf({ ...plan, workload }, constants, loads[0]?.structures)
+    return {
+      columns: [
+        { heading: `Per node, ${percentText(acknowledgedShare)} at QoS 1` },
+        ...profiles.map(({ profile }) => ({ heading: profile, isNumeric: true })),
+      ],
+      rows: [
+        ['disk', ...profiles.map(() => bytesText(workers * (disk['copies'] ?? 0)))],
+        [
+          'network, each way',
+          ...profiles.map(({ coordination }) =>
+            bitsPerSecondText(8 * workers * copyBytes(workload, coordination, constants)),
+          ),
+        ],
+        [
+          'cores for copies of messages',
+          ...profiles.map(({ processor }) => countText(workers * processor.copies)),
+        ],
+        ['cores for everything', ...profiles.map(({ processor }) => countText(workers * sumOf(processor)))],
+      ],
+    }
+  })
+  return {
+    heading: 'What copies on a second machine cost',
+    prose:
+      'Messages are at QoS 0, and on no disk, but for --acknowledged-share. The processor time of a session that moves has its copies in it.\n' +
+      'Cores are what nodes need to keep up: with time to spare they write sooner, in smaller parts, and take more.',
+    tables,
+  }
+}
