@@ -17,6 +17,8 @@ function defaultNodeId(): string {
   return isNodeId(name) ? name : 'node-0'
 }
 
+export const WORKERS_MAX = 64
+
 /**
  * Every configuration key with its type, bounds, default and meaning. File keys, flags, variables, their help and the
  * type `NodeConfig` follow from it. Units are last in the name.
@@ -46,10 +48,13 @@ export const configSchema = z.strictObject({
         ),
       dataDir: z.string().min(1).default('./grapevine-data').describe('directory of this node alone'),
       workers: z
-        .union([z.int().min(1).max(64), z.literal('auto')], 'expected a number from 1 to 64, or auto')
+        .union(
+          [z.int().min(1).max(WORKERS_MAX), z.literal('auto')],
+          `expected a number from 1 to ${WORKERS_MAX}, or auto`,
+        )
         .default(1)
         .describe(
-          'processes that share the clients of this node, each with a core of its own at best; auto: as many as there are cores',
+          'processes that share the clients of this node, each with a core of its own at best; auto: as many as there are cores, and memory for',
         ),
     })
     .prefault({}),

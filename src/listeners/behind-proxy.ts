@@ -1,29 +1,8 @@
-import { BlockList, isIP, type Server, type Socket } from 'node:net'
+import { BlockList, isIP, type Socket } from 'node:net'
 import { limits } from '../core/limits.ts'
 import type { ListenerComponents } from './listener.ts'
 import { parseProxyHeader, type ProxyHeader } from './proxy-header.ts'
 import { remoteOf, setRemote } from './remote-address.ts'
-
-/** As `afterProxyHeader`, for all connections of a server that is not listening yet. */
-export function takeProxyHeaders(
-  server: Server,
-  proxies: readonly string[],
-  components: Pick<ListenerComponents, 'ended'>,
-): void {
-  if (proxies.length === 0) return
-  const listeners = server.listeners('connection')
-  const serve = (socket: Socket): void => {
-    for (const listener of listeners) listener.call(server, socket)
-  }
-  server.removeAllListeners('connection')
-  server.on(
-    'connection',
-    afterProxyHeader(proxies, components, socket => {
-      if (server.listening) serve(socket)
-      else socket.destroy()
-    }),
-  )
-}
 
 /**
  * Takes a PROXY header from the `proxies` (addresses, or networks as 10.0.0.0/8) before anything else, and then has the connection served:

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net'
 import type { ByteStream } from '../core/ports/byte-stream.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
 import type { Listener, ListenAddress, ListenerComponents } from './listener.ts'
+import { whileFilesLast } from './open-files.ts'
 import { ReadBuffers } from './read-buffers.ts'
 import { SocketStream } from './socket-stream.ts'
 
@@ -24,9 +25,10 @@ export function takeHanded(
     if (isOpen) onConnection(new SocketStream(socket, buffers))
     else socket.destroy()
   })
+  const admit = whileFilesLast(components, serve)
   sockets.onSocket(name, (socket, read) => {
     if (read.length > 0) socket.unshift(read)
-    serve(socket)
+    admit(socket)
   })
   const address = `${host.includes(':') ? `[${host}]` : host}:${port}`
   return {

@@ -1,6 +1,6 @@
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
-import { createServer, type AddressInfo, type Server } from 'node:net'
+import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import {
   createServer as createTlsServer,
   type Server as TlsServer,
@@ -10,7 +10,8 @@ import { OccasionalLog } from '../core/occasional-log.ts'
 import { GrapevineError, systemErrorCode } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import type { ByteStream } from '../core/ports/byte-stream.ts'
-import { takeProxyHeaders } from './behind-proxy.ts'
+import { afterProxyHeader } from './behind-proxy.ts'
+import { whileFilesLast } from './open-files.ts'
 import { remoteOf } from './remote-address.ts'
 import type { Listener, ListenerComponents, ListenerOptions, TlsOptions } from './listener.ts'
 import { ReadBuffers } from './read-buffers.ts'
@@ -91,7 +92,7 @@ async function bind(
 ): Promise<Listener> {
   const { protocol, host, port, connectionsMax, proxies = [], isShared = false } = options
   const { clock, logger, ended } = components
-  takeProxyHeaders(server, proxies, components)
+  screenConnections(server, proxies, components)
   if (connectionsMax !== undefined) {
     server.maxConnections = connectionsMax
     server.on('drop', ({ remoteAddress = '?', remotePort = 0 } = {}) => {
@@ -125,6 +126,17 @@ async function bind(
       return Promise.resolve()
     },
   }
+}
+
+/** What comes before a server that is not listening yet sees a connection. */
+function screenConnections(server: Server, proxies: readonly string[], components: ListenerComponents): void {
+  const listeners = server.listeners('connection')
+  const serve = (socket: Socket): void => {
+    if (!server.listening) socket.destroy()
+    else for (const listener of listeners) listener.call(server, socket)
+  }
+  server.removeAllListeners('connection')
+  server.on('connection', whileFilesLast(components, afterProxyHeader(proxies, components, serve)))
 }
 
 async function bindTls(

@@ -5,9 +5,11 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { limits } from '../core/limits.ts'
 import type { Clock } from '../core/ports/clock.ts'
+import type { ListenerComponents } from '../listeners/listener.ts'
+import { whileFilesLast } from '../listeners/open-files.ts'
 import { parseProxyHeader } from '../listeners/proxy-header.ts'
 import { findClientId } from './client-id.ts'
-import { stopReading } from './socket-handle.ts'
+import { stopReading } from '../listeners/socket-handle.ts'
 
 /** A client’s connection that nobody reads from any more. */
 export interface Arrival {
@@ -18,6 +20,8 @@ export interface Arrival {
   readonly clientId: string | undefined
   readonly read: Buffer
 }
+
+export type DoorPorts = Pick<ListenerComponents, 'clock' | 'ended'>
 
 export interface DoorOptions {
   readonly host: string
@@ -42,10 +46,10 @@ export class Door {
   /** Rejects with the system’s error. */
   static async open(
     options: DoorOptions,
-    clock: Clock,
+    ports: DoorPorts,
     onArrival: (arrival: Arrival) => void,
   ): Promise<Door> {
-    const door = new Door(options, clock, onArrival)
+    const door = new Door(options, ports, onArrival)
     const { host, port } = options
     await new Promise<void>((resolve, reject) => {
       door.#server.once('error', reject)
@@ -57,12 +61,15 @@ export class Door {
     return door
   }
 
-  private constructor(options: DoorOptions, clock: Clock, onArrival: (arrival: Arrival) => void) {
+  private constructor(options: DoorOptions, ports: DoorPorts, onArrival: (arrival: Arrival) => void) {
     this.#options = options
-    this.#clock = clock
+    this.#clock = ports.clock
     this.#onArrival = onArrival
     // A client may have closed its side behind its last packet, which is then still to be served.
-    this.#server = createServer({ noDelay: true, allowHalfOpen: true }, socket => this.#await(socket))
+    this.#server = createServer(
+      { noDelay: true, allowHalfOpen: true },
+      whileFilesLast(ports, socket => this.#await(socket)),
+    )
   }
 
   get address(): AddressInfo {

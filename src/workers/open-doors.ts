@@ -1,8 +1,7 @@
 import type { NodeConfig } from '../config/schema.ts'
-import type { Clock } from '../core/ports/clock.ts'
 import { listenError } from '../listeners/listen.ts'
 import { isHandedOver, listenerOptions } from '../node/wiring/listener-options.ts'
-import { Door, type Arrival } from './door.ts'
+import { Door, type Arrival, type DoorPorts } from './door.ts'
 import { reservePort } from './reserve-port.ts'
 
 export interface Doors {
@@ -17,7 +16,7 @@ export interface Doors {
  */
 export async function openDoors(
   config: NodeConfig,
-  clock: Clock,
+  components: DoorPorts,
   onArrival: (arrival: Arrival) => void,
 ): Promise<Doors> {
   const doors: Door[] = []
@@ -34,7 +33,7 @@ export async function openDoors(
         if (isHandedOver(options)) {
           const door = await Door.open(
             { host, port, name, isBehindProxy: proxies.length > 0 },
-            clock,
+            components,
             onArrival,
           )
           doors.push(door)

@@ -7,11 +7,14 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { NodeConfig } from '../config/schema.ts'
-import { workerCount } from '../config/worker-count.ts'
+import { thisMachine, workerCount } from '../config/worker-count.ts'
+import { EndedConnections } from '../core/ended-connections.ts'
+import { openFilesMax } from '../listeners/open-files.ts'
 import { claimDataDir } from '../node/data-dir.ts'
 import { openWorkersCoordination } from '../node/wiring/node-coordination.ts'
 import { formerWorkers, retireWorkers, type WorkersPorts } from './former-workers.ts'
 import { hostCoordination } from './host-coordination.ts'
+import { checkFit } from './machine-fit.ts'
 import { openDoors } from './open-doors.ts'
 import { startNodeProcesses } from './node-processes.ts'
 import type { NodeEndpoints } from './running-nodes.ts'
@@ -40,6 +43,7 @@ export async function startWorkers(
 ): Promise<WorkersNode> {
   const { node, coordination, sessions } = config
   const count = workerCount(config)
+  checkFit(count, { ...thisMachine(), filesMax: openFilesMax() }, logger)
   const closers: (() => Promise<void>)[] = []
   const closeAll = async (): Promise<void> => {
     for (let close = closers.pop(); close !== undefined; close = closers.pop()) await close()
@@ -60,7 +64,8 @@ export async function startWorkers(
     closers.push(() => rm(directory, { recursive: true, force: true }))
     const siblings = { directory, secret: randomBytes(32).toString('hex') }
     const lines = new WorkerLines(count, clock)
-    const doors = await openDoors(config, clock, arrival => lines.push(arrival))
+    const ended = new EndedConnections(clock, logger)
+    const doors = await openDoors(config, { clock, ended }, arrival => lines.push(arrival))
     closers.push(async () => doors.close())
 
     const ids = Array.from({ length: count }, (_, index) => workerId(node.id, index))

@@ -6,7 +6,7 @@ import type { ChildProcess } from 'node:child_process'
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { Arrival } from './door.ts'
 import type { HandedClient } from './node-protocol.ts'
-import { handleOf, type SocketHandle } from './socket-handle.ts'
+import { handleOf, type SocketHandle } from '../listeners/socket-handle.ts'
 
 /** Clients that wait for a worker to be back: their sessions are on its disk. More are closed, and try again. */
 const WAITING_MAX = 10_000

@@ -10,7 +10,7 @@ export class NodeProcess {
   readonly #watchers = new Set<() => void>()
   #isGone = false
 
-  constructor(dataDir: string, flags: Readonly<Record<string, string>> = {}) {
+  constructor(dataDir: string, flags: Readonly<Record<string, string>> = {}, filesMax?: number) {
     const all = {
       'node.id': 'edge',
       'node.dataDir': dataDir,
@@ -21,11 +21,11 @@ export class NodeProcess {
       'log.format': 'json',
       ...flags,
     }
-    const child = spawn(
-      process.execPath,
-      [grapevine, 'start', ...Object.entries(all).flatMap(([key, value]) => [`--${key}`, value])],
-      { env: cleanEnvironment() },
-    )
+    const args = [grapevine, 'start', ...Object.entries(all).flatMap(([key, value]) => [`--${key}`, value])]
+    const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `
+    const child = spawn('/bin/sh', ['-c', `${limit}exec "$0" "$@"`, process.execPath, ...args], {
+      env: cleanEnvironment(),
+    })
     this.#child = child
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       this.stdout += text

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
+import { createConnection } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -170,6 +172,37 @@ describe('a node with workers', function () {
     await publisher.publishThrough('news', 'again', { qos: 1 })
     for (const client of returned) assert.equal((await client.take('publish')).payload.toString(), 'again')
   })
+
+  it('leaves no client waiting whose connection was on its way to a worker that dies', async () => {
+    await start(2)
+    const workers = processTree(node.pid).slice(1)
+    for (const worker of workers) process.kill(worker, 'SIGSTOP')
+    const waiting = await Promise.all(names(40).map(() => RawClient.open(node.mqttPort, 5)))
+    const outcomes = waiting.map((client, i) =>
+      client.connect({ clientId: `c${i}`, clean: true }).catch(() => client.closed()),
+    )
+    // The door closes this one itself, when it has read what came before.
+    await once(createConnection(node.mqttPort, '127.0.0.1').end(), 'close')
+    for (const worker of workers) process.kill(worker, 'SIGKILL')
+    await assert.doesNotReject(Promise.all(outcomes))
+  })
+
+  for (const workers of [1, 2]) {
+    it(`turns away clients for which it has no files left, and goes on storing for the others, with ${workers}`, async () => {
+      node = await new NodeProcess(dataDir, { 'node.workers': String(workers) }, 200).untilReady()
+      const publisher = await come('publisher')
+      for (const name of names(200 * workers)) await come(name).catch(() => undefined)
+      await node.until(() => /may have 200 files open.*ulimit -n/.test(node.stderr))
+      // So much that the store begins new files.
+      for (let i = 1; i <= 100; i++)
+        await publisher.publishThrough(`large/${i}`, 'x'.repeat(500_000), {
+          qos: 1,
+          retain: true,
+          messageId: i,
+        })
+      assert.equal((await node.ask<NodeStatusView>('/api/v1/status')).ready, true)
+    })
+  }
 
   it('keeps every session and message when it gets more workers, and fewer, and none', async () => {
     node = await new NodeProcess(dataDir).untilReady()

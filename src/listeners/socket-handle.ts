@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net'
 
-/** What Node has below a socket. It is not documented, and the only way to stop reading without losing what has come. */
+/** What Node has below a socket. It is not documented, and the only way to its number, and to stop reading without losing what has come. */
 export interface SocketHandle {
+  readonly fd: number
   reading: boolean
   readStop(): number
   close(): void

@@ -1,0 +1,34 @@
+import { type Machine, WORKER_BYTES_MIN, workersInMemory } from '../config/worker-count.ts'
+import { GrapevineError } from '../core/errors.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import { MORE_FILES } from '../listeners/open-files.ts'
+
+/** Of a worker: for itself and some clients, and for its links with each other one. */
+const OWN_FILES = 128
+const FILES_PER_WORKER = 16
+
+/** Throws CONFIG_INVALID where so many workers cannot run, and warns where they gain nothing. */
+export function checkFit(
+  count: number,
+  machine: Machine & { readonly filesMax: number },
+  logger: Logger,
+): void {
+  const { cores, memoryBytes, filesMax } = machine
+  const mib = (bytes: number): string => `${Math.floor(bytes / 2 ** 20)} MiB`
+  if (count > workersInMemory(machine))
+    throw new GrapevineError(
+      'CONFIG_INVALID',
+      `node.workers: ${count} need ${mib(count * WORKER_BYTES_MIN)} of memory at least, and there are ${mib(memoryBytes)}; set ${workersInMemory(machine)} or auto, or give the node more memory`,
+    )
+  const files = OWN_FILES + count * FILES_PER_WORKER
+  if (files > filesMax)
+    throw new GrapevineError(
+      'CONFIG_INVALID',
+      `node.workers: each of ${count} needs ${files} open files at least, and may have ${filesMax}; set fewer, or ${MORE_FILES}`,
+    )
+  if (count > cores)
+    logger.warn('there are more workers than cores, which makes the node slower; set node.workers to auto', {
+      workers: count,
+      cores,
+    })
+}
