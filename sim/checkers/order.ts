@@ -18,8 +18,9 @@ import {
 /**
  * Invariant 5: of one publisher, topic and QoS, messages reach a session for the first time in the order they were sent. At
  * QoS 0 within one connection only. Shared subscriptions have no order. Exempt, as documented: sessions of which a node says that
- * it has ceased to wait for an old owner (`tailsLate`); what a node that was away owes an owner before the last; and what a publisher
- * sends once it has begun a new session on another node, of which that knows nothing that its old one may still owe.
+ * it has ceased to wait for an old owner (`tailsLate`); what a node that was away owes an owner before the last; a message that was
+ * passed over as expired, when a node that dies at once has it sent again with those behind it; and what a publisher sends
+ * once it has begun a new session on another node, of which that knows nothing that its old one may still owe.
  */
 export const inOrder: Checker = outcome => {
   const { history, tailsLate, offErrorMs, livesEnded } = outcome
@@ -32,9 +33,17 @@ export const inOrder: Checker = outcome => {
   const sessions = sessionsOf(history.connections, livesEnded)
   const byClient = Map.groupBy(history.subscriptions, ({ clientId }) => clientId)
   const seen = new Set<string>()
-  const latest = new Map<string, PublishRecord>()
+  const latest = new Map<string, PublishRecord & { readonly cameMs: number }>()
   const violations: Violation[] = []
-  for (const { clientId, payload, qos, connection, isRetained, atMs } of history.deliveries) {
+  for (const {
+    clientId,
+    payload,
+    qos,
+    connection,
+    isRetained,
+    isDuplicateFlagged,
+    atMs,
+  } of history.deliveries) {
     const publish = publishes.get(payload)
     if (publish === undefined || isRetained || sharers.has(clientId)) continue
     if (atMs >= (tailsLate.get(clientId) ?? Infinity)) continue
@@ -58,6 +67,7 @@ export const inOrder: Checker = outcome => {
     const before = latest.get(stream)
     if (before !== undefined && before.sequence > publish.sequence) {
       if (isOwedByWhoWasAway(publish, clientId, atMs, outcome)) continue
+      if (isDuplicateFlagged && mayHaveExpired(publish, { offErrorMs: 0, endMs: before.cameMs })) continue
       violations.push({
         invariant: 5,
         atMs,
@@ -67,7 +77,7 @@ export const inOrder: Checker = outcome => {
       })
       continue
     }
-    latest.set(stream, publish)
+    latest.set(stream, { ...publish, cameMs: atMs })
   }
   return violations
 }
