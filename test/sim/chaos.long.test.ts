@@ -5,18 +5,20 @@ import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
 const SEEDS = 1000
 
 describe(`${SEEDS} simulated clusters under faults`, () => {
-  for (const [isRoaming, isOperated, hasQueues, copies] of [
+  for (const [isRoaming, isOperated, hasQueues, copies, copiesMin = 1] of [
     [true, false, false, 1],
     [false, false, false, 2],
     [true, false, false, 2],
     [true, true, false, 2],
     [true, false, true, 2],
     [true, true, true, 2],
+    [true, true, false, 2, 2],
   ] as const) {
     const operated = isOperated ? ', while an operator is at work' : ''
     const queues = hasQueues ? ', and others work for durable queues' : ''
     const burning = copies > 1 ? ', and some die for ever with their disks' : ''
-    it(`keep every invariant with clients that ${isRoaming ? 'go from node to node' : 'stay'}${operated}${queues}${burning}`, async function () {
+    const waiting = copiesMin > 1 ? ', and acknowledgements wait for copies' : ''
+    it(`keep every invariant with clients that ${isRoaming ? 'go from node to node' : 'stay'}${operated}${queues}${burning}${waiting}`, async function () {
       this.timeout(0)
       const plan = {
         from: 1,
@@ -27,6 +29,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
         isOperated,
         hasQueues,
         copies,
+        copiesMin,
         isShrinking: false,
         threads: availableParallelism(),
         commit: 'this one',
