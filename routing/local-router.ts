@@ -5,6 +5,7 @@
  * whom the publication was delivered must have on disk, also when the delivery was an earlier one.
  */
 import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../src/core/ids.ts'
+import { forgetOldest } from '../src/core/forget-oldest.ts'
 import { limits } from '../src/core/limits.ts'
 import type {
   LocalDelivery,
@@ -308,11 +309,7 @@ export class LocalRouter {
 
   #rememberShared(key: string): void {
     this.#seenShared.add(key)
-    if (this.#seenShared.size <= limits.seenNumbersMax) return
-    for (const oldest of this.#seenShared) {
-      this.#seenShared.delete(oldest)
-      break
-    }
+    forgetOldest(this.#seenShared, limits.seenNumbersMax)
   }
 }
 

@@ -5,6 +5,7 @@
  * committed what its delivery appended.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import { forgetOldest } from '../../src/core/forget-oldest.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
 import type { PlainPacketReader } from '../../src/core/ports/plain-packet-reader.ts'
@@ -240,11 +241,7 @@ export class ForwardReceiver {
     this.stats.refused++
     untold.push(sequence)
     refused.add(sequence)
-    if (refused.size <= limits.refusalsMax) return
-    for (const oldest of refused) {
-      refused.delete(oldest)
-      break
-    }
+    forgetOldest(refused, limits.refusalsMax)
   }
 
   /** False when the queue to the peer is full; then they are told when it has drained, before anything is accepted. */

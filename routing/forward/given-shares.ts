@@ -5,6 +5,7 @@
  * It gives nothing itself. Invariant: what is noted with a receipt is on disk with it. The oldest are forgotten.
  */
 import type { NodeId } from '../../src/core/ids.ts'
+import { forgetOldest } from '../../src/core/forget-oldest.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { SharedTarget } from '../../src/core/ports/routing.ts'
 import type { SeenJournal } from '../../src/core/ports/seen-journal.ts'
@@ -51,11 +52,7 @@ export class GivenShares {
     const shares = this.#shares.get(name) ?? []
     const others = shares.filter(({ target }) => !isSame(target, share.target))
     this.#shares.set(name, [...others, share])
-    if (this.#shares.size <= limits.seenIdsKeptMax) return
-    for (const oldest of this.#shares.keys()) {
-      this.#shares.delete(oldest)
-      break
-    }
+    forgetOldest(this.#shares, limits.seenIdsKeptMax)
   }
 }
 

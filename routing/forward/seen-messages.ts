@@ -8,6 +8,7 @@
  * that, and the incarnation heard least recently beyond `seenIncarnationsMax`. Invariant: it never names an id it was not told of.
  */
 import type { Incarnation } from '../../src/core/ids.ts'
+import { forgetOldest } from '../../src/core/forget-oldest.ts'
 import { limits } from '../../src/core/limits.ts'
 import { RESERVED_FROM, type MessageId } from '../../src/core/publication.ts'
 
@@ -144,11 +145,7 @@ class SeenNumbers {
   #addOutOfOrder(number: number): void {
     const numbers = (this.#outOfOrder ??= new Set())
     numbers.add(number)
-    if (numbers.size <= limits.seenNumbersMax) return
-    for (const oldest of numbers) {
-      numbers.delete(oldest)
-      break
-    }
+    forgetOldest(numbers, limits.seenNumbersMax)
   }
 
   #grow(): void {

@@ -33,8 +33,10 @@ export class PayloadCache {
     if (payload.length > this.#bytesMax) return
     this.#cached.set(topic, { stamp, payload })
     this.#byteCount += payload.length
+    if (this.#byteCount <= this.#bytesMax) return
+    // Many at a time, as in `forgetOldest`.
     for (const oldest of this.#cached.keys()) {
-      if (this.#byteCount <= this.#bytesMax) return
+      if (oldest === topic || this.#byteCount <= this.#bytesMax * 0.99) return
       this.delete(oldest)
     }
   }

@@ -1,3 +1,4 @@
+import { forgetOldest } from '../../core/forget-oldest.ts'
 import { limits } from '../../core/limits.ts'
 import type { MessageId } from '../../core/publication.ts'
 
@@ -11,11 +12,7 @@ export class HadIds {
 
   add(id: MessageId): void {
     this.#keys.add(keyOf(id))
-    if (this.#keys.size <= limits.queueIdsMax) return
-    for (const oldest of this.#keys) {
-      this.#keys.delete(oldest)
-      break
-    }
+    forgetOldest(this.#keys, limits.queueIdsMax)
   }
 }
 

@@ -1,3 +1,4 @@
+import { forgetOldest } from '../../core/forget-oldest.ts'
 import { limits } from '../../core/limits.ts'
 import type { WorkName } from '../../core/ports/queues.ts'
 
@@ -9,11 +10,7 @@ export class OwedAnswers {
   add(queue: string, { queueId, position }: WorkName, atMs: number): void {
     const owed = this.#byQueue.get(queue) ?? new Map<string, WorkName & { readonly atMs: number }>()
     this.#byQueue.set(queue, owed.set(keyOf(queueId, position), { queueId, position, atMs }))
-    if (owed.size <= limits.queueIdsMax) return
-    for (const oldest of owed.keys()) {
-      owed.delete(oldest)
-      break
-    }
+    forgetOldest(owed, limits.queueIdsMax)
   }
 
   confirmed(queue: string, queueId: string, positions: readonly number[]): void {

@@ -313,8 +313,11 @@ export class RetainedMessages implements RetainedReplica {
     this.#set(entry)
     if (!isDeletion(entry)) this.#payloads.changed(entry)
     if (this.#deleted.size <= limits.retainedDeletionsMax) return
-    const [oldest] = this.#deleted.topics()
-    if (oldest !== undefined) this.#forget(oldest)
+    // Many at a time, as in `forgetOldest`.
+    for (const oldest of this.#deleted.topics()) {
+      if (this.#deleted.size <= limits.retainedDeletionsMax * 0.999) return
+      this.#forget(oldest)
+    }
   }
 
   #set(entry: RetainedEntry): void {

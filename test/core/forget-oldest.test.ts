@@ -1,0 +1,12 @@
+import assert from 'node:assert/strict'
+import { forgetOldest } from '../../src/core/forget-oldest.ts'
+
+describe('forgetOldest', () => {
+  it('always has the newest, and never a 64th more', () => {
+    const numbers = new Set<number>()
+    for (let number = 0; number < 2000; number++) {
+      forgetOldest(numbers.add(number), 640)
+      assert.ok(numbers.has(Math.max(0, number - 639)) && numbers.size <= 650)
+    }
+  })
+})
