@@ -32,6 +32,7 @@ export class CopyKeeper {
   readonly #links = new Map<NodeId, PeerAddress>()
   /** Owners whose copy cannot be opened, and why, as the operator knows. */
   readonly #refused = new Map<NodeId, string>()
+  #isClosed = false
 
   constructor(context: CopyKeeperContext, options: KeptCopyOptions) {
     this.#context = context
@@ -66,6 +67,8 @@ export class CopyKeeper {
 
   /** From an owner. False: no owner says this now. */
   take(owner: PeerAddress, frame: CopyFrame): boolean {
+    // Links outlast the copies of a node that stops.
+    if (this.#isClosed) return true
     const heardMs = this.#context.clock.now()
     this.#heardMs.set(owner.nodeId, heardMs)
     if (frame.type === 'beat') {
@@ -91,8 +94,12 @@ export class CopyKeeper {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true
     this.#links.clear()
-    for (const copy of this.#open.values()) await copy.store.close()
+    for (const copy of this.#open.values()) {
+      copy.unlinked()
+      await copy.store.close()
+    }
   }
 
   async #openFor(owner: PeerAddress): Promise<void> {
@@ -125,6 +132,10 @@ export class CopyKeeper {
   async #openCopy(nodeId: NodeId): Promise<KeptCopy> {
     const store = await this.#context.places.open(nodeId)
     const copy = await KeptCopy.open(store, this.#options)
+    if (this.#isClosed) {
+      await store.close()
+      return copy
+    }
     store.onFailed(error => {
       this.#context.logger.warn('the copy of another node cannot be written any more', {
         of: nodeId,

@@ -121,6 +121,15 @@ describe('A copy of a node’s store', function () {
     })
   }
 
+  it('neither takes nor confirms what comes while its keeper stops', async () => {
+    const lab = await levelLab()
+    lab.closeFollower()
+    const sequence = lab.put('session/a/0', 'x')
+    await lab.advance(100)
+    assert.ok(lab.committed < sequence)
+    assert.deepEqual([lab.copyOf('session/a/0'), lab.disconnects], [undefined, []])
+  })
+
   it('takes nothing of a group that is older than what it has', async () => {
     const lab = await levelLab()
     const older = lab.put('session/a/0', 'old')

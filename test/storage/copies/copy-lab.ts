@@ -48,7 +48,7 @@ export class CopyLab {
   readonly ownerDisk: CrashDisk
   readonly followerDisk: CrashDisk
   #owner!: Owner
-  #follower!: Life
+  #follower!: Life & { readonly copying: LocalStoreCopying }
   #lives = 0
   #machineRun = 1
   /** What the ledger says. */
@@ -158,6 +158,11 @@ export class CopyLab {
     this.#follower.transport.setMembers([])
   }
 
+  /** It begins to stop; its links end last. */
+  closeFollower(): void {
+    void this.#follower.copying.close()
+  }
+
   async restartOwner(): Promise<void> {
     this.#end(this.#owner, this.ownerDisk)
     this.#startOwner()
@@ -261,7 +266,7 @@ export class CopyLab {
       { store, places, transport, clock, logger },
       { ...this.#options, machineRun: String(this.#machineRun) },
     )
-    this.#follower = life
+    this.#follower = { ...life, copying }
     let isRestored = false
     void copying.restore().then(() => (isRestored = true))
     while (!isRestored) await this.advance(10)
