@@ -1,0 +1,66 @@
+import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import mqtt, { type IConnackPacket, type MqttClient } from 'mqtt'
+import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
+import { BrokerProcess } from './broker-process.ts'
+
+interface Boot {
+  readonly zone?: string
+  readonly copiesMin?: number
+  readonly heapMib?: number
+}
+
+/** Within `describe`: an etcd for each test, and brokers in processes of their own that join it. */
+export function burningCluster() {
+  let etcd: PrivateEtcd
+  let directory: string
+  const brokers = new Map<string, BrokerProcess>()
+  const clients: MqttClient[] = []
+
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'grapevine-burnt-'))
+    etcd = await startPrivateEtcd()
+  })
+
+  afterEach(async () => {
+    for (const client of clients.splice(0)) client.end(true)
+    await Promise.all(Array.from(brokers.values(), broker => broker.kill()))
+    await etcd.close()
+    await rm(directory, { recursive: true, force: true })
+  })
+
+  async function boot(id: string, { zone, copiesMin, heapMib }: Boot = {}): Promise<void> {
+    const home = join(directory, id)
+    await mkdir(home, { recursive: true })
+    const coordination = {
+      ...{ store: 'etcd', etcd: { endpoints: [etcd.url] } },
+      ...{ leaseTtlMs: 3000, renewIntervalMs: 500, leaseMarginMs: 500 },
+    }
+    const node = { id, zone, cluster: 'burnt', dataDir: join(home, 'data') }
+    const heap = heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`]
+    brokers.set(id, await BrokerProcess.start(home, { node, coordination, sessions: { copiesMin } }, heap))
+  }
+
+  function connect(id: string, options: { clientId: string; clean: boolean }): MqttClient {
+    const port = brokers.get(id)?.port ?? 0
+    const client = mqtt.connect(`mqtt://127.0.0.1:${port}`, {
+      ...{ ...options, protocolVersion: 5, reconnectPeriod: 200, reconnectOnConnackError: true },
+      properties: { sessionExpiryInterval: 3600 },
+    })
+    client.on('error', () => undefined)
+    clients.push(client)
+    return client
+  }
+
+  async function burn(id: string): Promise<void> {
+    await brokers.get(id)?.kill()
+    await rm(join(directory, id), { recursive: true, force: true })
+  }
+
+  return { brokers, boot, burn, connect }
+}
+
+export function connected(client: MqttClient): Promise<IConnackPacket> {
+  return new Promise(resolve => client.once('connect', resolve))
+}

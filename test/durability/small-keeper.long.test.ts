@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict'
+import { setTimeout as pause } from 'node:timers/promises'
+import { burningCluster, connected } from './burning-cluster.ts'
+
+describe('A broker that dies for ever, with its disk', function () {
+  this.timeout(120_000)
+  const { brokers, boot, burn, connect } = burningCluster()
+
+  it('takes nothing from the clients of a keeper that has no memory for its sessions, which wait until that has more', async () => {
+    await Promise.all([boot('a'), boot('b', { heapMib: 128 })])
+    // Filters of 40 KB, 120 MB in all.
+    for (let i = 0; i < 300; i++) {
+      const client = connect('a', { clientId: `large-${i}`, clean: true })
+      await connected(client)
+      await client.subscribeAsync(Array.from({ length: 10 }, (_, j) => `${i}/${j}/`.padEnd(40_000, 'x')))
+      await client.endAsync()
+    }
+    while ((await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) !== 1) await pause(50)
+    const own = connect('b', { clientId: 'own', clean: true })
+    await connected(own)
+    await burn('a')
+    const keeper = brokers.get('b')!
+    while (keeper.isRunning && !keeper.output.includes('do not fit into the heap')) await pause(50)
+    assert.ok(keeper.isRunning, keeper.output)
+    await own.subscribeAsync('t', { qos: 1 })
+    await own.publishAsync('t', 'goes on', { qos: 1 })
+    assert.doesNotMatch(keeper.output, /keeps nothing new/)
+    await keeper.stop()
+    await boot('b')
+    const { sessionPresent } = await connected(connect('b', { clientId: 'large-299', clean: false }))
+    assert.equal(sessionPresent, true)
+  })
+})
