@@ -347,10 +347,14 @@ export class SessionClaims {
     owned: OwnedRecord,
   ): Promise<ClaimAnswer> {
     const { token } = owned
+    const { generation } = this.#context.presence
     const isExpiryKept = this.#changeExpiry(clientId, owned, expiryIntervalSeconds)
     const isWillKept = await this.setWill(clientId, token, will)
     const isKept = (await isExpiryKept) && isWillKept
     if (!isKept || this.#owned.get(clientId) !== owned) return this.#refused('unavailable')
+    // The lease was lost meanwhile: the leader may have published this will.
+    if (will !== undefined && this.#context.presence.generation !== generation)
+      return this.#refused('suspended')
     return { status: 'claimed', token, resumableToken: token, isTransferred: false }
   }
 

@@ -1512,6 +1512,37 @@ describe('A session that moves between nodes', function () {
     assert.deepEqual([presentOf(again), textsOf(watch)], [true, []])
   })
 
+  describe('whose client waits for CONNACK while its node is taken for dead', () => {
+    const will = { topic: 'will/x', payload: Buffer.from('gone'), qos: 1 as const, retain: false }
+    const answerOf = (client: MemoryClient): unknown => client.of('connack')[0]?.reasonCode
+
+    beforeEach(async () => void (await subscriber(a)))
+
+    async function assertRefusedOnce(client: MemoryClient): Promise<void> {
+      await cluster.advance(5000)
+      assert.equal(answerOf(client), 0x88)
+      const again = a.dial('x', { will })
+      await cluster.advance(5000)
+      assert.deepEqual([answerOf(again), presentOf(again)], [0, true])
+    }
+
+    it('is not served with a will that has been published', async () => {
+      const { held } = a.broker.sessions
+      const client = a.dial('x', { will })
+      while (held.get('x')?.will === undefined) await cluster.advance(0.25)
+      held.willPublished('x')
+      await assertRefusedOnce(client)
+    })
+
+    it('is not served with a will that was written under a lease which is lost', async () => {
+      a.store.answerDelayMs = 500
+      const client = a.dial('x', { will })
+      await cluster.advance(100)
+      a.presence.generation++
+      await assertRefusedOnce(client)
+    })
+  })
+
   describe('and has had a will', () => {
     const id = { incarnation: 3, number: RESERVED_FROM + 1 }
     /** As the owner of the will, or who acts for it. */

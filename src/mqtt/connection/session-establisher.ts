@@ -211,7 +211,9 @@ export class SessionEstablisher {
     const { connection, version, clientId } = request
     const { options, ownership, logger } = this.#services
     const isGone = connection.state === 'closed'
-    if (isGone || !ownership.mayAcknowledge()) {
+    // By the leader, who took this node for dead meanwhile.
+    const isWillPublished = request.will !== undefined && session.will === undefined
+    if (isGone || isWillPublished || !ownership.mayAcknowledge()) {
       if (!isGone) {
         session.keepWill(undefined) // it was not accepted
         this.#refuse(request, 'suspended')
