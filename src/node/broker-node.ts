@@ -234,7 +234,7 @@ export class BrokerNode implements NodeStatusSource {
     const { copying, standIns } = ports
     if (copying !== undefined)
       this.#copies = new NodeCopies(
-        { clock, timeline, copying, standIns, coordinator },
+        { clock, logger, timeline, copying, standIns, coordinator },
         { nodeId: options.nodeId, ...placeOf(options) },
       )
     this.control = this.#makeControl()

@@ -3,12 +3,15 @@ import { pause } from '../core/backoff.ts'
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import type { CopyLedger } from '../core/ports/copy-ledger.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { Logger } from '../core/ports/logger.ts'
 import { machineOf, type Member, type MemberCopy } from '../core/ports/membership.ts'
 import type { StandIns, StoreCopying } from '../core/ports/store-copying.ts'
+import { FailedKeepers } from './failed-keepers.ts'
 import { isBetterKeeper, keeperOf, type Placed } from './keeper-choice.ts'
 
 interface NodeCopiesPorts {
   readonly clock: Clock
+  readonly logger: Logger
   readonly timeline: { now(): number }
   readonly copying: StoreCopying
   /** Absent: a node that stands in itself goes on for nobody else. */
@@ -18,6 +21,8 @@ interface NodeCopiesPorts {
 
 /** A keeper that is away for longer is replaced: a restart is shorter. At once, where acknowledgements wait or somebody stands in for it. */
 const KEEPER_AWAY_MS = 60_000
+/** Where acknowledgements wait, a keeper that is there and gets nowhere is given so long; else as long as one that is away. */
+const KEEPER_AWAITED_MS = 15_000
 /** For so long another one should be the keeper, before the copy moves: it is all sent again. */
 const MOVE_MS = 600_000
 const LOOK_MS = 5000
@@ -27,6 +32,7 @@ const RETIRE_AGAIN_MS = 500
 export class NodeCopies {
   readonly #ports: NodeCopiesPorts
   readonly #self: Placed
+  readonly #failed: FailedKeepers
   #members: readonly Member[] = []
   #keeper: NodeId | undefined
   #keeperSeenMs = 0
@@ -41,6 +47,8 @@ export class NodeCopies {
   constructor(ports: NodeCopiesPorts, self: Placed) {
     this.#ports = ports
     this.#self = self
+    const patienceMs = ports.copying.isRequired ? KEEPER_AWAITED_MS : KEEPER_AWAY_MS
+    this.#failed = new FailedKeepers(ports.clock, patienceMs / LOOK_MS)
   }
 
   /** Once the node is registered, and before links come up. Rejects with COORDINATION_UNAVAILABLE. */
@@ -57,7 +65,7 @@ export class NodeCopies {
       this.#keeperSeenMs = this.#keeperRightMs = clock.now()
       copying.copyTo(this.#keeper)
       this.#looks = clock.repeat(LOOK_MS, () => {
-        this.#choose()
+        this.#choose(this.#hasKeeperFailed(ledger))
         this.#tell()
       })
     } else await leaveOut(ledger)
@@ -127,14 +135,32 @@ export class NodeCopies {
     this.#ports.coordinator.presence.describe({ copy: status })
   }
 
-  #choose(): void {
+  #hasKeeperFailed({ possible }: CopyLedger): boolean {
+    const { copying, logger } = this.#ports
+    const keeper = this.#members.find(({ nodeId }) => nodeId === this.#keeper)
+    if (
+      keeper === undefined ||
+      (copying.isInSync && possible.some(({ nodeId }) => nodeId === keeper.nodeId))
+    ) {
+      this.#failed.reset()
+      return false
+    }
+    if (!this.#failed.noteBehind(keeper, copying.rowsCompared)) return false
+    logger.warn('the copy of this node gets nowhere; another machine is asked to keep it, if there is one', {
+      at: keeper.nodeId,
+    })
+    return true
+  }
+
+  #choose(hasFailed = false): void {
     const { clock, copying } = this.#ports
-    const candidates = this.#members.filter(
+    const able = this.#members.filter(
       member =>
         member.standIn === undefined &&
         machineOf(member) !== machineOf(this.#self) &&
         !copying.isUnable(member.nodeId),
     )
+    const candidates = this.#failed.without(able)
     const next = keeperOf(this.#self, candidates)
     const present = candidates.find(({ nodeId }) => nodeId === this.#keeper)
     const nowMs = clock.now()
@@ -144,11 +170,12 @@ export class NodeCopies {
       ({ nodeId, standIn }) => nodeId === this.#keeper && standIn !== undefined,
     )
     const isWaitedFor = !copying.isRequired && nowMs - this.#keeperSeenMs < KEEPER_AWAY_MS
-    const mayStay = !isGone && (present !== undefined || isWaitedFor)
+    const mayStay = !isGone && !hasFailed && (present !== undefined || isWaitedFor)
     const isUrgent = next !== undefined && present !== undefined && isBetterKeeper(this.#self, next, present)
     const isDue = isUrgent || nowMs - this.#keeperRightMs >= MOVE_MS
     if (this.#keeper !== undefined && mayStay && !isDue) return
     this.#keeper = next?.nodeId
+    this.#failed.reset()
     this.#keeperSeenMs = this.#keeperRightMs = nowMs
     copying.copyTo(this.#keeper)
   }

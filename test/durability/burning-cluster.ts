@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt, { type IConnackPacket, type MqttClient } from 'mqtt'
@@ -58,7 +58,12 @@ export function burningCluster() {
     await rm(join(directory, id), { recursive: true, force: true })
   }
 
-  return { brokers, boot, burn, connect }
+  /** A file stands where `keeper` would make the copy of `owner`. */
+  async function blockCopy(keeper: string, owner: string): Promise<void> {
+    await writeFile(join(directory, keeper, 'data', 'copies', owner), '')
+  }
+
+  return { brokers, boot, burn, connect, blockCopy }
 }
 
 export function connected(client: MqttClient): Promise<IConnackPacket> {

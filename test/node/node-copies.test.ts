@@ -5,6 +5,7 @@ import type { Member } from '../../src/core/ports/membership.ts'
 import type { StoreCopying } from '../../src/core/ports/store-copying.ts'
 import { NodeCopies } from '../../src/node/node-copies.ts'
 import { SimCluster, SimDisk, type SimNode } from '../coordination/support/sim-cluster.ts'
+import { silentLogger as logger } from '../support/silent-logger.ts'
 
 const MINUTE_MS = 60_000
 
@@ -13,6 +14,7 @@ class SteeredCopying implements StoreCopying {
   readonly isCopied = true
   readonly isRequired = false
   isInSync = false
+  rowsCompared = 0
   keeper: NodeId | undefined
   ledger: CopyLedger | undefined
 
@@ -55,7 +57,7 @@ describe('The copy of a node', () => {
     for (const { coordinator } of [a, b]) await cluster.settled(coordinator.ownership.verifyStored([]))
     copying = new SteeredCopying()
     const { clock } = cluster
-    const ports = { clock, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
+    const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
     copies = new NodeCopies(ports, { nodeId: 'b', zone: 'east' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
   })
@@ -116,10 +118,11 @@ describe('The copy of a node', () => {
   it('goes to the next member once that has been there for long, so that each has one to keep', async () => {
     meet(member('a'))
     assert.equal(copying.keeper, 'a')
+    copying.setLevel(true)
     meet(member('a'), member('c'))
     await cluster.advance(5 * MINUTE_MS)
     assert.equal(copying.keeper, 'a')
-    await cluster.advance(10 * MINUTE_MS)
+    await cluster.advance(5.5 * MINUTE_MS)
     assert.equal(copying.keeper, 'c')
   })
 
@@ -135,5 +138,41 @@ describe('The copy of a node', () => {
     assert.equal(copying.keeper, 'c.w1')
     meet(member('c', { machine: 'c' }), second)
     assert.equal(copying.keeper, 'c')
+  })
+
+  it('leaves a member at which it gets nowhere, though that is in the better zone, and tries it again later', async () => {
+    meet(member('a'), member('c', { zone: 'west' }))
+    await cluster.advance(MINUTE_MS / 2)
+    assert.equal(copying.keeper, 'c')
+    await cluster.advance(MINUTE_MS)
+    assert.equal(copying.keeper, 'a')
+    copying.setLevel(true)
+    await cluster.advance(9 * MINUTE_MS)
+    assert.equal(copying.keeper, 'a')
+    await cluster.advance(MINUTE_MS)
+    assert.deepEqual([copying.keeper, copies.status], ['c', { at: 'a' }])
+    await cluster.advance(MINUTE_MS)
+    assert.equal(copying.keeper, 'a')
+  })
+
+  it('stays while a long comparison gets on, and not while one begins again and again', async () => {
+    meet(member('a'), member('c'))
+    for (const rows of [1000, 2000, 3000, 4000, 5000, 1000]) {
+      copying.rowsCompared = rows
+      await cluster.advance(MINUTE_MS / 2)
+      assert.equal(copying.keeper, 'c')
+    }
+    copying.rowsCompared = 2000
+    await cluster.advance(MINUTE_MS / 2)
+    assert.equal(copying.keeper, 'a')
+  })
+
+  it('is offered to each member in turn while it gets nowhere at any', async () => {
+    meet(member('a'), member('c'))
+    await cluster.advance(MINUTE_MS / 2)
+    for (const keeper of ['c', 'a', 'c', 'a']) {
+      assert.equal(copying.keeper, keeper)
+      await cluster.advance(MINUTE_MS)
+    }
   })
 })

@@ -24,6 +24,8 @@ export interface StoreCopying {
   readonly isRequired: boolean
   /** Whether a copy counts that has all which was acknowledged. */
   readonly isInSync: boolean
+  /** How far the comparison with who is to keep a copy has come; 0 when none is under way. */
+  readonly rowsCompared: number
   /** Opens what is kept of others. Before links come up. */
   restore(): Promise<void>
   /** From now on nothing counts as committed that a copy lacks which the ledger may name. Once, before links come up. */

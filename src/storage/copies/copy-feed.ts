@@ -40,6 +40,8 @@ const INDEX_ROWS = 2000
  */
 export class CopyFeed {
   readonly nodeId: NodeId
+  /** Of the comparison under way, those that the copy has answered for. */
+  rowsCompared = 0
   readonly #context: FeedContext
   #phase: 'down' | 'asking' | 'comparing' | 'level' = 'down'
   /** Every group above `#since` that the copy has not confirmed. */
@@ -109,6 +111,7 @@ export class CopyFeed {
     }
     this.#confirm(state.number)
     this.#phase = 'level'
+    this.rowsCompared = 0
     this.#pump()
     this.#context.onConfirmed(this.nodeId, state)
   }
@@ -122,6 +125,7 @@ export class CopyFeed {
 
   #begin(phase: 'down' | 'asking' | 'comparing'): void {
     this.#round++
+    this.rowsCompared = 0
     this.#phase = phase
     this.#levelAt = undefined
     this.onNeed([])
@@ -193,6 +197,7 @@ export class CopyFeed {
     if (!(await this.#send(round, encodeIndex(rows, hasMore)))) return false
     const keys = await heard
     if (this.#round !== round) return false
+    this.rowsCompared += rows.length
     const values = await store.own.getMany(keys)
     const operations = keys.map((key, i): StoreOperation => {
       const value = values[i]

@@ -66,6 +66,10 @@ export class LocalStoreCopying implements StoreCopying {
     return this.#own?.isInSync === true
   }
 
+  get rowsCompared(): number {
+    return this.#own?.rowsCompared ?? 0
+  }
+
   restore(): Promise<void> {
     return this.#keeper.restore()
   }

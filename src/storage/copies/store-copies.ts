@@ -87,6 +87,10 @@ export class StoreCopies implements CopyTarget {
     )
   }
 
+  get rowsCompared(): number {
+    return this.#feeds.get(this.#follower ?? '')?.rowsCompared ?? 0
+  }
+
   /** Names the node that is to keep a copy. */
   follow(nodeId: NodeId | undefined): void {
     if (nodeId === this.#follower) return

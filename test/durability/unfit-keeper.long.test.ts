@@ -4,7 +4,7 @@ import { burningCluster, connected } from './burning-cluster.ts'
 
 describe('A broker that dies for ever, with its disk', function () {
   this.timeout(120_000)
-  const { brokers, boot, burn, connect } = burningCluster()
+  const { brokers, boot, burn, connect, blockCopy } = burningCluster()
 
   it('takes nothing from the clients of a keeper that has no memory for its sessions, which wait until that has more', async () => {
     await Promise.all([boot('a'), boot('b', { heapMib: 128 })])
@@ -28,6 +28,19 @@ describe('A broker that dies for ever, with its disk', function () {
     await keeper.stop()
     await boot('b')
     const { sessionPresent } = await connected(connect('b', { clientId: 'large-299', clean: false }))
+    assert.equal(sessionPresent, true)
+  })
+
+  it('has its sessions at a third machine when the disk of its keeper takes no copy', async () => {
+    await Promise.all([boot('b'), boot('c')])
+    await blockCopy('b', 'a')
+    await boot('a', { copiesMin: 2 })
+    const client = connect('a', { clientId: 'keeps', clean: true })
+    await connected(client)
+    assert.match(brokers.get('a')!.output, /gets nowhere/)
+    await burn('a')
+    client.end(true)
+    const { sessionPresent } = await connected(connect('b', { clientId: 'keeps', clean: false }))
     assert.equal(sessionPresent, true)
   })
 })
