@@ -105,16 +105,17 @@ export class Succession {
     const life = last && decodeIncarnation(last, epoch.current)
     const isBeginning = last !== undefined && this.#isBeginning(nodeId, last.modRevision)
     if (record.disks.includes(copy.disk)) return life?.isRetired !== true
+    const awayMs = last !== undefined && record.leftAt === last.modRevision ? Infinity : silentMs
     // The name alone tells: who keeps it may have another one by now.
     const isNamed = record.copies.some(({ name }) => name === copy.name)
-    if (!isNamed || record.epoch !== epoch.current || silentMs < standInAfterMs || isBeginning) return false
+    if (!isNamed || record.epoch !== epoch.current || awayMs < standInAfterMs || isBeginning) return false
     if (last === undefined || life === undefined || life.isRetired || !life.mindsCopies) return false
     if (life.hasMoved && silentMs < MOVED_RETURN_MS) return false
     // It takes a moment to find out, for which this need not wait.
     this.#context.mayTakeFrom(nodeId, life.incarnation)
     // Who signs off relies on nobody any more.
     const { entry: relied } = await store.get(keys.relies(nodeId, life.incarnation))
-    if (silentMs < returnMs && (relied === undefined || (await isThere))) return false
+    if (awayMs < returnMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, life.incarnation)) return false
     return this.#write(copy, { entry, record }, { entry: last, life })
   }

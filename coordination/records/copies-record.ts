@@ -18,6 +18,8 @@ export interface CopiesRecord {
   readonly standIn?: NodeId | undefined
   /** Each has all that was acknowledged. */
   readonly copies: readonly NamedCopy[]
+  /** While its incarnation key is at this revision, the node asks a copy to go on, and is not waited for. */
+  readonly leftAt?: number
 }
 
 export function encodeCopies(record: CopiesRecord): Uint8Array {
@@ -26,7 +28,7 @@ export function encodeCopies(record: CopiesRecord): Uint8Array {
 
 /** Undefined when the value is no such record. */
 export function decodeCopies({ value }: Pick<CoordinationEntry, 'value'>): CopiesRecord | undefined {
-  const { nonce, epoch, generation, disks, standIn, copies } = parseRecord(value) ?? {}
+  const { nonce, epoch, generation, disks, standIn, copies, leftAt } = parseRecord(value) ?? {}
   if (typeof nonce !== 'string' || !Array.isArray(disks) || !disks.every(disk => typeof disk === 'string'))
     return undefined
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(generation)) return undefined
@@ -34,6 +36,7 @@ export function decodeCopies({ value }: Pick<CoordinationEntry, 'value'>): Copie
   return {
     ...{ nonce, epoch: epoch as number, generation: generation as number, disks, copies },
     ...(typeof standIn === 'string' ? { standIn } : {}),
+    ...(typeof leftAt === 'number' ? { leftAt } : {}),
   }
 }
 

@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from 'node:crypto'
-import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
@@ -15,6 +15,8 @@ export interface DataDirIdentity {
 const MARKER_FILE = 'grapevine.json'
 /** Has the name under which the node joined last, when it is not its own. */
 const NAME_FILE = 'joined-as'
+/** Names the run of the machine while the store is open, and may have acknowledged what is not yet on the disk. */
+const RUN_FILE = 'machine-run'
 const FORMAT = 1
 
 /** The content of a directory's marker; undefined when it has none. Throws DATA_DIR_FOREIGN when it cannot be read. */
@@ -102,21 +104,43 @@ export async function dataDirId(dir: string): Promise<string> {
 
 /** Under which name the node whose directory it is joined last. Throws DATA_DIR_UNWRITABLE. */
 export async function lastNameOf(dir: string, nodeId: NodeId): Promise<NodeId> {
+  return (await readNote(dir, NAME_FILE)) ?? nodeId
+}
+
+/** Once the node is a member: what is in the directory is of that name from then on. Throws DATA_DIR_UNWRITABLE. */
+export function noteNameOf(dir: string, nodeId: NodeId, name: NodeId): Promise<void> {
+  return writeNote(dir, NAME_FILE, name === nodeId ? undefined : name)
+}
+
+/** Whether the store was left open in another run of the machine than this one, as by a power cut. Throws DATA_DIR_UNWRITABLE. */
+export async function wasLeftOpen(dir: string, run: string | undefined): Promise<boolean> {
+  return ((await readNote(dir, RUN_FILE)) ?? run) !== run
+}
+
+/** `run`: undefined when a power cut can take nothing from the store. Throws DATA_DIR_UNWRITABLE. */
+export function noteOpenIn(dir: string, run: string | undefined): Promise<void> {
+  return writeNote(dir, RUN_FILE, run)
+}
+
+async function readNote(dir: string, name: string): Promise<string | undefined> {
   try {
-    return (await readFile(join(dir, NAME_FILE), 'utf8')).trim() || nodeId
+    return (await readFile(join(dir, name), 'utf8')).trim() || undefined
   } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return nodeId
+    if (systemErrorCode(error) === 'ENOENT') return undefined
     throw unusable(dir, error)
   }
 }
 
-/** Once the node is a member: what is in the directory is of that name from then on. Throws DATA_DIR_UNWRITABLE. */
-export async function noteNameOf(dir: string, nodeId: NodeId, name: NodeId): Promise<void> {
-  const file = join(dir, NAME_FILE)
+/** So that it survives a power cut. Undefined deletes it. */
+async function writeNote(dir: string, name: string, text: string | undefined): Promise<void> {
+  const file = join(dir, name)
   try {
-    if (name === nodeId) return await rm(file, { force: true })
-    await writeFile(`${file}.new`, `${name}\n`)
+    if (text === undefined) return await rm(file, { force: true })
+    await writeFile(`${file}.new`, `${text}\n`, { flush: true })
     await rename(`${file}.new`, file)
+    if (process.platform === 'win32') return
+    const folder = await open(dir)
+    await folder.sync().finally(() => folder.close())
   } catch (error) {
     throw unusable(dir, error)
   }

@@ -1,10 +1,9 @@
-import { randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 
-/** Another text after each start of the machine; where nobody can tell, after each start of the process. */
-export async function machineRun(): Promise<string> {
+/** Another text after each start of the machine; undefined where the system does not tell. */
+export async function machineRun(): Promise<string | undefined> {
   return readFile('/proc/sys/kernel/random/boot_id', 'utf8').then(
     text => text.trim(),
-    () => randomUUID(),
+    () => undefined,
   )
 }

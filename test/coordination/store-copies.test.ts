@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { leaveToCopy } from '../../coordination/copies/leave-to-copy.ts'
 import { decodeCopies } from '../../coordination/records/copies-record.ts'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { CopyLedger } from '../../src/core/ports/copy-ledger.ts'
 import type { HeldCopy } from '../../src/core/ports/store-copying.ts'
@@ -109,6 +112,43 @@ describe('The record of copies', () => {
     await cluster.settled(again.join())
     await cluster.advance(GONE_MS)
     assert.deepEqual(standsInFor, [])
+  })
+
+  describe('of a node that is back from a power cut', () => {
+    /** Resolves with the process that has asked. */
+    async function comeBack(): Promise<SimNode> {
+      await a.kill()
+      const again = cluster.create('a', diskOfA)
+      const { store, clock, logger } = again
+      const context = {
+        store,
+        clock,
+        logger,
+        random: new SeededRandom(1),
+        keys: new CoordinationKeys('test'),
+      }
+      await cluster.settled(leaveToCopy(context, { nodeId: 'a', disk: 'disk of a', patienceMs: GONE_MS }))
+      return again
+    }
+
+    it('has the keeper go on, however long that would wait for the node', async () => {
+      held = [{ ...HELD, heardMs: Infinity }]
+      const again = await comeBack()
+      assert.deepEqual(standsInFor, ['a'])
+      assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), true)
+    })
+
+    it('leaves the node its disk when the keeper lost its power too, and waits for its next life as ever', async () => {
+      held = [{ ...HELD, name: 'copy-1 after a power cut' }]
+      const again = await comeBack()
+      assert.match(again.logger.lines.join('\n'), /may lack what was written last/)
+      assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), false)
+      await cluster.settled(again.join())
+      held = [{ ...HELD, heardMs: Infinity }]
+      await again.kill()
+      await cluster.advance(GONE_MS)
+      assert.deepEqual(standsInFor, [])
+    })
   })
 
   it('lets no life register again that stood still meanwhile', async () => {

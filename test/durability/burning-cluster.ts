@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import mqtt, { type IConnackPacket, type MqttClient } from 'mqtt'
@@ -8,6 +8,7 @@ import { BrokerProcess } from './broker-process.ts'
 interface Boot {
   readonly zone?: string
   readonly copiesMin?: number
+  readonly standInAfterMs?: number
   readonly heapMib?: number
 }
 
@@ -30,16 +31,16 @@ export function burningCluster() {
     await rm(directory, { recursive: true, force: true })
   })
 
-  async function boot(id: string, { zone, copiesMin, heapMib }: Boot = {}): Promise<void> {
+  async function boot(id: string, { zone, heapMib, ...sessions }: Boot = {}): Promise<void> {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
     const coordination = {
       ...{ store: 'etcd', etcd: { endpoints: [etcd.url] } },
       ...{ leaseTtlMs: 3000, renewIntervalMs: 500, leaseMarginMs: 500 },
     }
-    const node = { id, zone, cluster: 'burnt', dataDir: join(home, 'data') }
+    const node = { id, zone, cluster: 'burnt', dataDir: dataDir(id) }
     const heap = heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`]
-    brokers.set(id, await BrokerProcess.start(home, { node, coordination, sessions: { copiesMin } }, heap))
+    brokers.set(id, await BrokerProcess.start(home, { node, coordination, sessions }, heap))
   }
 
   function connect(id: string, options: { clientId: string; clean: boolean }): MqttClient {
@@ -58,12 +59,9 @@ export function burningCluster() {
     await rm(join(directory, id), { recursive: true, force: true })
   }
 
-  /** A file stands where `keeper` would make the copy of `owner`. */
-  async function blockCopy(keeper: string, owner: string): Promise<void> {
-    await writeFile(join(directory, keeper, 'data', 'copies', owner), '')
-  }
+  const dataDir = (id: string): string => join(directory, id, 'data')
 
-  return { brokers, boot, burn, connect, blockCopy }
+  return { brokers, boot, burn, connect, dataDir }
 }
 
 export function connected(client: MqttClient): Promise<IConnackPacket> {

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { burningCluster, connected } from './burning-cluster.ts'
 
 describe('A broker that dies for ever, with its disk', function () {
   this.timeout(120_000)
-  const { brokers, boot, burn, connect, blockCopy } = burningCluster()
+  const { brokers, boot, burn, connect, dataDir } = burningCluster()
 
   it('takes nothing from the clients of a keeper that has no memory for its sessions, which wait until that has more', async () => {
     await Promise.all([boot('a'), boot('b', { heapMib: 128 })])
@@ -33,7 +35,7 @@ describe('A broker that dies for ever, with its disk', function () {
 
   it('has its sessions at a third machine when the disk of its keeper takes no copy', async () => {
     await Promise.all([boot('b'), boot('c')])
-    await blockCopy('b', 'a')
+    await writeFile(join(dataDir('b'), 'copies', 'a'), 'a file in the place of the copy')
     await boot('a', { copiesMin: 2 })
     const client = connect('a', { clientId: 'keeps', clean: true })
     await connected(client)

@@ -39,7 +39,13 @@ describe('A node for which another one stands in', () => {
       random: new SeededRandom(1),
       logger: silentLogger,
     }
-    return joiningName(context, config, { ownDirId: 'new disk.1', lastName, title, isWorker })
+    return joiningName(context, config, {
+      ownDirId: 'new disk.1',
+      lastName,
+      title,
+      isWorker,
+      mayLackWrites: false,
+    })
   }
 
   it('joins under another name', async () => {

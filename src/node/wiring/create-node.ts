@@ -33,13 +33,14 @@ import { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
 import { CopiedStore } from '../../storage/copies/copied-store.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { storeJournals } from '../../storage/store-journals.ts'
+import { machineRun } from '../../system/machine-run.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { SystemResources } from '../../system/system-resources.ts'
 import { Webhooks } from '../../webhooks/webhooks.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
-import { claimDataDir, dataDirId, lastNameOf, noteNameOf } from '../data-dir.ts'
+import { claimDataDir, dataDirId, lastNameOf, noteNameOf, noteOpenIn, wasLeftOpen } from '../data-dir.ts'
 import { FileReload } from '../file-reload.ts'
 import type { GrapevineNode } from '../grapevine-node.ts'
 import { isPlaceTaken, joiningName } from './joining-name.ts'
@@ -109,7 +110,12 @@ export async function createNode(
     const isCopied = config.coordination.store === 'etcd' && config.sessions.copies > 1
     const copied = isCopied ? new CopiedStore(disk, clock) : undefined
     const store = copied ?? disk
-    closers.push(() => store.close())
+    const run = await machineRun()
+    closers.push(async () => {
+      await store.close()
+      // A start that fails leaves the note of an earlier run for the next one.
+      if (!(await wasLeftOpen(dataDir, run))) await noteOpenIn(dataDir, undefined)
+    })
 
     if (coordinationStore === undefined) {
       const own = await openCoordination(config, store, { clock, random, logger })
@@ -135,7 +141,9 @@ export async function createNode(
       : await joiningName({ store: guard, clock, random, logger }, config, {
           ...{ ownDirId, lastName, title },
           isWorker: components.worker !== undefined,
+          mayLackWrites: await wasLeftOpen(dataDir, run),
         })
+    await noteOpenIn(dataDir, isCopied && config.storage.sync !== 'always' ? run : undefined)
     hasLostPlace = () => isPlaceTaken(guard, cluster, { name: joinsAs, ownDirId })
 
     const mesh = isAlone

@@ -1,3 +1,4 @@
+import { leaveToCopy } from '../../../coordination/copies/leave-to-copy.ts'
 import { settleName } from '../../../coordination/copies/node-name.ts'
 import { decodeCopies } from '../../../coordination/records/copies-record.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
@@ -28,12 +29,15 @@ export async function joiningName(
   {
     ownDirId,
     isWorker,
+    mayLackWrites,
     ...past
   }: {
     readonly ownDirId: string
     readonly lastName: NodeId
     readonly title: DiskTitle | undefined
     readonly isWorker: boolean
+    /** The machine went down while the store was open. */
+    readonly mayLackWrites: boolean
   },
 ): Promise<NodeId> {
   const { store, logger } = context
@@ -45,7 +49,10 @@ export async function joiningName(
       { nodeId: node.id, disk, ...past, patienceMs, ...(onWaiting && { onWaiting }) },
     )
   // Longer than it takes until somebody stands in.
-  const name = await settle(2 * coordination.leaseTtlMs, () => {
+  const successionMs = 2 * coordination.leaseTtlMs
+  if (mayLackWrites)
+    await leaveToCopy({ ...context, keys }, { nodeId: past.lastName, disk, patienceMs: successionMs })
+  const name = await settle(successionMs, () => {
     logger.info(
       'another process of this node may still be there, or another node stands in for it; waiting until that is over',
     )

@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
@@ -47,7 +48,7 @@ export async function openCopying(
       random: ports.random,
       lagMs: config.sessions.copiesLagMs,
       isRequired: config.sessions.copiesMin > 1,
-      machineRun: config.storage.sync === 'always' ? '' : await machineRun(),
+      machineRun: config.storage.sync === 'always' ? '' : ((await machineRun()) ?? randomUUID()),
       changesBytesMax: limits.copyChangesBytesMax,
       backlogBytesMax: limits.copyBacklogBytesMax,
     },

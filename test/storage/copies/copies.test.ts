@@ -155,6 +155,54 @@ describe('A copy of a node’s store', function () {
     )
   })
 
+  it('gives up a group that its owner never wrote, and takes the next one of that number', async () => {
+    const lab = await levelLab()
+    lab.ownerDisk.writeMs = 10_000
+    const number = lab.put('session/a/0', 'never acknowledged')
+    await lab.advance(50)
+    assert.deepEqual([lab.copyOf('session/a/0'), lab.own('session/a/0')], ['never acknowledged', undefined])
+    lab.ownerDisk.crash()
+    lab.ownerDisk.entries.clear()
+    lab.ownerDisk.writeMs = 1
+    await lab.restartOwner()
+    assert.equal(lab.put('session/b/0', 'another'), number)
+    await lab.advance(200)
+    assert.deepEqual(
+      [lab.copyOf('session/a/0'), lab.copyOf('session/b/0'), lab.committed],
+      [undefined, 'another', number],
+    )
+  })
+
+  it('has another name after a power cut of its keeper, and gets again what that took', async () => {
+    const lab = await levelLab()
+    const nameOf = (): unknown => (JSON.parse(lab.copyOf('copy') ?? '') as { name: string }).name
+    const name = nameOf()
+    lab.syncFollower()
+    lab.put('session/a/0', 'x')
+    await lab.advance(50)
+    await lab.restartFollower(true)
+    await lab.advance(200)
+    assert.notEqual(nameOf(), name)
+    assert.equal(lab.copyOf('session/a/0'), 'x')
+  })
+
+  it('keeps no new key that was deleted, at whatever moment of a comparison it came and went', async () => {
+    for (let cameMs = 0; cameMs < 8; cameMs++)
+      for (let stayedMs = 0; stayedMs < 8; stayedMs++) {
+        const lab = await CopyLab.begin(new SeededRandom(7))
+        await lab.link(cameMs)
+        lab.put('session/a/0', 'x', true)
+        await lab.advance(stayedMs)
+        lab.delete('session/a/0')
+        await lab.advance(200)
+        assert.deepEqual(
+          [lab.copyOf('session/a/0'), lab.isInSync],
+          [undefined, true],
+          `${cameMs} + ${stayedMs} ms`,
+        )
+      }
+  })
+
   /** Among what comes about: a copy ahead of its owner, lost answers of the ledger, power cuts, keys that come and go in a comparison. */
   it('is as the store was after all that was committed, whatever happens to either process', async () => {
     for (let seed = 1; seed <= 150; seed++) await runAtRandom(seed)

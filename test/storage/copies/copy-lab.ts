@@ -139,7 +139,7 @@ export class CopyLab {
       this.#owner.transport.send('follower', 'copies', frame)
   }
 
-  async link(): Promise<void> {
+  async link(forMs = 5): Promise<void> {
     const ends = [this.#owner, this.#follower] as const
     const [owner, follower] = ends.map(({ transport, incarnation }, i) => ({
       nodeId: i === 0 ? 'owner' : 'follower',
@@ -150,7 +150,7 @@ export class CopyLab {
     assert.ok(owner !== undefined && follower !== undefined)
     this.#owner.transport.setMembers([follower])
     this.#follower.transport.setMembers([owner])
-    await this.advance(5)
+    await this.advance(forMs)
   }
 
   cut(): void {
@@ -167,6 +167,11 @@ export class CopyLab {
     this.#end(this.#owner, this.ownerDisk)
     this.#startOwner()
     await this.link()
+  }
+
+  /** What the follower's disk has now survives a power cut. */
+  syncFollower(): void {
+    this.#earlier = new Map(this.followerDisk.entries)
   }
 
   /** `isMachine`: it loses its power, and what the operating system had not written. */
@@ -190,7 +195,7 @@ export class CopyLab {
     if (committed > 0) this.#floor = Math.max(this.#floor, floor)
     const { entries } = this.followerDisk
     const mark = text(entries.get('copy'))
-    if (this.#random.fraction() < 0.1) this.#earlier = new Map(entries)
+    if (this.#random.fraction() < 0.1) this.syncFollower()
     if (this.#record === undefined || mark === undefined) return
     const { name, machineRun } = JSON.parse(mark) as { readonly name: string; readonly machineRun: string }
     if (name !== this.#record.name || machineRun !== String(this.#machineRun)) return

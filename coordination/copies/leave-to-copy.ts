@@ -1,0 +1,74 @@
+import { pause } from '../../src/core/backoff.ts'
+import type { NodeId } from '../../src/core/ids.ts'
+import type { Clock } from '../../src/core/ports/clock.ts'
+import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { Logger } from '../../src/core/ports/logger.ts'
+import type { Random } from '../../src/core/ports/random.ts'
+import { decodeCopies, encodeCopies } from '../records/copies-record.ts'
+import type { CoordinationKeys } from '../records/keys.ts'
+import { isAtRevision, newNonce, persistently } from '../store/store-calls.ts'
+
+interface LeavingContext {
+  readonly store: CoordinationStore
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly keys: CoordinationKeys
+}
+
+const POLL_MS = 250
+const ANSWER_MS = 10_000
+
+/**
+ * For a disk that may lack what was acknowledged last: asks the keeper of the node's copy to go on at once. Resolves when it has, when no
+ * copy counts, or after `patienceMs`. Rejects with COORDINATION_UNAVAILABLE.
+ */
+export async function leaveToCopy(
+  context: LeavingContext,
+  {
+    nodeId,
+    disk,
+    patienceMs,
+  }: { readonly nodeId: NodeId; readonly disk: string; readonly patienceMs: number },
+): Promise<void> {
+  const { clock, logger } = context
+  const ask = (): Promise<NodeId | undefined> =>
+    persistently(context, ANSWER_MS, () => askKeeper(context, nodeId, disk))
+  const keeper = await ask()
+  if (keeper === undefined) return
+  logger.warn(
+    'this machine went down while the node ran; waiting for its copy to go on, which may have more',
+    { keeper },
+  )
+  const endMs = clock.now() + patienceMs
+  while (clock.now() < endMs) {
+    await pause(clock, POLL_MS)
+    if ((await ask()) === undefined) return
+  }
+  logger.warn(
+    'the copy does not go on; this node begins with its own disk, which may lack what was written last',
+    { keeper },
+  )
+}
+
+/** Answers who is still to go on. A write that fails is made again at the next call. */
+async function askKeeper(
+  { store, random, keys }: LeavingContext,
+  nodeId: NodeId,
+  disk: string,
+): Promise<NodeId | undefined> {
+  const { entry } = await store.get(keys.copiesOf(nodeId))
+  const { entry: life } = await store.get(keys.incarnation(nodeId))
+  const record = entry && decodeCopies(entry)
+  if (entry === undefined || life === undefined || record?.disks.at(-1) !== disk) return undefined
+  const keeper = record.copies[0]?.nodeId
+  if (keeper !== undefined && record.leftAt !== life.modRevision) {
+    const value = encodeCopies({ ...record, nonce: newNonce(random), leftAt: life.modRevision })
+    await store.transact({
+      compare: [isAtRevision(entry.key, entry.modRevision)],
+      success: [{ type: 'put', key: entry.key, value }],
+      failure: [],
+    })
+  }
+  return keeper
+}
