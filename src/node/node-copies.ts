@@ -19,8 +19,10 @@ interface NodeCopiesPorts {
   readonly coordinator: Coordinator
 }
 
-/** A keeper that is away for longer is replaced: a restart is shorter. At once, where acknowledgements wait or somebody stands in for it. */
+/** A keeper that is away for longer is replaced: a restart is shorter. At once, where acknowledgements wait. */
 const KEEPER_AWAY_MS = 60_000
+/** One for which somebody stands in is replaced after this: a new copy would slow the start that its clients wait for. */
+const STAND_IN_FIRST_MS = 2000
 /** Where acknowledgements wait, a keeper that is there and gets nowhere is given so long; else as long as one that is away. */
 const KEEPER_AWAITED_MS = 15_000
 /** For so long another one should be the keeper, before the copy moves: it is all sent again. */
@@ -43,6 +45,7 @@ export class NodeCopies {
   /** What the other members were told of the copy last. */
   #told: MemberCopy = {}
   #looks: Timer | undefined
+  #replacing: Timer | undefined
 
   constructor(ports: NodeCopiesPorts, self: Placed) {
     this.#ports = ports
@@ -97,11 +100,19 @@ export class NodeCopies {
 
   setMembers(members: readonly Member[]): void {
     this.#members = members
-    if (this.#looks !== undefined) this.#choose()
+    if (this.#looks === undefined) return
+    this.#choose()
+    const keeper = this.#keeper
+    if (!members.some(({ nodeId, standIn }) => nodeId === keeper && standIn !== undefined)) return
+    this.#replacing ??= this.#ports.clock.schedule(STAND_IN_FIRST_MS, () => {
+      this.#replacing = undefined
+      this.#choose(this.#keeper === keeper)
+    })
   }
 
   stop(): void {
     this.#looks?.cancel()
+    this.#replacing?.cancel()
     this.#ports.copying.stop()
   }
 
@@ -152,7 +163,7 @@ export class NodeCopies {
     return true
   }
 
-  #choose(hasFailed = false): void {
+  #choose(isGivenUp = false): void {
     const { clock, copying } = this.#ports
     const able = this.#members.filter(
       member =>
@@ -166,11 +177,8 @@ export class NodeCopies {
     const nowMs = clock.now()
     if (present !== undefined) this.#keeperSeenMs = nowMs
     if (next === undefined || next.nodeId === this.#keeper) this.#keeperRightMs = nowMs
-    const isGone = this.#members.some(
-      ({ nodeId, standIn }) => nodeId === this.#keeper && standIn !== undefined,
-    )
     const isWaitedFor = !copying.isRequired && nowMs - this.#keeperSeenMs < KEEPER_AWAY_MS
-    const mayStay = !isGone && !hasFailed && (present !== undefined || isWaitedFor)
+    const mayStay = !isGivenUp && (present !== undefined || isWaitedFor)
     const isUrgent = next !== undefined && present !== undefined && isBetterKeeper(this.#self, next, present)
     const isDue = isUrgent || nowMs - this.#keeperRightMs >= MOVE_MS
     if (this.#keeper !== undefined && mayStay && !isDue) return

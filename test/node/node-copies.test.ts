@@ -109,9 +109,10 @@ describe('The copy of a node', () => {
     assert.equal(copying.keeper, 'a')
   })
 
-  it('goes elsewhere at once when somebody stands in for its keeper, who has no copies', () => {
+  it('goes elsewhere soon when somebody stands in for its keeper, who has no copies', async () => {
     meet(member('a'), member('c'))
     meet(member('a'), member('c', { standIn: 'a' }))
+    await cluster.advance(2500)
     assert.equal(copying.keeper, 'a')
   })
 
