@@ -1,12 +1,15 @@
 import { copiesCount } from './copies-count.ts'
+import { IdleSessions } from './idle-sessions.ts'
 import { LoadedCluster } from './loaded-cluster.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 
 const DEATHS = 10
+/** Of each broker, beside those of the load. */
+const SESSIONS = 10_000
 
-/** Real processes and a real etcd, clients that never pause: persistent publishers at QoS 1 and 2, and subscribers. */
+/** Real processes and a real etcd, leases and storage as by default, clients that never pause: persistent publishers at QoS 1 and 2, and subscribers. */
 describe('a cluster whose brokers die for ever, one after the other, with their disks', function () {
-  this.timeout(1_200_000)
+  this.timeout(2_400_000)
   let cluster: LoadedCluster
 
   before(async function () {
@@ -15,7 +18,7 @@ describe('a cluster whose brokers die for ever, one after the other, with their 
       console.warn(`      ${missing}`)
       this.skip()
     }
-    cluster = await LoadedCluster.start({}, { sessions: { copies: 2 } })
+    cluster = await LoadedCluster.start({}, { sessions: { copies: 2 }, coordination: {}, storage: {} })
   })
 
   afterEach(async function () {
@@ -25,6 +28,8 @@ describe('a cluster whose brokers die for ever, one after the other, with their 
   it('loses no message that was acknowledged, and doubles none at QoS 2', async () => {
     const { lab, nodeIds } = cluster
     const away: number[] = []
+    const idle = nodeIds.map(nodeId => new IdleSessions(nodeId, SESSIONS))
+    for (const [index, sessions] of idle.entries()) await sessions.begin(lab.node(`n${index}`).mqtt)
     await cluster.connectAll()
     for (let death = 0; death < DEATHS; death++) {
       await cluster.progress()
@@ -39,15 +44,28 @@ describe('a cluster whose brokers die for ever, one after the other, with their 
       const diedMs = performance.now()
       await lab.destroyDisk(nodeId)
       const next = `n${(index + 1) % nodeIds.length}`
-      await cluster.connectAll(client => (client % 3 === index ? next : `n${client % 3}`))
-      away.push(performance.now() - diedMs)
+      const sessions = idle[index] as IdleSessions
+      await Promise.all([
+        sessions.resume(lab.node(next).mqtt, 1).then(() => away.push(performance.now() - diedMs)),
+        cluster.connectAll(client => (client % 3 === index ? next : `n${client % 3}`)),
+      ])
+      console.log(
+        `      death ${death + 1}: a session is served after ${seconds(away.at(-1))} s, all the load after ${seconds(performance.now() - diedMs)} s`,
+      )
       await cluster.progress()
       if (isSilent) for (const other of others) await lab.network.heal(nodeId, other)
       await lab.startNode(nodeId)
       await cluster.connectAll()
+      await sessions.resume(lab.node(nodeId).mqtt)
     }
     await cluster.judge({ isOrderKept: false })
-    const seconds = away.toSorted((a, b) => a - b).map(ms => (ms / 1000).toFixed(1))
-    console.log(`      all clients were served again after ${seconds.join(', ')} s`)
+    away.sort((a, b) => a - b)
+    console.log(
+      `      ${cluster.acknowledged()} messages; median ${seconds(away[DEATHS / 2])} s, longest ${seconds(away.at(-1))} s`,
+    )
   })
 })
+
+function seconds(ms = NaN): string {
+  return (ms / 1000).toFixed(1)
+}

@@ -37,16 +37,16 @@ export class LoadedCluster {
     )
   }
 
-  /** `config`: sections of the nodes' configuration beside those set here. */
+  /** `config`: sections of the nodes' configuration, beside or instead of those set here. */
   static async start(
     options: LabOptions = {},
     config: Readonly<Record<string, object>> = {},
   ): Promise<LoadedCluster> {
     const extra = {
-      ...config,
       coordination,
       storage: { sync: 'always' },
       queues: { sessionMessagesMax: 1_000_000, sessionBytesMax: 2 ** 32 },
+      ...config,
     }
     return new LoadedCluster(await ClusterLab.start(3, extra, options))
   }

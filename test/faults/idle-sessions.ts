@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict'
+import { setTimeout as pause } from 'node:timers/promises'
+import type { IConnackPacket } from 'mqtt-packet'
+import { PacketSocket } from '../durability/packet-socket.ts'
+
+const AT_ONCE = 200
+
+/** Stored sessions with a subscription each, whose clients are away. `door`: the path of a broker's socket. */
+export class IdleSessions {
+  readonly #clientIds: readonly string[]
+
+  constructor(name: string, count: number) {
+    this.#clientIds = Array.from({ length: count }, (_, i) => `idle-${name}-${i}`)
+  }
+
+  begin(door: string): Promise<void> {
+    return inBatches(this.#clientIds, clientId => begin(clientId, door))
+  }
+
+  /** The clients, or so many of them, look in; each must find its session. */
+  resume(door: string, count?: number): Promise<void> {
+    return inBatches(this.#clientIds.slice(0, count), async clientId => {
+      while (!(await isResumed(clientId, door))) await pause(100)
+    })
+  }
+}
+
+async function inBatches(
+  clientIds: readonly string[],
+  act: (clientId: string) => Promise<void>,
+): Promise<void> {
+  for (let i = 0; i < clientIds.length; i += AT_ONCE)
+    await Promise.all(clientIds.slice(i, i + AT_ONCE).map(act))
+}
+
+function connect(
+  clientId: string,
+  door: string,
+  clean: boolean,
+): { connack: Promise<IConnackPacket | undefined>; socket: PacketSocket; subscribed: Promise<void> } {
+  const connack = Promise.withResolvers<IConnackPacket | undefined>()
+  const subscribed = Promise.withResolvers<void>()
+  const socket = new PacketSocket(
+    door,
+    5,
+    packet => {
+      if (packet.cmd === 'connack') connack.resolve(packet)
+      if (packet.cmd === 'suback') subscribed.resolve()
+    },
+    () => connack.resolve(undefined),
+  )
+  socket.send({
+    ...{ cmd: 'connect', protocolId: 'MQTT', protocolVersion: 5, clientId, clean, keepalive: 0 },
+    properties: { sessionExpiryInterval: 3600 },
+  })
+  return { connack: connack.promise, socket, subscribed: subscribed.promise }
+}
+
+async function begin(clientId: string, door: string): Promise<void> {
+  const { connack, socket, subscribed } = connect(clientId, door, true)
+  assert.equal((await connack)?.reasonCode, 0)
+  socket.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: `to/${clientId}`, qos: 1 }] })
+  await subscribed
+  socket.drop()
+}
+
+/** False: it is to try again. */
+async function isResumed(clientId: string, door: string): Promise<boolean> {
+  const { connack, socket } = connect(clientId, door, false)
+  const answer = await connack
+  socket.drop()
+  if (answer?.reasonCode !== 0) return false
+  assert.equal(answer.sessionPresent, true)
+  return true
+}
