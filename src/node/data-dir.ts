@@ -138,9 +138,10 @@ async function writeNote(dir: string, name: string, text: string | undefined): P
     if (text === undefined) return await rm(file, { force: true })
     await writeFile(`${file}.new`, `${text}\n`, { flush: true })
     await rename(`${file}.new`, file)
-    if (process.platform === 'win32') return
-    const folder = await open(dir)
-    await folder.sync().finally(() => folder.close())
+    // Not every file system can sync a folder.
+    await open(dir)
+      .then(folder => folder.sync().finally(() => folder.close()))
+      .catch(() => undefined)
   } catch (error) {
     throw unusable(dir, error)
   }

@@ -1516,7 +1516,7 @@ describe('A session that moves between nodes', function () {
     const will = { topic: 'will/x', payload: Buffer.from('gone'), qos: 1 as const, retain: false }
     const answerOf = (client: MemoryClient): unknown => client.of('connack')[0]?.reasonCode
 
-    beforeEach(async () => void (await subscriber(a)))
+    beforeEach(() => subscriber(a))
 
     async function assertRefusedOnce(client: MemoryClient): Promise<void> {
       await cluster.advance(5000)
