@@ -31,6 +31,7 @@ export class LoadPublisher {
   #lastId = 0
   #hasSession = false
   #isPublishing = true
+  #allowed = Infinity
   #socket: PacketSocket | undefined
   #onIdle: (() => void) | undefined
   #onAnswer: (code: number) => void = () => {}
@@ -105,6 +106,12 @@ export class LoadPublisher {
     if (this.#inFlight.length > 0) await new Promise<void>(resolve => (this.#onIdle = resolve))
   }
 
+  /** From now on it sends no more new messages than so many, until this is called again. */
+  allow(count: number): void {
+    this.#allowed = this.#sent + count
+    if (this.#isConnected) this.#publish()
+  }
+
   drop(): void {
     this.#socket?.drop()
   }
@@ -161,7 +168,7 @@ export class LoadPublisher {
   }
 
   #publish(): void {
-    while (this.#isPublishing && this.#inFlight.length < window) {
+    while (this.#isPublishing && this.#sent < this.#allowed && this.#inFlight.length < window) {
       const used = new Set(this.#inFlight.map(({ messageId }) => messageId))
       do this.#lastId = (this.#lastId % 0xffff) + 1
       while (used.has(this.#lastId))

@@ -7,7 +7,7 @@ const DEATHS = 10
 /** Of each broker, beside those of the load. */
 const SESSIONS = 10_000
 
-/** Real processes and a real etcd, leases and storage as by default, clients that never pause: persistent publishers at QoS 1 and 2, and subscribers. */
+/** Real processes and a real etcd, leases and storage as by default, persistent publishers at QoS 1 and 2, and subscribers. */
 describe('a cluster whose brokers die for ever, one after the other, with their disks', function () {
   this.timeout(2_400_000)
   let cluster: LoadedCluster
@@ -18,6 +18,9 @@ describe('a cluster whose brokers die for ever, one after the other, with their 
       console.warn(`      ${missing}`)
       this.skip()
     }
+  })
+
+  beforeEach(async () => {
     cluster = await LoadedCluster.start({}, { sessions: { copies: 2 }, coordination: {}, storage: {} })
   })
 
@@ -25,7 +28,19 @@ describe('a cluster whose brokers die for ever, one after the other, with their 
     await cluster.close(this.currentTest?.state === 'failed')
   })
 
-  it('loses no message that was acknowledged, and doubles none at QoS 2', async () => {
+  it(
+    'loses no message that was acknowledged, and doubles none at QoS 2, with publishers that never pause',
+    burnInTurn,
+  )
+
+  it('loses and doubles none at 300 messages a second', async () => {
+    const pace = setInterval(() => {
+      for (const publisher of cluster.publishers) publisher.allow(5)
+    }, 100)
+    await burnInTurn().finally(() => clearInterval(pace))
+  })
+
+  async function burnInTurn(): Promise<void> {
     const { lab, nodeIds } = cluster
     const away: number[] = []
     const idle = nodeIds.map(nodeId => new IdleSessions(nodeId, SESSIONS))
@@ -63,7 +78,7 @@ describe('a cluster whose brokers die for ever, one after the other, with their 
     console.log(
       `      ${cluster.acknowledged()} messages; median ${seconds(away[DEATHS / 2])} s, longest ${seconds(away.at(-1))} s`,
     )
-  })
+  }
 })
 
 function seconds(ms = NaN): string {
