@@ -75,6 +75,7 @@ export class LoadPublisher {
   /** Resolves with the code of CONNACK, or undefined when the connection was lost before it came. */
   connect(target: number | string): Promise<number | undefined> {
     this.#socket?.drop()
+    this.#isConnected = false
     const answered = Promise.withResolvers<number | undefined>()
     this.#onAnswer = answered.resolve
     const closed = Promise.withResolvers<void>()
