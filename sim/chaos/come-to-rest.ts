@@ -36,6 +36,8 @@ export async function comeToRest(
 
 function unsettledOf(world: World, workloads: readonly (Lasting | undefined)[]): readonly string[] {
   const what: string[] = []
+  if (world.conditions.queues.some(({ toMs }) => toMs > world.clock.now()))
+    what.push('what was sent into a clogged link is still on its way')
   for (const node of world.nodes) {
     if (node.isReady) continue
     const failing = node.broker?.readiness().filter(({ ok }) => !ok) ?? []
