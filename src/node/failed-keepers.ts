@@ -11,7 +11,7 @@ export class FailedKeepers {
   readonly #looksMax: number
   /** When each has failed. */
   readonly #failedMs = new Map<string, number>()
-  /** In a row at which the copy was no further. No time, which passes also while this node stands still. */
+  /** Looks in a row at which the copy was no further. They are counted because time passes also while this node stands still. */
   #looks = 0
   /** The most that a comparison has reached. */
   #rows = 0
