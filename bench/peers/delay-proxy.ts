@@ -5,9 +5,13 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 export class DelayProxy {
   /** The port on 127.0.0.1 that new connections are forwarded to. */
   targetPort = 0
+  /** Called for each chunk that a client sends. */
+  onRequest: ((chunk: Buffer) => void) | undefined
   readonly #sockets = new Set<Socket>()
   readonly #server = createServer({ noDelay: true }, socket => this.#forward(socket))
   readonly #oneWayMs: number
+  /** The deliveries that wait for a partition to heal. */
+  #held: (() => void)[] | undefined
 
   private constructor(oneWayMs: number) {
     this.#oneWayMs = oneWayMs
@@ -23,6 +27,15 @@ export class DelayProxy {
     return (this.#server.address() as AddressInfo).port
   }
 
+  /** Holds all data and all closes, as a network partition does, until the returned function is called. */
+  partition(): () => void {
+    const held = (this.#held ??= [])
+    return () => {
+      this.#held = undefined
+      for (const deliver of held.splice(0)) deliver()
+    }
+  }
+
   close(): void {
     this.#server.close()
     for (const socket of this.#sockets) socket.destroy()
@@ -32,16 +45,21 @@ export class DelayProxy {
     const target = connect({ host: '127.0.0.1', port: this.targetPort, noDelay: true })
     this.#pipe(client, target)
     this.#pipe(target, client)
+    if (this.onRequest !== undefined) client.on('data', this.onRequest)
   }
 
-  /** Timers of equal duration fire in the order in which they were set. */
   #pipe(from: Socket, to: Socket): void {
     this.#sockets.add(from)
-    from.on('data', chunk => setTimeout(() => to.write(chunk), this.#oneWayMs))
+    from.on('data', chunk => this.#delay(() => to.write(chunk)))
     from.on('error', () => undefined) // `close` follows
     from.on('close', () => {
       this.#sockets.delete(from)
-      setTimeout(() => to.destroy(), this.#oneWayMs)
+      this.#delay(() => to.destroy())
     })
+  }
+
+  /** Timers of equal duration fire in the order in which they were set. */
+  #delay(deliver: () => void): void {
+    setTimeout(() => (this.#held === undefined ? deliver() : this.#held.push(deliver)), this.#oneWayMs)
   }
 }

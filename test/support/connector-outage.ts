@@ -158,7 +158,7 @@ export async function survivesOutage(destination: OutageDestination): Promise<Re
   }
 }
 
-async function until(what: string, isTrue: () => Promise<boolean>): Promise<void> {
+export async function until(what: string, isTrue: () => boolean | Promise<boolean>): Promise<void> {
   const deadlineMs = Date.now() + WAIT_MS
   while (!(await isTrue())) {
     if (Date.now() > deadlineMs) throw new Error(`timed out waiting until ${what}`)
