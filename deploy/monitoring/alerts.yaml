@@ -132,7 +132,7 @@ groups:
           summary: 'the backlog of connector {{ $labels.connector }} is close to maxBytes, where its oldest messages are dropped'
           runbook: A connector is backing up
       - alert: GrapevineConnectorDropping
-        expr: increase(grapevine_connector_dropped_total[10m]) > 0
+        expr: increase(grapevine_connector_dropped_total[10m]) > 0 or increase(grapevine_connector_imports_dropped_total[10m]) > 0
         labels: { severity: critical }
         annotations:
           summary: 'connector {{ $labels.connector }} on {{ $labels.instance }} has dropped messages'

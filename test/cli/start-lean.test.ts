@@ -56,7 +56,7 @@ describe('grapevine start', () => {
     )
   }
 
-  it('does not load the etcd, mesh, JWT, WebSocket or OpenTelemetry packages unless they are configured', async () => {
+  it('does not load the etcd, mesh, JWT, WebSocket, OpenTelemetry, Kafka or PostgreSQL packages unless they are configured', async () => {
     const packages = await packagesOf()
     assert(packages.has('fastify'), 'it sees what is loaded')
     for (const name of [
@@ -69,6 +69,8 @@ describe('grapevine start', () => {
       'ws',
       'ajv',
       '@opentelemetry/api',
+      '@platformatic/kafka',
+      'pg',
     ])
       assert(!packages.has(name), name)
   })

@@ -3,6 +3,7 @@ import type { SimNode } from '../../sim/world/sim-node.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
 import { connectorQueue } from '../../src/core/connector-queue.ts'
 import { ownFeatures, peerFeatures } from '../../src/core/ports/peer-transport.ts'
+import { defaults } from '../sim/support/queue-stage.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'
 
 describe('A connector in a simulated cluster', function () {
@@ -86,6 +87,18 @@ describe('A connector in a simulated cluster', function () {
     await stage.send(1)
     await stage.send(1, { topic: 'u/a' })
     assert.deepEqual(stage.received, [2])
+  })
+
+  it('logs an error, and leaves the queue alone, when a queue has the name of a configured connector', async () => {
+    stage = await new ConnectorStage(1).start()
+    await stage.run(({ queues }) => queues.declare({ ...defaults, name: 'jobs' }))
+    Object.assign(stage.world, { queues: [out, { ...out, name: 'jobs' }].map(connectorQueue) })
+    stage.ownerOf('out').crash('test')
+    await stage.pass(15)
+    const errors = stage.world.trace.lines.filter(line => line.includes('was not created'))
+    assert.equal(errors.length, 1)
+    assert.match(errors.join(), /a queue has its name.*jobs/)
+    assert.equal(stage.ownerOf('jobs').broker?.queues.records.get('jobs')?.connector, undefined)
   })
 
   it('is not changed while a member is too old, and is not drained to that member', async () => {

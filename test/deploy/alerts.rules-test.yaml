@@ -66,3 +66,23 @@ tests:
         exp_samples:
           - { labels: '{alertname="GrapevineConnectorBacklogFull",connector="full"}', value: 1 }
           - { labels: '{alertname="GrapevineConnectorBacklogFull",connector="fast"}', value: 1 }
+
+  - name: a connector alerts when it fails for five minutes, lags, or drops messages in either direction
+    interval: 1m
+    input_series:
+      - { series: 'grapevine_connector_up{connector="down"}', values: 0+0x9 }
+      - { series: 'grapevine_connector_up{connector="reconnected"}', values: 0 0 0 1 0 0 0 }
+      - { series: 'grapevine_connector_oldest_seconds{connector="slow"}', values: 600+60x9 }
+      - { series: 'grapevine_connector_oldest_seconds{connector="reconnected"}', values: 0+60x9 }
+      - { series: 'grapevine_connector_dropped_total{connector="full"}', values: 0 0 0 0 7 7 7 }
+      - { series: 'grapevine_connector_dropped_total{connector="bridge"}', values: 0+0x9 }
+      - { series: 'grapevine_connector_imports_dropped_total{connector="bridge"}', values: 0 0 0 0 1 1 1 }
+      - { series: 'grapevine_connector_dropped_total{connector="reconnected"}', values: 7+0x9 }
+    promql_expr_test:
+      - expr: count by (alertname, connector) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="GrapevineConnectorFailing",connector="down"}', value: 1 }
+          - { labels: '{alertname="GrapevineConnectorLagging",connector="slow"}', value: 1 }
+          - { labels: '{alertname="GrapevineConnectorDropping",connector="full"}', value: 1 }
+          - { labels: '{alertname="GrapevineConnectorDropping",connector="bridge"}', value: 1 }

@@ -11,13 +11,15 @@ const countersShape = {
   bytes: z.number(),
   inflight: z.number().describe('Messages that await the acknowledgement of the destination.'),
   parked: z.number().describe('Rejected messages that the dead-letter queue has not accepted yet.'),
-  sent: z.number().describe('This counter and the next four restart when a node opens a partition.'),
+  sent: z.number().describe('This and the following counters restart when a node opens a partition.'),
   failures: z.number().describe('Failed attempts to connect or to send.'),
   rejected: z.number().describe('Messages that the destination rejected permanently.'),
   dropped: z
     .number()
     .describe('Dropped because the backlog was full, or rejected without a dead-letter queue.'),
   expired: z.number(),
+  imported: z.number().describe('Inbound messages that a bridge published in this cluster.'),
+  importsDropped: z.number().describe('Inbound messages that a bridge dropped.'),
 }
 
 const statusShape = {
@@ -94,24 +96,12 @@ export function isConnector(declaration: QueueDeclaration): declaration is Conne
 }
 
 export function partitionViewOf(status: ConnectorStatus): ConnectorPartitionView {
-  const { state, inflight, failures, lastError = null, queue } = status
+  const { state, inflight, failures, imported, importsDropped, lastError = null, queue } = status
   const { name, partition, nodeId, revision, isRouted, messages, bytes, parked, dropped, expired } = queue
   return {
-    ...{
-      name,
-      partition,
-      nodeId,
-      revision,
-      state,
-      messages,
-      bytes,
-      inflight,
-      parked,
-      failures,
-      dropped,
-      expired,
-    },
-    ...{ sent: queue.done, rejected: queue.refused, oldestMs: queue.oldestMs ?? null, lastError, isRouted },
+    ...{ name, partition, nodeId, revision, state, isRouted, lastError },
+    ...{ messages, bytes, inflight, parked, oldestMs: queue.oldestMs ?? null },
+    ...{ sent: queue.done, rejected: queue.refused, failures, dropped, expired, imported, importsDropped },
   }
 }
 

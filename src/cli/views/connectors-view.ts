@@ -16,7 +16,7 @@ export function renderConnectors({ connectors }: ConnectorsView): string {
 /** Renders the status and definition of one connector. */
 export function renderConnector(view: ConnectorView): string {
   const { name, state, revision, messages, bytes, inflight, parked, oldestMs, lastError } = view
-  const { sent, failures, rejected, dropped, expired } = view
+  const { sent, failures, rejected, dropped, expired, imported, importsDropped } = view
   const status = [
     ['state', state === 'unavailable' ? `${state}: an owner is unreachable or runs an older release` : state],
     ['backlog', `${messages} messages (${bytes} bytes), ${inflight} in flight, ${parked} parked`],
@@ -25,6 +25,7 @@ export function renderConnector(view: ConnectorView): string {
       'totals',
       `${sent} sent, ${rejected} rejected, ${dropped} dropped, ${expired} expired, ${failures} failed attempts`,
     ],
+    ...(view.definition.type === 'mqtt' ? [['inbound', `${imported} imported, ${importsDropped} dropped`]] : []),
     ...(lastError === null ? [] : [['last error', `${dateTime(lastError.atMs)} UTC: ${lastError.text}`]]),
     ...view.partitions.map(one => [
       `partition ${one.partition ?? 0}`,

@@ -113,8 +113,16 @@ export interface ConnectorDriver {
   wants?(publication: Publication): boolean
   /** Sends the partition's retained messages again, for `grapevine connectors resync`. */
   resync?(): void
+  /** Present if the driver also brings messages into this cluster. */
+  readonly imports?: Readonly<ImportCounters>
   /** Called last, after the destination is closed. */
   stop?(): void
+}
+
+export interface ImportCounters {
+  imported: number
+  /** Messages that this cluster could not accept, and that the remote broker will not send again. */
+  importsDropped: number
 }
 
 export interface DriverContext {
@@ -170,7 +178,7 @@ export interface SenderStatus {
 }
 
 /** One partition of a connector on its owner. The counters start when the owner opens it. */
-export interface ConnectorStatus extends SenderStatus {
+export interface ConnectorStatus extends SenderStatus, Readonly<ImportCounters> {
   readonly queue: QueueStatus
   /** The partition's share of `ConnectorDefinition.maxBytes`. */
   readonly maxBytes: number

@@ -7,7 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import { limits } from '../../core/limits.ts'
 import { printable } from '../../core/logging/printable.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { DriverContext } from '../../core/ports/connectors.ts'
+import type { DriverContext, ImportCounters } from '../../core/ports/connectors.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isReservedTopic, topicNameFault, type TopicFault } from '../../core/topic.ts'
 import { InProcessClient } from '../in-process/in-process-client.ts'
@@ -26,6 +26,7 @@ const PAUSE_BYTES = 64 * 1024 * 1024
 const OVERHEAD_BYTES = 500
 
 interface ImporterOwner {
+  readonly counters: ImportCounters
   /** Returns undefined if no inbound topic matches. */
   localTopicOf(remoteTopic: string): string | undefined
   setPaused(isPaused: boolean): void
@@ -79,6 +80,7 @@ export class BridgeImporter {
           return this.#owner.onLost('this node lacks the disk space or memory for an inbound message')
         if (code >= reason.unspecifiedError)
           this.#drop(message, `it was refused with ${describeReason(code)}`)
+        else this.#owner.counters.imported++
         acknowledge()
       },
       () => undefined, // the local connection has ended, which `onLost` reports
@@ -116,6 +118,7 @@ export class BridgeImporter {
   }
 
   #drop({ topic }: Publication, why: string): void {
+    this.#owner.counters.importsDropped++
     this.#dropped.note(`${printable(topic, limits.loggedNameLengthMax)}: ${why}`)
   }
 }

@@ -28,6 +28,7 @@ interface Mapping {
 }
 
 export class Bridge implements ConnectorDriver {
+  readonly imports = { imported: 0, importsDropped: 0 }
   readonly #definition: BridgeDefinition
   readonly #context: DriverContext
   readonly #remote: RemoteBroker
@@ -56,6 +57,7 @@ export class Bridge implements ConnectorDriver {
       this.#inbound.length === 0
         ? undefined
         : new BridgeImporter(this.#context, {
+            counters: this.imports,
             localTopicOf: topic => map(this.#inbound, topic)?.topic,
             setPaused: isPaused => client?.setPaused(isPaused),
             onLost: error => {

@@ -39,7 +39,7 @@ export function assembleMqtt(
   )
   const bans = new Bans({ store, keys: new CoordinationKeys(cluster), clock })
   const queues = new BrokerQueues({
-    ...{ nodeId, cluster, store, clock, random, timeline, transport, coordinator, journal },
+    ...{ nodeId, cluster, store, clock, random, logger, timeline, transport, coordinator, journal },
     growth: { router, local: localIndex, remote: remoteIndex, forwarder },
   })
   const links = new InboundLinks({

@@ -50,10 +50,11 @@ export class BrokerConnectors implements ConnectorControl {
   }
 
   here(): readonly ConnectorStatus[] {
-    return [...this.#running].flatMap(([name, { sender }]) => {
+    return [...this.#running].flatMap(([name, { sender, loader }]) => {
       const queue = this.#queues.statusOf(name)
       const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
-      return queue === undefined ? [] : [{ ...sender.status(), queue, maxBytes }]
+      const imports = loader.driver?.imports ?? { imported: 0, importsDropped: 0 }
+      return queue === undefined ? [] : [{ ...sender.status(), ...imports, queue, maxBytes }]
     })
   }
 

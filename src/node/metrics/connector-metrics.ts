@@ -2,7 +2,8 @@ import type { ConnectorStatus } from '../../core/ports/connectors.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 
 /** Returns the metrics of one partition of a connector, with the values of `status`. */
-export function connectorMetrics({ queue, maxBytes, state, inflight, failures }: ConnectorStatus): Metric[] {
+export function connectorMetrics(status: ConnectorStatus): Metric[] {
+  const { queue, maxBytes, state, inflight, failures, imported, importsDropped } = status
   const labels = { connector: queue.name, partition: queue.partition ?? '0' }
   const metric = (name: string, value: number, help: string): Metric => {
     const type = name.endsWith('_total') ? 'counter' : 'gauge'
@@ -32,5 +33,7 @@ export function connectorMetrics({ queue, maxBytes, state, inflight, failures }:
       'Messages dropped for lack of space, or rejected without a dead-letter queue.',
     ),
     metric('expired_total', queue.expired, 'Messages that expired in the backlog.'),
+    metric('imported_total', imported, 'Inbound messages that a bridge published in this cluster.'),
+    metric('imports_dropped_total', importsDropped, 'Inbound messages that a bridge dropped.'),
   ]
 }

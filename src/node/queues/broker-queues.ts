@@ -7,6 +7,7 @@ import { QueueChannel } from '../../../coordination/transfer/queue-channel.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
 import type {
   QueueChanges,
@@ -47,6 +48,7 @@ interface QueuePorts {
   readonly nodeId: NodeId
   readonly cluster: string
   readonly clock: Clock
+  readonly logger: Logger
   readonly random: Random
   readonly timeline: Timeline
   readonly store: CoordinationStore
@@ -292,6 +294,13 @@ export class BrokerQueues implements QueueControl {
 
   /** Declares each configured queue once per start: a queue that an operator deletes stays deleted until the next start. */
   #declareMissing(): void {
+    for (const { name, connector } of this.#missing) {
+      const stored = this.records.get(name)
+      if (stored === undefined || (stored.connector === undefined) === (connector === undefined)) continue
+      const [kind, other] = connector === undefined ? ['queue', 'connector'] : ['connector', 'queue']
+      const message = `a configured ${kind} was not created, because a ${other} has its name; rename it, or delete the ${other}`
+      this.#ports.logger.error(message, { event: 'connector.name-conflict', queue: name })
+    }
     const missing = this.#missing.filter(({ name }) => this.records.get(name) === undefined)
     this.#missing = missing.filter(queue => this.#incompatibleMembers(queue).length > 0)
     for (const queue of missing) {

@@ -73,14 +73,15 @@ describe('a bridge in a simulated cluster', () => {
       await regions.until(() => subscriber.received.includes('fleet/a=1'))
     })
 
-  it('drops an inbound message that is invalid here, and imports the next', async () => {
+  it('drops and counts an inbound message that is invalid here, and imports the next', async () => {
     await start({ topics: [{ filter: 'fleet/#', direction: 'in', localPrefix: 'a/b/' }] })
     const [here, there] = [await plant.client('#'), await cloud.client()]
     there.publish(`fleet${'/x'.repeat(127)}`, 'too many levels with the prefix')
     there.publish('fleet/ok', 1)
     await regions.pass(2)
     assert.deepEqual(here.received, ['a/b/fleet/ok=1'])
-    assert.equal(plant.statuses[0]?.failures, 0)
+    const { failures, imported, importsDropped } = plant.statuses[0] ?? {}
+    assert.deepEqual({ failures, imported, importsDropped }, { failures: 0, imported: 1, importsDropped: 1 })
   })
 
   it('reconnects after a half-open connection, and resends in order', async () => {
