@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { assertDeliveredInOrder, Regions, type Client } from './regions.ts'
 
+/** Every wait has a limit in virtual time. The real time depends only on the test's share of the CPU. */
+const TIMEOUT_MS = 1_500_000
+
 describe('three linked clusters with a round trip of 100 ms', function () {
-  this.timeout(300_000)
+  this.timeout(TIMEOUT_MS)
 
   it('lose nothing, loop nothing and converge across partitions, and send no unsubscribed topics', async () => {
     const regions = new Regions()
@@ -60,7 +63,7 @@ describe('three linked clusters with a round trip of 100 ms', function () {
 })
 
 describe('under QoS 1 load, with the destination down for a minute and the owner permanently lost', function () {
-  this.timeout(300_000)
+  this.timeout(TIMEOUT_MS)
 
   for (const type of ['bridge', 'link'])
     it(`a simulated ${type} delivers every acknowledged message, in order per topic`, async () => {
