@@ -10,6 +10,19 @@ export const secretFile = z
   .string()
   .regex(/^[A-Za-z0-9_][A-Za-z0-9._-]{0,254}$/, 'expected the name of a file in node.secretsDir, not a path')
 
+export const passwordFile = secretFile.optional().describe('file with the password')
+
+export const tlsFiles = z
+  .strictObject({
+    caFile: secretFile.optional().describe('CA certificates to trust (default: those of Node.js)'),
+    certFile: secretFile.optional().describe('client certificate, for mTLS'),
+    keyFile: secretFile.optional().describe('private key of the client certificate'),
+  })
+  .refine(
+    tls => (tls.certFile === undefined) === (tls.keyFile === undefined),
+    'certFile and keyFile go together',
+  )
+
 /** Spread these into the type's `z.strictObject`. A type may override `filters`, or derive it with `.overwrite()`. */
 export const commonKeys = {
   name: z

@@ -1,20 +1,20 @@
 import { connect as connectTcp, isIP } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import type { DialOptions } from '../core/ports/bridges.ts'
-import type { ByteStream } from '../core/ports/byte-stream.ts'
+import type { Dial } from '../core/ports/bridges.ts'
 import { ReadBuffers } from '../listeners/read-buffers.ts'
 import { SocketStream } from '../listeners/socket-stream.ts'
+import { readTls } from './read-tls.ts'
 
-/** Implements `Dial` with TCP and TLS sockets. */
-export function dial(url: string, options: DialOptions): Promise<ByteStream> {
+export const dial: Dial = async (url, { tls = {}, timeoutMs }, context) => {
+  const pems = await readTls(tls, context)
   return new Promise((resolve, reject) => {
     const { protocol, hostname, port } = new URL(url)
     const host = hostname.replace(/^\[|\]$/g, '')
     const isTls = protocol === 'mqtts:'
-    const { timeoutMs, ca, cert, key, alpn, serverName = isIP(host) === 0 ? host : undefined } = options
+    const { alpn, serverName = isIP(host) === 0 ? host : undefined } = tls
     const socket = isTls
       ? connectTls({
-          ...{ host, port: Number(port || 8883), ca, cert, key, servername: serverName },
+          ...{ host, port: Number(port || 8883), ...pems, servername: serverName },
           ALPNProtocols: alpn === undefined ? undefined : [alpn],
         })
       : connectTcp({ host, port: Number(port || 1883) })

@@ -3,8 +3,7 @@ import { z } from 'zod'
 import { limits } from '../core/limits.ts'
 import type { BridgeTopic, Dial } from '../core/ports/bridges.ts'
 import { hasWildcard, topicFilterFault } from '../core/topic.ts'
-import { hasCrossed } from '../mqtt/bridges/loop-marker.ts'
-import { commonKeys, defineConnectorType, secretFile } from './common-keys.ts'
+import { commonKeys, defineConnectorType, passwordFile, tlsFiles } from './common-keys.ts'
 
 const mqttString = z
   .string()
@@ -26,21 +25,14 @@ const remoteKeys = {
     .max(64)
     .describe('addresses of the remote broker; the next one is tried when a connection attempt fails'),
   username: mqttString.optional().describe('user name on the remote broker'),
-  passwordFile: secretFile.optional().describe('file with the password'),
-  tls: z
-    .strictObject({
-      caFile: secretFile.optional().describe('CA certificates to trust (default: those of Node.js)'),
-      certFile: secretFile.optional().describe('client certificate, for mTLS'),
-      keyFile: secretFile.optional().describe('private key of the client certificate'),
+  passwordFile,
+  tls: tlsFiles
+    .safeExtend({
       serverName: mqttString
         .optional()
         .describe('name for SNI and verification (default: the host in the URL)'),
       alpn: mqttString.max(255).optional().describe('ALPN protocol name'),
     })
-    .refine(
-      tls => (tls.certFile === undefined) === (tls.keyFile === undefined),
-      'certFile and keyFile go together',
-    )
     .optional(),
   keepAlive: z
     .int()
@@ -169,10 +161,9 @@ function outboundFilters(topics: readonly BridgeTopic[]): string[] {
   return [...new Set(outbound.map(({ localPrefix, filter }) => localPrefix + filter))]
 }
 
-const dial: Dial = async (url, options) => (await import('./dial.ts')).dial(url, options)
+const dial: Dial = async (...args) => (await import('./dial.ts')).dial(...args)
 
 export const bridgeType = defineConnectorType(bridgeSchema, {
-  exports: (_definition, message) => !hasCrossed('bridge', message),
   createDriver: async (definition, context) =>
     new (await import('../mqtt/bridges/bridge.ts')).Bridge(definition, context, dial),
 })

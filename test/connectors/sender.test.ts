@@ -215,10 +215,9 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.got('$queue'), stage.got('$stream'), stage.status.queue.messages], [[], [], 1])
   })
 
-  it('asks its type and its driver which messages to enqueue, and keeps secrets out of errors', async () => {
+  it('asks its driver which messages to enqueue, and keeps secrets out of errors', async () => {
     stage = new ConnectorStage(1)
     const type = {
-      exports: (_: unknown, { topic }: { topic: string }) => topic !== 't/loop',
       createDriver: (_: unknown, context: { readSecret(file: string): Promise<string> }) =>
         Promise.resolve({
           wants: ({ topic }: { topic: string }) => topic !== 't/unwanted',
@@ -227,7 +226,7 @@ describe('A connector on one simulated node', function () {
     }
     stage.world.connectors = { readSecret: () => Promise.resolve('hunter2'), types: new Map([['sim', type]]) }
     await stage.start()
-    for (const topic of ['t/loop', 't/unwanted', 't/a']) await stage.send(1, { topic })
+    for (const topic of ['t/unwanted', 't/a']) await stage.send(1, { topic })
     const redacted = 'wrong password ***\\u{a}'
     assert.deepEqual([stage.status.queue.messages, stage.status.lastError?.text], [1, redacted])
     assert.equal(await stage.run(({ connectors }) => connectors.test(out)), redacted)

@@ -5,8 +5,8 @@ import { errorMessage } from '../../core/errors.ts'
 import type { ConnectorMessage, Destination, DriverContext } from '../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
+import { readTls } from '../read-tls.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import { readTls } from './read-tls.ts'
 import type { HttpSink } from './sink-types.ts'
 
 /** With base64 and the other fields, a body stays below the common limit of 1 MiB. */

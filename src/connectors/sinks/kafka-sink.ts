@@ -2,8 +2,8 @@
 import { compatibilityPartitioner, findErrorBy, Producer, type MessageToProduce } from '@platformatic/kafka'
 import type { ConnectorMessage, Destination, DriverContext } from '../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
+import { readTls } from '../read-tls.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import { readTls } from './read-tls.ts'
 import type { KafkaSink } from './sink-types.ts'
 
 /** With headers, a batch stays below Kafka's default `message.max.bytes`. */

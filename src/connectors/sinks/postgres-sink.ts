@@ -7,8 +7,8 @@ import type {
   DestinationEvents,
   DriverContext,
 } from '../../core/ports/connectors.ts'
+import { readTls } from '../read-tls.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import { readTls } from './read-tls.ts'
 import type { PostgresSink } from './sink-types.ts'
 
 const limits = { batchMessagesMax: 4096, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 4096 }

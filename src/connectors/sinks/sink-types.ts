@@ -6,23 +6,10 @@ import type {
   DestinationEvents,
   DriverContext,
 } from '../../core/ports/connectors.ts'
-import { commonKeys, defineConnectorType, secretFile } from '../common-keys.ts'
-
-const caFile = secretFile.optional().describe('CA certificates to trust (default: those of Node.js)')
-const passwordFile = secretFile.optional().describe('file with the password')
+import { commonKeys, defineConnectorType, passwordFile, secretFile, tlsFiles } from '../common-keys.ts'
 
 /** Its presence, even as `tls: {}`, turns TLS on. */
-const tls = z
-  .strictObject({
-    caFile,
-    certFile: secretFile.optional().describe('client certificate, for mTLS'),
-    keyFile: secretFile.optional().describe('private key of the client certificate'),
-  })
-  .refine(
-    tls => (tls.certFile === undefined) === (tls.keyFile === undefined),
-    'certFile and keyFile go together',
-  )
-  .optional()
+const tls = tlsFiles.optional()
 
 const kafkaSchema = z
   .strictObject({
@@ -84,7 +71,7 @@ const httpSchema = z.strictObject({
     .describe('URL that receives batches of messages as JSON in POST requests'),
   secretFile: secretFile.optional().describe('file with the key that signs requests, as for webhooks'),
   authorizationFile: secretFile.optional().describe('file with the value of the Authorization header'),
-  tls: z.strictObject({ caFile }).optional(),
+  tls: z.strictObject({ caFile: tlsFiles.shape.caFile }).optional(),
 })
 
 export type KafkaSink = z.output<typeof kafkaSchema>

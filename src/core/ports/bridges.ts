@@ -2,7 +2,7 @@
 import type { Publication } from '../publication.ts'
 import type { Timeline } from '../timeline.ts'
 import type { ByteStream } from './byte-stream.ts'
-import type { ConnectorDefinition } from './connectors.ts'
+import type { ConnectorDefinition, DriverContext } from './connectors.ts'
 import type { RetainedReplica } from './retained.ts'
 
 export interface RemoteDefinition extends ConnectorDefinition {
@@ -16,7 +16,7 @@ export interface RemoteDefinition extends ConnectorDefinition {
   readonly inflightMax: number
 }
 
-export interface RemoteTls {
+interface RemoteTls {
   readonly caFile?: string | undefined
   readonly certFile?: string | undefined
   readonly keyFile?: string | undefined
@@ -71,15 +71,5 @@ export interface LocalBroker {
   }
 }
 
-export interface DialOptions {
-  readonly timeoutMs: number
-  /** PEM texts. */
-  readonly ca?: string | undefined
-  readonly cert?: string | undefined
-  readonly key?: string | undefined
-  readonly serverName?: string | undefined
-  readonly alpn?: string | undefined
-}
-
 /** Resolves when the connection is open and, for `mqtts://`, the server's certificate is verified. */
-export type Dial = (url: string, options: DialOptions) => Promise<ByteStream>
+export type Dial = (url: string, definition: RemoteDefinition, context: DriverContext) => Promise<ByteStream>

@@ -153,8 +153,6 @@ export interface DriverContext {
 export interface ConnectorType<Definition extends ConnectorDefinition = ConnectorDefinition> {
   /** True if the driver uses `ConnectorMessage.publisher`. Nodes forward client ids only while such a connector exists. */
   readonly needsPublisher?: boolean
-  /** Returns false for a message that must never be sent, such as one with a loop marker. Asked before it is enqueued and before it is sent. */
-  exports?(definition: Definition, message: Pick<Publication, 'topic' | 'properties'>): boolean
   /** Imports the driver's module on demand. Must not connect. */
   createDriver(definition: Definition, context: DriverContext): Promise<ConnectorDriver>
 }

@@ -42,16 +42,13 @@ export class RemoteBroker {
 
   /** `clientId` is made unique among the partitions. Errors name the URL; `cause` holds the `RemoteError`, if there is one. */
   async connect(options: SessionOptions, listener: RemoteListener): Promise<RemoteClient> {
-    const { urls, username, passwordFile, tls = {}, keepAlive, inflightMax, timeoutMs } = this.#definition
+    const { urls, username, passwordFile, keepAlive, inflightMax, timeoutMs } = this.#definition
     const { clock, partition, isTest } = this.#context
-    const read = async (file?: string) => (file === undefined ? undefined : this.#context.readSecret(file))
-    const files = [passwordFile, tls.caFile, tls.certFile, tls.keyFile]
-    const [password, ca, cert, key] = await Promise.all(files.map(read))
+    const password = passwordFile === undefined ? undefined : await this.#context.readSecret(passwordFile)
     const suffix = isTest ? '-test' : partition.count === 1 ? '' : `-${partition.label}`
     const url = urls[this.#urlIndex % urls.length] as string
     try {
-      const { serverName, alpn } = tls
-      const stream = await this.#dial(url, { timeoutMs, ca, cert, key, serverName, alpn })
+      const stream = await this.#dial(url, this.#definition, this.#context)
       if (!isTest && !this.#context.isOwner()) {
         // CONNECT would take over the connection of the new owner.
         stream.destroy()

@@ -98,14 +98,15 @@ export class RunningConnector {
     this.dispatcher.detach(this.#consumer)
   }
 
+  /** Prevents loops: a bridge skips what a bridge has imported. */
   #exports({ topic, properties }: Publication): boolean {
     const { name, type, includeRemote = false } = this.definition
     const message = { topic: publishedTopic(topic, name), properties }
     if (!includeRemote && hasCrossed('link', message)) return false
-    return this.#ports.adapters.types.get(type)?.exports?.(this.definition, message) !== false
+    return type !== 'mqtt' || !hasCrossed('bridge', message)
   }
 
-  /** `exports` is asked again, because the message may have been enqueued while no connector ran, or under an earlier definition. */
+  /** `#exports` is asked again, because the message may have been enqueued while no connector ran, or under an earlier definition. */
   #discards(delivery: Delivery): boolean {
     const { dispatcher } = this
     const isExpired = dispatcher.session.isExpired(delivery.publication)

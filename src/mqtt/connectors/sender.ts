@@ -140,9 +140,10 @@ export class Sender {
     if (connection === undefined) return void this.#open()
     const { destination } = connection
     if (destination === undefined) return
-    for (let batch; this.#connection === connection; void this.#send(connection, destination, batch)) {
-      batch = this.#window.nextBatch(destination.limits, this.#ports.discards, this.#takeToken)
+    while (this.#connection === connection) {
+      const batch = this.#window.nextBatch(destination.limits, this.#ports.discards, this.#takeToken)
       if (batch === undefined) break
+      void this.#send(connection, destination, batch)
     }
     if (this.#window.size === 0 && this.#connection === connection) this.#setHealthy()
   }

@@ -1,10 +1,10 @@
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { errorMessage } from '../../core/errors.ts'
-import type { DriverContext } from '../../core/ports/connectors.ts'
+import { errorMessage } from '../core/errors.ts'
+import type { DriverContext } from '../core/ports/connectors.ts'
 
 type TlsFiles = Readonly<Partial<Record<'caFile' | 'certFile' | 'keyFile', string | undefined>>>
 
-/** Reads and checks a sink's TLS files. A driver would report a bad one from a socket callback, or not at all. */
+/** Reads and checks a connector's TLS files. A driver would report a bad one from a socket callback, or not at all. */
 export async function readTls(
   files: TlsFiles,
   context: DriverContext,
