@@ -45,7 +45,7 @@ export interface InterestExchangeComponents {
    */
   readonly registration?: () => number | undefined
   /** The filters of this node's clients. */
-  readonly local: Pick<LocalIndex, 'filters' | 'groups'>
+  readonly local: Pick<LocalIndex, 'filters'>
   readonly remote: RemoteIndex
   readonly clock: Clock
   readonly logger: Logger

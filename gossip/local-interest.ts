@@ -15,9 +15,10 @@ import { hasWildcard } from '../src/core/topic.ts'
 import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import { bloomBitsAfter, bloomBitsFor } from './bloom-sizing.ts'
 import { CountingBloom } from './counting-bloom.ts'
-import { applyExactChanges, encodeDeltas, ExactChanges } from './wire/delta-codec.ts'
+import { InitialHashes } from './initial-hashes.ts'
+import { encodeDeltas, ExactChanges } from './wire/delta-codec.ts'
 import type { InterestPull, InterestSummary } from './wire/interest-frame-codec.ts'
-import { groupPatterns, type Pattern } from './wire/pattern-codec.ts'
+import type { Pattern } from './wire/pattern-codec.ts'
 import { patternKey, PatternTable } from './pattern-table.ts'
 import { WildcardSummaries } from './wildcard-summaries.ts'
 import type { Segment } from './wire/segment-codec.ts'
@@ -31,7 +32,7 @@ export interface InterestRepair {
 }
 
 export interface LocalInterestComponents {
-  readonly local: Pick<LocalIndex, 'filters' | 'groups'>
+  readonly local: Pick<LocalIndex, 'filters'>
   readonly clock: Clock
   /** Sends one batch. `changedAtMs` is the time of its first change. */
   readonly publish: (messages: readonly Uint8Array[], lastSequence: number, changedAtMs: number) => void
@@ -48,9 +49,8 @@ export class LocalInterest {
   readonly #summaries: WildcardSummaries
   /** Ordinary wildcard filters that are announced verbatim, or will be. All other ordinary filters are hashed. */
   readonly #verbatim = new Set<string>()
-  #isLoaded = false
-  /** Changes reported while `load` runs. They are applied after it. */
-  #deferred: (() => void)[] | undefined
+  /** Takes the filters that are added before `load`. */
+  #initial: InitialHashes | undefined = new InitialHashes()
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   /** Unannounced changes of hashed filters: true if added, false if removed. */
   readonly #pendingExact = new Map<string, boolean>()
@@ -74,10 +74,9 @@ export class LocalInterest {
     this.#components = components
     this.#hasher = new TopicHasher(cluster)
     this.#patterns = new PatternTable(this.#hasher)
-    this.#summaries = new WildcardSummaries(verbatimMax, summary => {
-      if (this.#isLoaded) this.changePattern(summary.group, summary.filter, summary.members)
-      else this.#patterns.set(summary)
-    })
+    this.#summaries = new WildcardSummaries(verbatimMax, ({ group, filter, members }) =>
+      this.changePattern(group, filter, members),
+    )
   }
 
   /** True if some changes have no sequence number yet. */
@@ -110,59 +109,41 @@ export class LocalInterest {
   }
 
   /**
-   * Builds the initial state from a snapshot of the local index, yielding to the event loop between slices. Changes from the call on must
-   * be reported. Optional: otherwise `start` does the same work in one turn.
+   * Builds the Bloom filter of the filters added so far, yielding to the event loop between slices. It must resolve before `start`.
+   * Optional: otherwise `start` does the same work in one turn.
    */
   async load(): Promise<void> {
     const slices = this.#loadInSlices()
-    const deferred = (this.#deferred = [] as (() => void)[])
     while (!this.#isStopped && slices.next().done !== true)
       await new Promise<void>(resolve => this.#components.clock.defer(resolve))
-    this.#deferred = undefined
-    for (const change of deferred) change()
   }
 
   /** Begins an incarnation at sequence 0 with the current filters. */
   start(nodeId: NodeId, incarnation: Incarnation): void {
-    if (!this.#isLoaded) Array.from(this.#loadInSlices())
+    Array.from(this.#loadInSlices())
     this.#applyPending()
     this.#self = { nodeId, incarnation }
   }
 
   *#loadInSlices(): Generator<undefined, void> {
-    const { local } = this.#components
-    for (const group of local.groups())
-      for (const pattern of groupPatterns(group)) this.#patterns.set(pattern)
-    // The Bloom filter's size depends on the count, so the hashes are collected first.
-    const hashes = new ExactChanges()
-    let seen = 0
-    for (const filter of local.filters()) {
-      if (this.#classify(filter) === 'verbatim') this.#patterns.set({ group: '', filter, members: 1 })
-      else {
-        this.#hasher.hash(filter)
-        hashes.added(this.#hasher.low, this.#hasher.high)
-      }
-      if (++seen % FILTERS_PER_TURN === 0) yield
-    }
-    const bloom = new CountingBloom(bloomBitsFor(hashes.count))
-    const target = { addExact: bloom.add.bind(bloom), removeExact: bloom.remove.bind(bloom) }
-    for (let at = 0; at < hashes.count; at += FILTERS_PER_TURN) {
-      if (at > 0) yield
-      applyExactChanges(hashes.bytes(at, Math.min(hashes.count, at + FILTERS_PER_TURN)), target)
-    }
-    this.#bloom = bloom
-    this.#exactCount = hashes.count
-    this.#isLoaded = true
+    const initial = this.#initial
+    if (initial === undefined) return
+    this.#initial = undefined
+    this.#bloom = yield* initial.build(FILTERS_PER_TURN)
+    this.#exactCount = initial.count
   }
 
-  /** Must be called at exactly the 0 → 1 (`isAdd`) and 1 → 0 transitions of an ordinary filter. */
+  /** Must be called at exactly the 0 → 1 (`isAdd`) and 1 → 0 transitions of an ordinary filter, also before `start`. */
   change(filter: string, isAdd: boolean): void {
-    this.#deferred?.push(() => this.change(filter, isAdd))
-    if (!this.#isLoaded || this.#isStopped) return
+    if (this.#isStopped) return
     const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)
     if (representation === 'verbatim') return this.changePattern('', filter, isAdd ? 1 : 0)
-    if (!this.#beginChange()) return
-    if (!this.#pendingExact.delete(filter)) this.#pendingExact.set(filter, isAdd)
+    this.#beginChange()
+    if (this.#pendingExact.size > 0 && this.#pendingExact.delete(filter)) return
+    if (isAdd && this.#initial !== undefined) {
+      this.#hasher.hash(filter)
+      this.#initial.add(this.#hasher.low, this.#hasher.high)
+    } else this.#pendingExact.set(filter, isAdd)
   }
 
   /** Chooses how a new filter is announced. */
@@ -182,11 +163,11 @@ export class LocalInterest {
 
   /** Must be called whenever a pattern is added or removed, or its member count changes. */
   changePattern(group: string, filter: string, members: number): void {
-    this.#deferred?.push(() => this.changePattern(group, filter, members))
+    if (this.#isStopped) return
     const key = patternKey(group, filter)
     const isAnnounced = members === this.#patterns.membersOf(group, filter)
     if (isAnnounced && !this.#pendingPatterns.has(key)) return
-    if (!this.#beginChange()) return
+    this.#beginChange()
     if (isAnnounced) this.#pendingPatterns.delete(key)
     else this.#pendingPatterns.set(key, { group, filter, members })
   }
@@ -229,16 +210,14 @@ export class LocalInterest {
     this.#pendingPatterns.clear()
   }
 
-  #beginChange(): boolean {
-    if (!this.#isLoaded || this.#isStopped) return false
-    if (this.#self === undefined) return true // `start` applies it
+  #beginChange(): void {
+    if (this.#self === undefined) return // `start` applies it
     const { clock } = this.#components
     if (!this.hasPending) this.#firstPendingMs = clock.now()
     if (!this.#isFlushAwaited) {
       this.#isFlushAwaited = true
       clock.defer(() => this.#flushAndWait())
     }
-    return true
   }
 
   #flushAndWait(): void {

@@ -21,7 +21,7 @@ class WriterHarness {
   constructor() {
     this.local = new LocalInterest(
       {
-        local: { filters: () => [...this.filters], groups: () => [] },
+        local: { filters: () => [...this.filters] },
         clock: this.clock,
         publish: messages => this.writer.add(messages),
         onNewGeneration: () => this.writer.renew(),

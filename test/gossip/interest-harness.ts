@@ -175,21 +175,18 @@ export class InterestNode {
     this.address = { nodeId, incarnation, ...this.transport.self }
     this.#bus = world.bus.member(this.address.peerId)
     this.gossip = new LossyGossip(this.#bus)
-    for (const filter of filters) {
-      this.filters.add(filter)
-      world.mention(filter)
-    }
     this.exchange = new InterestExchange(
       {
         gossip: this.gossip,
         transport: this.transport,
-        local: { filters: () => [...this.filters], groups: () => this.groups.values() },
+        local: { filters: () => [...this.filters] },
         remote: this.index,
         clock: world.clock,
         logger: this.logger,
       },
       { cluster: CLUSTER, batchIntervalMs: 20, digestIntervalMs: 1000 },
     )
+    for (const filter of new Set(filters)) this.subscribe(filter)
     this.exchange.start(nodeId, incarnation)
     this.transport.start(nodeId, incarnation)
   }

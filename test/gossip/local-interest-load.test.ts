@@ -4,33 +4,35 @@ import { LocalInterest } from '../../gossip/local-interest.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 
 function interestOf(filters: Set<string>, clock: VirtualClock): LocalInterest {
-  const local = { filters: () => [...filters], groups: () => [] }
+  const local = { filters: () => [...filters] }
   const ignore = (): void => undefined
-  return new LocalInterest(
+  const interest = new LocalInterest(
     { local, clock, publish: ignore, onNewGeneration: ignore, batchIntervalMs: () => 10 },
     'test',
   )
+  for (const filter of filters) interest.change(filter, true)
+  return interest
 }
 
 describe('LocalInterest.load', () => {
-  it('includes the changes that are reported while it runs', async () => {
+  it('includes the changes that are reported before it and while it runs', async () => {
     const clock = new VirtualClock()
     const filters = new Set(Array.from({ length: 3 * FILTERS_PER_TURN }, (_, i) => `devices/${i}`))
     const interest = interestOf(filters, clock)
+    const toggle = (filter: string): void => {
+      const isAdd = !filters.delete(filter)
+      if (isAdd) filters.add(filter)
+      interest.change(filter, isAdd)
+    }
+    for (const n of [1, 2, 2, 3, 3, 3, 4]) toggle(`devices/${n}`)
     const loading = interest.load()
-    for (const filter of ['devices/0', `devices/${2 * FILTERS_PER_TURN}`]) {
-      filters.delete(filter)
-      interest.change(filter, false)
-    }
-    for (const filter of ['new', 'new/#']) {
-      filters.add(filter)
-      interest.change(filter, true)
-    }
+    for (const filter of ['devices/0', 'devices/4', 'new', 'new/#']) toggle(filter)
     await clock.advance(10)
     await loading
     interest.start('a', 1)
     const expected = interestOf(filters, clock)
     expected.start('a', 1)
+    assert.equal(interest.summary().exactCount, filters.size - 1)
     assert.deepEqual(interest.summary(), expected.summary())
   })
 })

@@ -134,7 +134,7 @@ export class ModeNode {
         gossip: this.gossip,
         transport,
         records: this.coordinator.routes,
-        local: { filters: () => [...this.filters], groups: () => this.groups.values() },
+        local: { filters: () => [...this.filters] },
         remote: this.index,
         clock,
         logger,
