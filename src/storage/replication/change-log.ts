@@ -47,7 +47,8 @@ export class ChangeLog {
   /** Identifies this opening of the store, within which sequences are unique. */
   readonly run: string
   readonly #entriesMax: number
-  readonly #entries: Entry[]
+  /** By index, oldest first; the indexes are consecutive. Not an array, because `shift` copies it while the heap is being marked. */
+  readonly #entries: Map<number, Entry>
   #length = 0
   #nextIndex: number
   /** Rows to delete with the next entry. */
@@ -59,7 +60,7 @@ export class ChangeLog {
   private constructor(run: string, entriesMax: number, entries: Entry[], obsolete: string[]) {
     this.run = run
     this.#entriesMax = entriesMax
-    this.#entries = entries
+    this.#entries = new Map(entries.map(entry => [entry.index, entry]))
     this.#obsolete = obsolete
     this.#nextIndex = (entries.at(-1)?.index ?? 0) + 1
     for (const { keys } of entries) this.#length += keys.length
@@ -98,18 +99,18 @@ export class ChangeLog {
 
   /** Returns the operations that log the keys noted up to batch `sequence`, and remove old entries. */
   nextEntry(sequence: number): StoreOperation[] {
-    if (this.#changed === undefined) while (this.#entries.length > 0) this.#dropOldest()
+    if (this.#changed === undefined) while (this.#entries.size > 0) this.#dropOldest()
     const keys = JSON.stringify(this.#changed ?? [])
-    const entry = { index: this.#nextIndex++, run: this.run, sequence, keys }
+    const entry = { index: this.#nextIndex, run: this.run, sequence, keys }
     this.#changed = []
     this.#changedLength = 0
     this.#length += keys.length
     while (
-      this.#entries.length >= this.#entriesMax ||
-      (this.#length > LENGTH_MAX && this.#entries.length > 0)
+      this.#entries.size >= this.#entriesMax ||
+      (this.#length > LENGTH_MAX && this.#entries.size > 0)
     )
       this.#dropOldest()
-    this.#entries.push(entry)
+    this.#entries.set(this.#nextIndex++, entry)
     return [
       ...this.#obsolete.splice(0).map(key => ({ type: 'del', key }) as const),
       encode(keyOf(entry, this.#entriesMax), entry),
@@ -118,15 +119,17 @@ export class ChangeLog {
 
   /** Returns what has changed since batch `sequence` of an earlier `run`, or undefined if the log does not reach back that far. */
   since(run: string, sequence: number): Changes | undefined {
-    const from = this.#entries.findLastIndex(entry => entry.run === run && entry.sequence <= sequence)
-    const last = this.#entries.findLast(entry => entry.run === run)
+    const entries = [...this.#entries.values()]
+    const from = entries.findLastIndex(entry => entry.run === run && entry.sequence <= sequence)
+    const last = entries.findLast(entry => entry.run === run)
     if (from < 0 || last === undefined || run === this.run || this.#changed === undefined) return undefined
-    const logged = this.#entries.slice(from + 1).flatMap(({ keys }) => JSON.parse(keys) as string[])
+    const logged = entries.slice(from + 1).flatMap(({ keys }) => JSON.parse(keys) as string[])
     return { keys: logged.concat(this.#changed), lastSequence: last.sequence }
   }
 
   #dropOldest(): void {
-    const oldest = this.#entries.shift() as Entry
+    const oldest = this.#entries.get(this.#nextIndex - this.#entries.size) as Entry
+    this.#entries.delete(oldest.index)
     this.#length -= oldest.keys.length
     this.#obsolete.push(keyOf(oldest, this.#entriesMax))
   }
