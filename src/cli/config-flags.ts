@@ -1,14 +1,15 @@
 import type { Argv, Options } from 'yargs'
 import { configKeys, type ConfigKey } from '../config/config-keys.ts'
 
-/**
- * Adds a flag for every configuration key. Values stay strings, so that the configuration loader validates all sources
- * alike. The help lists the keys by section after the command's own options; `presets` override the defaults shown.
- */
+/** Adds a hidden flag for every configuration key. Values stay strings, so that the configuration loader validates all sources alike. */
+export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
+  yargs.options(Object.fromEntries(configKeys().map(key => [key.path, optionOf(key)])))
+  return yargs
+}
+
+/** Also lists the keys in the help, by section after the command's own options; `presets` override the defaults shown. */
 export function addConfigFlags<T>(yargs: Argv<T>, presets: Readonly<Record<string, unknown>> = {}): Argv<T> {
-  const keys = configKeys()
-  yargs.options(Object.fromEntries(keys.map(key => [key.path, optionOf(key)])))
-  return yargs.epilogue(configHelp(keys, presets))
+  return addHiddenConfigFlags(yargs).epilogue(configHelp(configKeys(), presets))
 }
 
 function optionOf({ kind }: ConfigKey): Options {

@@ -1,32 +1,5 @@
 import yargs, { type Argv } from 'yargs'
 import { packageVersion } from '../config/package-version.ts'
-import { backupCommand } from './commands/admin/backup.ts'
-import { banCommand, kickCommand } from './commands/admin/ban.ts'
-import { benchCommand } from './commands/bench.ts'
-import { configCommand } from './commands/config.ts'
-import { migrateCommand, restoreCommand } from './commands/data.ts'
-import { devCommand } from './commands/dev.ts'
-import { devEtcdGuardCommand } from './commands/dev-etcd-guard.ts'
-import { devNodeCommand } from './commands/dev-node.ts'
-import { drainCommand } from './commands/admin/drain.ts'
-import { explainCommand } from './commands/admin/explain.ts'
-import { leaderCommand } from './commands/admin/leader.ts'
-import { modeCommand } from './commands/admin/mode.ts'
-import { nodesCommand } from './commands/admin/nodes.ts'
-import { passwdCommand } from './commands/passwd.ts'
-import { promotedReplicaCommand } from './commands/promoted-replica.ts'
-import { publishCommand } from './commands/admin/publish.ts'
-import { connectorsCommand } from './commands/admin/connectors.ts'
-import { queuesCommand } from './commands/admin/queues.ts'
-import { rebalanceCommand } from './commands/admin/rebalance.ts'
-import { reloadCommand } from './commands/admin/reload.ts'
-import { routesCommand } from './commands/admin/routes.ts'
-import { sessionsCommand } from './commands/admin/sessions.ts'
-import { simCommand } from './commands/sim.ts'
-import { startCommand } from './commands/start.ts'
-import { storyCommand } from './commands/admin/story.ts'
-import { traceCommand } from './commands/admin/trace.ts'
-import { statusCommand } from './commands/admin/status.ts'
 import { applyBooleanValues, joinBooleanValues } from './boolean-flags.ts'
 import { explainUsage } from './explain-usage.ts'
 import { PARSER_CONFIGURATION } from './parser-configuration.ts'
@@ -60,43 +33,9 @@ export async function main(args: readonly string[]): Promise<void> {
   process.stdout.write('', () => setImmediate(end))
 }
 
-/** Registers all commands, including the internal ones. */
-export function addCommands<T>(yargs: Argv<T>): Argv<T> {
-  return yargs
-    .command(devCommand)
-    .command(startCommand)
-    .command(statusCommand)
-    .command(nodesCommand)
-    .command(leaderCommand)
-    .command(sessionsCommand)
-    .command(storyCommand)
-    .command(drainCommand)
-    .command(rebalanceCommand)
-    .command(modeCommand)
-    .command(routesCommand)
-    .command(explainCommand)
-    .command(traceCommand)
-    .command(publishCommand)
-    .command(queuesCommand)
-    .command(connectorsCommand)
-    .command(configCommand)
-    .command(passwdCommand)
-    .command(reloadCommand)
-    .command(kickCommand)
-    .command(banCommand)
-    .command(backupCommand)
-    .command(restoreCommand)
-    .command(migrateCommand)
-    .command(benchCommand)
-    .command(simCommand)
-    .command(devNodeCommand)
-    .command(promotedReplicaCommand)
-    .command(devEtcdGuardCommand)
-}
-
 /** Commands set `process.exitCode`, or throw an error for `reportError` to print. */
 async function parse(args: readonly string[]): Promise<void> {
-  const parser = parserOf(joinBooleanValues(args))
+  const parser = await parserOf(joinBooleanValues(args))
   try {
     await parser.parseAsync()
   } catch (error) {
@@ -109,8 +48,16 @@ async function parse(args: readonly string[]): Promise<void> {
   }
 }
 
-function parserOf(args: readonly string[]): Argv {
-  return addCommands(yargs([...args]))
+/** A crashed node has about two seconds to announce its restart, so the commands that recover a node are loaded alone. */
+async function withCommands(parser: Argv, name: string | undefined): Promise<Argv> {
+  if (name === 'start') return parser.command((await import('./commands/start.ts')).startCommand)
+  if (name === 'promoted-replica')
+    return parser.command((await import('./commands/promoted-replica.ts')).promotedReplicaCommand)
+  return (await import('./commands/all-commands.ts')).addCommands(parser)
+}
+
+async function parserOf(args: readonly string[]): Promise<Argv> {
+  return (await withCommands(yargs([...args]), args[0]))
     .scriptName('grapevine')
     .usage('$0 <command>\n\nA clustered MQTT broker.')
     .version(packageVersion())

@@ -2,7 +2,7 @@ import type { CommandModule } from 'yargs'
 import { loadConfig } from '../../config/load-config.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { hasWorkers } from '../../workers/former-workers.ts'
-import { addConfigFlags, configFlags } from '../config-flags.ts'
+import { addConfigFlags, addHiddenConfigFlags, configFlags } from '../config-flags.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { runNode } from '../run-node.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
@@ -14,8 +14,9 @@ interface StartArguments {
 export const startCommand: CommandModule<object, StartArguments> = {
   command: 'start',
   describe: 'Run one node',
-  builder: yargs =>
-    addConfigFlags(yargs).option('config', {
+  // yargs formats the help on every run, and the list of keys would delay the start by a third of a second.
+  builder: (yargs, isHelpWanted: boolean = false) =>
+    (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', {
       alias: 'c',
       type: 'string',
       requiresArg: true,

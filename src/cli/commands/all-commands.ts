@@ -1,0 +1,62 @@
+import type { Argv } from 'yargs'
+import { backupCommand } from './admin/backup.ts'
+import { banCommand, kickCommand } from './admin/ban.ts'
+import { benchCommand } from './bench.ts'
+import { configCommand } from './config.ts'
+import { migrateCommand, restoreCommand } from './data.ts'
+import { devCommand } from './dev.ts'
+import { devEtcdGuardCommand } from './dev-etcd-guard.ts'
+import { devNodeCommand } from './dev-node.ts'
+import { drainCommand } from './admin/drain.ts'
+import { explainCommand } from './admin/explain.ts'
+import { leaderCommand } from './admin/leader.ts'
+import { modeCommand } from './admin/mode.ts'
+import { nodesCommand } from './admin/nodes.ts'
+import { passwdCommand } from './passwd.ts'
+import { promotedReplicaCommand } from './promoted-replica.ts'
+import { publishCommand } from './admin/publish.ts'
+import { connectorsCommand } from './admin/connectors.ts'
+import { queuesCommand } from './admin/queues.ts'
+import { rebalanceCommand } from './admin/rebalance.ts'
+import { reloadCommand } from './admin/reload.ts'
+import { routesCommand } from './admin/routes.ts'
+import { sessionsCommand } from './admin/sessions.ts'
+import { simCommand } from './sim.ts'
+import { startCommand } from './start.ts'
+import { storyCommand } from './admin/story.ts'
+import { traceCommand } from './admin/trace.ts'
+import { statusCommand } from './admin/status.ts'
+
+/** Registers all commands, including the internal ones. */
+export function addCommands<T>(yargs: Argv<T>): Argv<T> {
+  return yargs
+    .command(devCommand)
+    .command(startCommand)
+    .command(statusCommand)
+    .command(nodesCommand)
+    .command(leaderCommand)
+    .command(sessionsCommand)
+    .command(storyCommand)
+    .command(drainCommand)
+    .command(rebalanceCommand)
+    .command(modeCommand)
+    .command(routesCommand)
+    .command(explainCommand)
+    .command(traceCommand)
+    .command(publishCommand)
+    .command(queuesCommand)
+    .command(connectorsCommand)
+    .command(configCommand)
+    .command(passwdCommand)
+    .command(reloadCommand)
+    .command(kickCommand)
+    .command(banCommand)
+    .command(backupCommand)
+    .command(restoreCommand)
+    .command(migrateCommand)
+    .command(benchCommand)
+    .command(simCommand)
+    .command(devNodeCommand)
+    .command(promotedReplicaCommand)
+    .command(devEtcdGuardCommand)
+}
