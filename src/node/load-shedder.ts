@@ -17,6 +17,8 @@ const LATE_SAMPLES_FOR_CONNECTS = 5
 const CONNECTS_WHILE_SHEDDING = 25
 const CONNECTS_AFTERWARDS = 250
 const BACKGROUND_PAUSE_MS_MAX = 500
+/** Background work stays slowed for this long after urgent work. */
+const URGENT_MS = 2 * SAMPLE_INTERVAL_MS
 const WARNING_INTERVAL_MS = 60_000
 
 export class LoadShedder implements LoadShedding {
@@ -27,6 +29,7 @@ export class LoadShedder implements LoadShedding {
   readonly #delayed = new Set<Client>()
   #timer: Timer | undefined
   #lateSamples = 0
+  #urgentUntilMs = -Infinity
   #resumedAtMs = -Infinity
   #warnedAtMs = -Infinity
   /** The delayed client whose turn it is, until it asks again. */
@@ -46,7 +49,11 @@ export class LoadShedder implements LoadShedding {
   }
 
   backgroundTurn(): Promise<void> {
-    return this.#lateSamples === 0 ? Promise.resolve() : new Promise(resolve => this.#paused.push(resolve))
+    return this.#isPausing ? new Promise(resolve => this.#paused.push(resolve)) : Promise.resolve()
+  }
+
+  noteUrgentWork(): void {
+    if (this.#timer !== undefined) this.#urgentUntilMs = this.#clock.now() + URGENT_MS
   }
 
   admitsConnect(client: Client): boolean {
@@ -78,8 +85,14 @@ export class LoadShedder implements LoadShedding {
 
   stop(): void {
     this.#timer?.cancel()
+    this.#timer = undefined
     this.#lateSamples = 0
+    this.#urgentUntilMs = -Infinity
     for (const resume of this.#paused.splice(0)) resume()
+  }
+
+  get #isPausing(): boolean {
+    return this.#lateSamples > 0 || this.#clock.now() < this.#urgentUntilMs
   }
 
   get #isDelayingConnects(): boolean {
@@ -98,7 +111,7 @@ export class LoadShedder implements LoadShedding {
 
   #onSample(nowMs: number, delayMs: number): void {
     this.#lateSamples = delayMs > DELAY_MS_MAX ? this.#lateSamples + 1 : 0
-    if (this.#lateSamples === 0 || nowMs - this.#resumedAtMs >= BACKGROUND_PAUSE_MS_MAX) {
+    if (!this.#isPausing || nowMs - this.#resumedAtMs >= BACKGROUND_PAUSE_MS_MAX) {
       this.#resumedAtMs = nowMs
       for (const resume of this.#paused.splice(0)) resume()
     }

@@ -56,6 +56,23 @@ describe('Load shedding', () => {
     await working
   })
 
+  it('slows background work while there is urgent work, without delaying CONNECTs', async () => {
+    await sample(1, 0)
+    shedder.noteUrgentWork()
+    let steps = 0
+    const working = (async () => {
+      for (; steps < 100; steps++) await shedder.backgroundTurn()
+    })()
+    for (let i = 0; i < 20; i++) {
+      await sample(1, 0)
+      shedder.noteUrgentWork()
+    }
+    assert.equal(steps, 2)
+    assert.ok((await connectMany(3)).every(isConnected))
+    await sample(2, 0)
+    await working
+  })
+
   it('does not delay a CONNECT after a single long stall, or while the delay is moderate', async () => {
     await sample(1, 5000)
     assert.ok(isConnected(await harness.connect('a')))

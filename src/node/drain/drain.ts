@@ -7,6 +7,7 @@
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { MemberState } from '../../core/ports/membership.ts'
 import type { DrainAnswer, DrainOptions, DrainStatus } from '../../core/ports/operator/node-control.ts'
@@ -60,6 +61,7 @@ export interface ForwardBacklog {
 export interface DrainPorts {
   readonly clock: Clock
   readonly logger: Logger
+  readonly shedding?: Pick<LoadShedding, 'noteUrgentWork'> | undefined
   readonly clients: DrainableClients
   readonly member: DrainableMember
   readonly ownership: Pick<ClusterOwnership, 'offer'>
@@ -190,7 +192,9 @@ export class Drain {
 
   /** Call when another member asks for a session. */
   noteRequest(clientId: ClientId): void {
-    if (!this.#offered.has(clientId)) this.#wasRequested = true
+    if (this.#offered.has(clientId)) return
+    this.#wasRequested = true
+    if (this.#options?.offlineSessions === 'yield') this.#ports.shedding?.noteUrgentWork()
   }
 
   status(): DrainStatus {

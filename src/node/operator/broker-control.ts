@@ -34,7 +34,7 @@ import type { PromotedReplicas } from '../../core/ports/replication/store-replic
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
-import { Drain, type ForwardBacklog } from '../drain/drain.ts'
+import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
 import { replacedNamesOf, spooledNamesOf, withoutFailoverSuffix } from './offline-node-status.ts'
 import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
@@ -49,6 +49,7 @@ export interface ControlContext {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
+  readonly shedding?: DrainPorts['shedding']
   readonly coordinationStore: CoordinationStore
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly coordinator: Coordinator

@@ -91,7 +91,7 @@ async function openBroker(
   ports: PromotionPorts,
   closers: Closers,
 ): Promise<BrokerNode> {
-  const { clock, logger } = ports
+  const { clock, logger, shedding } = ports
   const { nodeId, disk } = replica
   const replicated = new ReplicatedStore(await openReplicaStores(config, clock).open(nodeId), clock)
   const store = new PacedStore(replicated)
@@ -106,7 +106,7 @@ async function openBroker(
   const { transport, gossip } = mesh
   const journals = storeJournals(store, logger)
   const copying = new LocalStoreReplication(
-    { clock, logger, store: replicated, transport, places: noReplicaStores },
+    { clock, logger, shedding, store: replicated, transport, places: noReplicaStores },
     // Requiring a replica would stop the failover when the host is the only machine left.
     { ...(await replicationOptions(config, ports.random)), isRequired: false },
   )

@@ -105,10 +105,7 @@ export class ChangeLog {
     this.#changed = []
     this.#changedLength = 0
     this.#length += keys.length
-    while (
-      this.#entries.size >= this.#entriesMax ||
-      (this.#length > LENGTH_MAX && this.#entries.size > 0)
-    )
+    while (this.#entries.size >= this.#entriesMax || (this.#length > LENGTH_MAX && this.#entries.size > 0))
       this.#dropOldest()
     this.#entries.set(this.#nextIndex++, entry)
     return [

@@ -41,6 +41,13 @@ interface FeedContext {
 
 /** Rows per index frame. */
 const INDEX_ROWS = 2000
+/** Values up to this size are kept until the replica has responded to their index frame. Larger ones are read again if needed. */
+const KEPT_BYTES_MAX = 512
+
+/** `value` may be outdated when it is sent, which is harmless: the replica prefers what a later group wrote. */
+interface ScannedRow extends IndexRow {
+  readonly value: Uint8Array | undefined
+}
 
 /**
  * The owner's side of one replica. Sends groups in order and, after a brief link loss, resumes from the replica's
@@ -189,10 +196,14 @@ export class ReplicaFeed {
     this.#resync('all', encodeBare('compare'), async round => {
       const { store, shedding, isRequired = false } = this.#context
       await store.own.flush()
-      let rows: IndexRow[] = []
+      let rows: ScannedRow[] = []
       for await (const page of readReplicated(store.own))
         for (const [key, value] of page) {
-          rows.push({ key, fingerprint: fingerprint(value) })
+          rows.push({
+            key,
+            fingerprint: fingerprint(value),
+            value: value.length <= KEPT_BYTES_MAX ? value : undefined,
+          })
           if (rows.length < INDEX_ROWS) continue
           await this.#settleRows(round, rows, true)
           if (!isRequired) await shedding?.backgroundTurn()
@@ -240,14 +251,17 @@ export class ReplicaFeed {
   }
 
   /** Sends an index frame, then the rows that the replica requests. */
-  async #settleRows(round: number, rows: readonly IndexRow[], hasMore: boolean): Promise<void> {
+  async #settleRows(round: number, rows: readonly ScannedRow[], hasMore: boolean): Promise<void> {
     if (this.#round !== round) return
     const needed = this.#nextNeed()
     await this.#send(round, encodeIndex(rows, hasMore))
     const keys = await needed
     if (this.#round !== round) return
     this.rowsCompared += rows.length
-    await this.#sendRows(round, keys)
+    // An empty replica needs every row, and the keys come back in the order of the index.
+    const isKept =
+      keys.length > 0 && keys.every((key, i) => rows[i]?.key === key && rows[i].value !== undefined)
+    await this.#sendRows(round, keys, isKept ? rows.map(({ value }) => value) : undefined)
   }
 
   /** Resolves with no keys if the resync is cancelled. */
@@ -255,9 +269,13 @@ export class ReplicaFeed {
     return new Promise(resolve => (this.#onNeed = resolve))
   }
 
-  async #sendRows(round: number, keys: readonly string[]): Promise<void> {
+  async #sendRows(
+    round: number,
+    keys: readonly string[],
+    known?: readonly (Uint8Array | undefined)[],
+  ): Promise<void> {
     if (keys.length === 0) return
-    const values = await this.#context.store.own.getMany(keys)
+    const values = known ?? (await this.#context.store.own.getMany(keys))
     const operations = keys.map((key, i): StoreOperation => {
       const value = values[i]
       return value === undefined ? { type: 'del', key } : { type: 'put', key, value }
