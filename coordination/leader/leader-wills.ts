@@ -86,9 +86,10 @@ export class LeaderWills {
       return { type: 'transaction', transaction }
     })
     // If the response is lost, the next recovery finds the wills in `firing/`.
+    const recoverAtMs = this.#recoverAtMs
     this.#recoverAtMs = 0
     const result = await term.write([], success)
-    this.#recoverAtMs = this.#context.clock.now() + RECOVER_INTERVAL_MS
+    this.#recoverAtMs = recoverAtMs
     if (result === undefined) return 0
     const held = verdicts.map((_, index) => {
       const answer = result.results[index]
@@ -132,7 +133,6 @@ export class LeaderWills {
       if (await this.#publish(firing)) done.add(firing)
     })
     await this.#waitFor(attempts)
-    if (done.size < firings.length) this.#recoverAtMs = this.#context.clock.now() + RECOVER_INTERVAL_MS
     if (done.size === 0) return
     await term.write(
       [],

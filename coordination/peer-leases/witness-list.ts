@@ -3,7 +3,7 @@
  *
  * The list makes peer leases effective against nodes this one has never seen: before taking anything from an absent
  * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `relied` includes every
- * witness in any value that others can read, so until a write is confirmed it is the union of the old and new lists.
+ * witness in any value that others can read, so until a write is confirmed it is the union of the last confirmed list and all later ones.
  *
  * The key is deleted on leave, by the next incarnation on the same disk, or by the leader once another incarnation of
  * the node has registered. A node that never returns leaves one key of about 30 B per member.
@@ -93,11 +93,14 @@ export class WitnessList {
     const { store, clock, random, keys } = this.#context
     this.#isWriting = true
     const backoff = new Backoff(clock, random, 100, 3000)
-    while (!this.#isStopped && !areSame(this.#written, this.#wanted)) {
+    // A write whose response was lost may have been applied.
+    let unconfirmed: readonly IncarnationRef[] | undefined
+    while (!this.#isStopped && (unconfirmed !== undefined || !areSame(this.#written, this.#wanted))) {
       const written = this.#written
       const wanted = this.#wanted
+      unconfirmed = union(unconfirmed ?? [], wanted)
       // An extra witness is safe: it can only make this node suspend earlier.
-      if (written.length > 0) this.#onChanged(union(written, wanted))
+      if (written.length > 0) this.#onChanged(union(written, unconfirmed))
       const key = keys.relies(self.nodeId, self.incarnation)
       const outcome = await store.transact({
         compare: [isPresent(keys.member(self.nodeId, self.incarnation))],
@@ -107,6 +110,7 @@ export class WitnessList {
       const isDone = outcome.outcome === 'done' && outcome.result.succeeded
       if (isDone && this.#written === written) {
         this.#written = wanted
+        unconfirmed = undefined
         this.#onChanged(wanted)
       } else {
         await backoff.pause()

@@ -103,7 +103,7 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
     at = end
   }
   const [topic, publisher, properties] = parts as [Uint8Array, Uint8Array, Uint8Array]
-  const text = new TextDecoder()
+  const text = new TextDecoder('utf-8', { ignoreBOM: true })
   const publication = {
     topic: text.decode(topic),
     payload: bytes.subarray(at),

@@ -114,14 +114,16 @@ function decodeAll(bytes: Uint8Array): readonly QueueFrame[] | undefined {
 }
 
 function decode(buffer: Buffer): QueueFrame | undefined {
+  if (buffer.length < LENGTH_BYTES) return undefined
   const headEnd = LENGTH_BYTES + buffer.readUInt32BE(0)
-  let head: Head
+  let head: Partial<Head> | null
   try {
-    head = JSON.parse(buffer.toString('utf8', LENGTH_BYTES, headEnd)) as Head
+    head = JSON.parse(buffer.toString('utf8', LENGTH_BYTES, headEnd)) as Partial<Head> | null
   } catch {
     return undefined
   }
-  const { frame, publication } = head
+  const { frame, publication } = head ?? {}
+  if (!frame) return undefined
   if (frame.type !== 'give') return frame
   if (publication === undefined) return undefined
   const { propertiesBytes, ...rest } = publication

@@ -26,6 +26,11 @@ describe('will records', () => {
     assert.equal(decodeWill(encodeWill(will(3), id, 1_800_000_000_123))?.dueAtMs, 1_800_000_000_123)
   })
 
+  it('keep a byte order mark at the start of the topic', () => {
+    const record = { ...will(0), publication: { ...will(0).publication, topic: '\uFEFFa/b' } }
+    assert.equal(decodeWill(encodeWill(record, id))?.will?.publication.topic, '\uFEFFa/b')
+  })
+
   it('keep only the header when they exceed the size limit', () => {
     const bytes = encodeWill(will(WILL_BYTES_MAX), id)
     assert.ok(bytes.length < 64)
