@@ -30,7 +30,7 @@ export interface BackupHeader extends DataDirIdentity {
 const SIGNATURE = 'grapevine backup '
 const FIRST_LINE = `${SIGNATURE}1\n`
 const LENGTH_BYTES = 4
-/** A frame ends with the row that fills it, and no row is much larger than MQTT's largest packet. */
+/** Sanity limit. A frame ends with the row that fills it, and no row is much larger than MQTT's largest packet. */
 const FRAME_BYTES_MAX = 300 * 2 ** 20
 const END_OF_SECTION = Buffer.alloc(LENGTH_BYTES)
 

@@ -28,9 +28,9 @@ interface ImportContext extends ClusterContext {
   readonly progress: Progress
   readonly workers: readonly WorkerStore[]
   readonly settings: StorePage
-  /** True if the data was last used with an embedded store, whose revisions mean nothing in this store. */
+  /** True if the data was last used with an embedded store, whose revisions mean nothing in the target store. */
   readonly isStandalone: boolean
-  /** Throws if the data directory must not take that member's place. */
+  /** Throws if the worker's data directory must not be registered under this member id. */
   checkMember(state: MemberState, worker: WorkerStore): void
 }
 
@@ -39,7 +39,7 @@ export interface ImportReport {
   readonly sessions: number
   readonly queues: number
   readonly bans: number
-  /** Sessions and queue partitions that other nodes own, and descriptions of the first few. */
+  /** Number of sessions and queue partitions that other nodes own. `examples` describes the first few. */
   readonly conflictingSessions: number
   readonly examples: readonly string[]
   readonly conflictingQueues: readonly string[]
@@ -63,7 +63,7 @@ export async function planImport(context: ImportContext): Promise<ImportReport> 
   return report
 }
 
-/** Conflicting sessions and queues are discarded when the node starts. Rejects like `planImport`. */
+/** Performs the import. The node discards conflicting sessions and queues at start-up. Rejects like `planImport`. */
 export async function importIntoCluster(context: ImportContext, plan: ImportReport): Promise<ImportReport> {
   const { store, keys, workers, progress, logger } = context
   const retrying = <T>(call: () => Promise<T>): Promise<T> => withRetries(context, RETRY_MS, call)
@@ -99,7 +99,7 @@ async function registerWorker(
   const state = await readMember(context, worker.member)
   context.checkMember(state, worker)
   const hasPeers = (await context.store.range(context.keys.members)).entries.length > 0
-  // Only running members that have known this node also know which of its retained messages were deleted since.
+  // Keep the retained messages unless running members that knew this node can tell which were deleted since.
   if (context.isStandalone || state.last === undefined || !hasPeers) await keepRetained(context, worker)
   return registerDirectory(context, state, { dataDirId: await dataDirId(worker.dir), epoch })
 }
@@ -116,7 +116,7 @@ async function claimSessions(
     for (const row of rows) {
       const record = refused.find(other => other.row === row)?.record
       count(report, row, record?.node)
-      // Tokens from different stores can be equal, and the node would then keep the session.
+      // Tokens from different stores can coincide, and the node would then keep a session that another node owns.
       if (record !== undefined && compareTokens(record.token, row.session.token) === 0)
         voidSession(store, row)
     }
@@ -125,7 +125,7 @@ async function claimSessions(
       Math.min(1, (report.sessions + report.conflictingSessions) / total),
     )
   }
-  // A staged session counts only if no worker has it active, so those few come last.
+  // A staged (incoming) session is claimed only if no worker has it active, so staged sessions come last.
   const staged: [WorkerStore, SessionRow][] = []
   for (const worker of context.workers) {
     for await (const batch of sessionBatches(worker.store)) {

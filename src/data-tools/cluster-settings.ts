@@ -13,7 +13,7 @@ export interface SettingsPlan {
     readonly value: Uint8Array
     readonly atRevision: number
   }[]
-  /** Queues that the store has deleted, or whose name it uses for another queue. */
+  /** Imported queues that the target store has deleted, or whose name it uses for a different queue. */
   readonly conflictingQueues: readonly string[]
   readonly queues: number
   readonly bans: number
@@ -28,7 +28,7 @@ export async function readSettings(store: CoordinationStore, keys: CoordinationK
   return ranges.flatMap(({ entries }) => entries.map(({ key, value }) => [key, value] as const))
 }
 
-/** Plans to add the settings that the store lacks. Where both have a ban or a queue, the store's stays. */
+/** Plans to add the settings that the store lacks. If a ban or queue exists on both sides, the store's wins. */
 export async function planSettings(
   store: CoordinationStore,
   keys: CoordinationKeys,
@@ -73,7 +73,7 @@ export async function writeSettings(store: CoordinationStore, { writes }: Settin
   }
 }
 
-/** A tombstone has no id. `former` lists the ids of deleted queues of that name. */
+/** Decodes a queue record. A tombstone has no id; `former` lists the ids of deleted queues with the same name. */
 function queueOf(value: Uint8Array | undefined): { id: unknown; former: readonly unknown[] } {
   const record = (value && parseRecord(value)) ?? {}
   const { id, former } = (record['partitioned'] ?? record) as Record<string, unknown>

@@ -21,14 +21,14 @@ export interface MemberState {
   readonly member: NodeId
   /** True if a process or a promoted replica is registered under the id. */
   readonly isRunning: boolean
-  /** Undefined if no node has ever joined under the id. */
+  /** The member's last incarnation record; undefined if no node has ever joined under the id. */
   readonly last: ReturnType<typeof decodeIncarnation>
   readonly replicas: ReplicaRecord | undefined
-  /** The node that holds a replica from which the member can still fail over, or has begun to. */
+  /** The node that hosts a promoted replica of the member, or one eligible for failover; undefined if none. */
   readonly replicaHost: NodeId | undefined
   /** The store's revision at the time of reading. */
   readonly revision: number
-  /** Comparisons that hold while all of this is unchanged. */
+  /** Transaction guards that fail if the member's records have changed since they were read. */
   readonly unchanged: readonly CoordinationCompare[]
 }
 

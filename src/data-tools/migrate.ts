@@ -33,7 +33,7 @@ export interface MigrateOptions {
   readonly progress: Progress
 }
 
-/** Returns undefined if the directory already uses etcd. Rejects with a `GrapevineError`. */
+/** Migrates the node to etcd. Returns undefined if it already uses etcd. Rejects with a `GrapevineError`. */
 export async function migrate(
   config: NodeConfig,
   options: MigrateOptions,

@@ -48,7 +48,7 @@ export class NodeBackup {
     this.#context = context
   }
 
-  /** Call in a worker, with all workers of its node and the directory of their Unix sockets. */
+  /** Enables backups across workers. Each worker calls it with all worker ids and their socket directory. */
   async joinWorkers(workers: readonly NodeId[], self: NodeId, directory: string): Promise<void> {
     this.#workerCount = workers.length
     this.#sockets = await SocketDirectory.open(directory)
@@ -102,7 +102,7 @@ export class NodeBackup {
     return Object.assign(await disk.snapshot(), { member })
   }
 
-  /** Adds one snapshot per worker to `snapshots`. After a failure it has those that the caller must close. */
+  /** Adds one snapshot per worker to `snapshots`. The caller must close them, even if this method rejects. */
   async #takeSnapshots(snapshots: WorkerSnapshot[]): Promise<void> {
     const { config } = this.#context
     const sockets = this.#sockets

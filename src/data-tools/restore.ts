@@ -27,7 +27,7 @@ import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 export interface RestoreOptions {
   /** Restore although another node holds a replica of this one, and discard that replica. */
   readonly discardReplica: boolean
-  /** False if `node.id` is only the default. The backup's id is used then. */
+  /** False if `node.id` was left at its default, in which case the node id from the backup is used. */
   readonly isNodeIdConfigured: boolean
   readonly logger: Logger
   readonly progress: Progress
@@ -37,7 +37,7 @@ export interface RestoreReport extends ImportReport {
   readonly header: BackupHeader
 }
 
-/** Restores the backup. On failure it rejects with a `GrapevineError` and leaves the directory empty. */
+/** Rejects with a `GrapevineError` on failure, after deleting what it has restored. */
 export async function restore(
   file: string,
   config: NodeConfig,

@@ -77,7 +77,7 @@ export function claim(
   })
 }
 
-/** A session that was migrating between two workers is on both disks. The active one with the newer token wins. */
+/** A session that was migrating between two workers is on both disks. The active copy with the newer token wins. */
 function isSuperseded({ row, record }: ObservedSession, { incarnations }: Claimant): boolean {
   if (record === undefined || record.incarnation !== incarnations.get(record.node)) return false
   return row.staged !== undefined || compareTokens(record.token, row.session.token) >= 0

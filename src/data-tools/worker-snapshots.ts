@@ -17,7 +17,7 @@ import { encodeFrame, encodeSection, FrameReader } from './backup-file.ts'
 const PAUSE_MS_MAX = 500
 const SIGNAL = Buffer.of(1)
 
-/** Workers name their mesh sockets by node id, which cannot start with a dot. */
+/** The leading dot avoids a clash with the mesh sockets, which are named after node ids. */
 const socketName = (index: number): string => `.backup-${index}`
 
 export interface WorkerSnapshot extends StoreSnapshot {
@@ -52,7 +52,7 @@ export async function serveSnapshots(
   return () => void server.close()
 }
 
-/** Resolves once that worker has taken its snapshot and paused. It and `pages` reject with BACKUP_FAILED. */
+/** Resolves once worker `index` has taken its snapshot and paused writes. Failures reject with BACKUP_FAILED. */
 export async function fetchSnapshot(directory: SocketDirectory, index: number): Promise<WorkerSnapshot> {
   const socket = connect(directory.socket(socketName(index)))
   const frames = new FrameReader(socket)

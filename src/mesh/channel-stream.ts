@@ -6,7 +6,7 @@ import { FrameWriter } from './frame-writer.ts'
 export interface ChannelStreamListener {
   /** Called for each received frame. Its bytes must not be modified. */
   onFrame(frame: Uint8Array): void
-  /** Called when the writer, having refused a frame, is below half of its limit again. */
+  /** Called after the writer refused a frame, once its queue is below half of the limit again. */
   onDrain(): void
   /** Called once, however the stream ended. No callback follows. */
   onClose(reason: string): void

@@ -5,7 +5,7 @@ const NO_BYTES = new Uint8Array(0)
 
 /** Sized so that a chunk plus its yamux header fits in one Noise message (65,519 bytes of plaintext). */
 const CHUNK_BYTES = 65_504
-/** Maximum size of a frame of pieces: large enough to amortize its head, small enough to rarely arrive split. */
+/** Size limit of a frame built by `pushPiece`: it amortizes the head, yet rarely arrives split across reads. */
 const PIECES_BYTES_MAX = 16 * 1024
 /** Size of the first chunk. Each further chunk doubles, so a quiet stream uses little memory. */
 const FIRST_CHUNK_BYTES = 4_094
@@ -27,13 +27,13 @@ export class FrameWriter {
   #tail: Uint8Array = NO_BYTES
   #tailStart = 0
   #tailEnd = 0
-  /** Head of the open frame of pieces; undefined if none is open. */
+  /** Head of the frame that `pushPiece` is appending to; undefined if no frame is open. */
   #head: Uint8Array | undefined
   /** Offset of the open frame's length prefix in `#tail`. */
   #frameAt = 0
   /** Offset in `#tail` up to which the open frame may grow. */
   #frameEndMax = 0
-  /** The source range of the pieces not yet copied. */
+  /** Bytes [`#sourceStart`, `#sourceEnd`) of this array are queued pieces that are not yet copied to `#tail`. */
   #source: Uint8Array = NO_BYTES
   #sourceStart = 0
   #sourceEnd = 0
@@ -132,7 +132,7 @@ export class FrameWriter {
     return true
   }
 
-  /** Starts a frame of pieces within a single chunk, so that it rarely arrives split. */
+  /** Starts a frame for `pushPiece` within a single chunk, so that it rarely arrives split. */
   #openFrame(head: Uint8Array, length: number): void {
     if (this.#tail.length - this.#tailEnd < LENGTH_BYTES + length) this.#grow(LENGTH_BYTES + length)
     const at = (this.#frameAt = this.#tailEnd)

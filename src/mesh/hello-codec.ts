@@ -7,7 +7,7 @@ export const LINK_WIRE_VERSION = 1
 /** The channels that every link has. */
 export const peerChannels: readonly PeerChannel[] = ['forward', 'interest', 'session', 'retained']
 
-/** An extra channel, opened only if both nodes support it (`peerFeatures.copies`). */
+/** The replication channel, opened only if both nodes support it (`peerFeatures.copies`). */
 export const optionalChannel: PeerChannel = 'copies'
 
 /** Returns the libp2p protocol id of a channel's stream. */
@@ -55,7 +55,7 @@ export function encodeHello(hello: Hello): Uint8Array {
   return frame
 }
 
-/** Returns undefined if the frame is not a hello. Of another wire version's hello, only known fields are read. */
+/** Returns undefined if the frame is not a hello. Trailing fields that a newer version added are ignored. */
 export function decodeHello(frame: Uint8Array): Hello | undefined {
   if (frame.length < FIXED_BYTES + 2 || frame[1] !== HELLO_TYPE) return undefined
   const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength)

@@ -15,7 +15,6 @@ export async function isListening(addresses: readonly string[], own: readonly st
   return answers.includes(true)
 }
 
-/** Strips the peer id from a multiaddr. */
 function withoutPeerId(address: string): string {
   return address.split('/').slice(0, 5).join('/')
 }

@@ -24,10 +24,7 @@ export interface Libp2pPeerTransportComponents {
 
 export interface Libp2pPeerTransportOptions {
   readonly cluster: string
-  /**
-   * Set if peers may be unable to reach this node's port, so that it does not wait long for them to dial. Default:
-   * false.
-   */
+  /** True if peers may be unable to reach this node's port, so this node dials them sooner. Default: false. */
   readonly dialsEagerly?: boolean | undefined
 }
 
@@ -133,7 +130,7 @@ export class Libp2pPeerTransport implements PeerTransport {
     }
   }
 
-  /** Returns the incarnation of a member that this transport keeps a link to. */
+  /** Returns the member's address and incarnation, whether or not its link is up; undefined for a non-member. */
   peer(nodeId: NodeId): PeerAddress | undefined {
     return this.#connectors.get(nodeId)?.peer
   }

@@ -1,7 +1,6 @@
 import type { MeshStats } from './peer-connector.ts'
 import type { Metric } from '../core/ports/operator/node-status.ts'
 
-/** Returns the counters for dials and lost links. */
 export function meshMetrics({ stats }: { readonly stats: Readonly<MeshStats> }): Metric[] {
   const counter = (name: string, help: string, read: () => number): Metric => ({
     name: `mesh_${name}_total`,

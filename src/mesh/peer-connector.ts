@@ -12,7 +12,7 @@ import { PeerLink } from './peer-link.ts'
 import type { PeerLinkListener } from './peer-link.ts'
 import type { PeerRoute } from './peer-route.ts'
 
-/** Either end abandons a link that is not up by then. Twenty nodes starting in one process need half of this. */
+/** Time allowed for a link to come up. Twenty nodes starting in one process need half of this. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000
 /** Minimum time that the non-opening end waits before it dials the connection itself. */
 const DIAL_DELAY_MS = 3_000
@@ -42,7 +42,7 @@ export interface PeerConnectorContext {
   readonly random: Random
   readonly logger: Logger
   readonly cluster: string
-  /** Peers may be unable to reach this node's port, so it does not wait long for them to dial. */
+  /** True if peers may be unable to reach this node's port, so this node dials them sooner. */
   readonly dialsEagerly: boolean
   readonly self: { readonly nodeId: NodeId; readonly incarnation: Incarnation }
   readonly listener: PeerLinkListener

@@ -25,7 +25,7 @@ export interface PeerLinkOptions {
   readonly openOptional?: () => void
 }
 
-/** An empty frame, which no channel ever sends. */
+/** A heartbeat is an empty frame; no channel's own frames are ever empty. */
 const HEARTBEAT = new Uint8Array(0)
 /** Heartbeats use the channel with the least traffic. */
 const HEARTBEAT_CHANNEL = 'session'
@@ -96,10 +96,7 @@ export class PeerLink {
     return stream !== undefined && stream.writer.push(frame)
   }
 
-  /**
-   * Sends [start, end) of `source`, sharing a frame with adjacent pieces that have the same `head`; see
-   * `FrameWriter.pushPiece`.
-   */
+  /** Like `send`, but pieces with the same `head` share a frame; see `FrameWriter.pushPiece`. */
   sendPiece(channel: PeerChannel, head: Uint8Array, source: Uint8Array, start: number, end: number): boolean {
     if (this.#state !== 'up') return false
     const stream = channel === 'forward' ? this.#forward : this.#streams.get(channel)

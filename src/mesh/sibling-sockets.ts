@@ -41,7 +41,7 @@ export interface SiblingSelf {
 }
 
 export class SiblingSockets implements PeerRoute {
-  /** Address for the member record. Non-siblings have no transport that would dial it. */
+  /** The address that identifies this machine in the member record. It is only compared, never dialled. */
   readonly address: string
   readonly #directory: SocketDirectory
   readonly #clock: Clock
