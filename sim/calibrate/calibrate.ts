@@ -42,7 +42,7 @@ export const calibrationParts = [
 
 export type CalibrationPart = (typeof calibrationParts)[number]
 
-/** The parts that need no etcd. The others measure etcd, or nodes joined to it. */
+/** The other parts measure etcd itself, or nodes joined to it. */
 export const partsWithoutEtcd: readonly CalibrationPart[] = ['gossip', 'structures', 'queues']
 
 export interface CalibrationPlan {

@@ -34,7 +34,7 @@ const CASES: readonly ClaimCase[] = [
   },
 ]
 
-/** Compares claims against the queueing model with the same claims against a real etcd. */
+/** Compares claim rates and latencies in the queueing model with those of a real etcd. */
 export async function compareClaims(lab: Lab, constants: Constants): Promise<Comparison[]> {
   const costs = storeCosts(constants)
   const rounds = await repeated(lab, async round => {

@@ -43,7 +43,7 @@ const WINDOWS = [
  */
 const SETTLE_MS = 8000
 
-/** The per-change CPU cost is fitted to one case (`readChanges`). Rarer changes cost more, because caches are cold. */
+/** Allowed model error. The per-change CPU cost is fitted to one rate (`readChanges`); at lower rates, cold caches raise it. */
 const TOLERANCES: Readonly<Record<keyof GossipFigures, Tolerance>> = {
   p50: { better: 0.4, worse: 1, floor: 1 },
   p95: { better: 0.4, worse: 1.5, floor: 1 },
@@ -199,7 +199,7 @@ function figuresOf(result: PointResult | undefined): GossipFigures {
   return { p50: result.suback.all.p50, p95: result.suback.all.p95, cores: result.cpu.mean }
 }
 
-/** Returns settings that match the real run: all nodes on one core, and defaults otherwise. */
+/** Returns simulation settings that match the real run: all nodes on one core, and defaults otherwise. */
 function pointOf({ nodes, changesPerSecond }: GossipCase): PointSettings {
   const scenario = parseScenario({
     ...{ seed: 1, seconds: 60, nodes, nodesPerCore: nodes, changesPerSecond },

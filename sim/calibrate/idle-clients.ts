@@ -10,7 +10,7 @@ import { withPair } from './node-pair.ts'
 import type { Reading } from './reading.ts'
 import { settledRss } from './settled-rss.ts'
 
-/** Clients at the measured node, and at the node that validates the model. Not scaled, because the heap grows in steps. */
+/** Clients at the measured node and at the validating node. `Lab.size` does not apply: the heap grows in steps. */
 const CLIENTS = [8000, 6000] as const
 /** Clients connected to each node before measuring. */
 const EARLY = 2500
@@ -52,7 +52,7 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
   })
 }
 
-/** Returns the idle CPU µs per second per node. */
+/** Returns the CPU µs per second that one idle node uses. */
 async function idleCost(nodes: NodePair): Promise<number> {
   const cpuSeconds = (): number => nodes.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)
   const [startMs, before] = [performance.now(), cpuSeconds()]
@@ -80,7 +80,7 @@ export function readIdleClients(runs: IdleClients): Reading[] {
   ]
 }
 
-/** Compares the predicted memory with a different client count on the other node. */
+/** Compares the predicted memory growth with that of the second node, which has a different client count. */
 export function compareMemory(constants: Constants, runs: IdleClients): Comparison[] {
   return [
     {

@@ -57,7 +57,7 @@ async function collectFrom(worker: LinkWorker): Promise<LinkMeasurements> {
 }
 
 interface Load {
-  /** Rates per second: messages or frames sent, and CPU µs of each process. */
+  /** Messages or frames sent per second. The two CPU fields below are in µs per second. */
   readonly sentPerSecond: number
   readonly centreCpu: number
   readonly neighboursCpu: number

@@ -23,7 +23,7 @@ export interface StoreCosts {
   readonly perWrite: number
   readonly perTransaction: number
   readonly perClaim: number
-  /** P99 of an occasional extra delay that affects only the caller. */
+  /** P99 of an occasional extra response delay, which does not hold up other transactions. */
   readonly extraDelayP99: number
 }
 

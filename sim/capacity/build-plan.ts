@@ -11,7 +11,7 @@ const HEAP_SLACK = 1.6
 const BASE_BYTES = 120e6
 /** Memory for probe topics and their match results. */
 const PROBE_BYTES = 200e6
-/** Bytes per position of a counting Bloom filter (count and presence), in addition to the table it is written into. */
+/** Bytes per position of a counting Bloom filter: four count bits and one presence bit. */
 const COUNTING_SHARE = 5 / 8
 
 export interface BuildPlan {

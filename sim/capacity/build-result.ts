@@ -7,13 +7,13 @@ export interface RemoteTask {
   readonly kind: 'remote'
   readonly seed: number
   readonly nodes: number
-  /** Filter and subscription counts per remote node. */
+  /** Distinct non-wildcard filters per remote node. The next four counts are also per remote node. */
   readonly exactFilters: number
   readonly deviceWildcards: number
   readonly deviceShapes: number
   readonly wildcardSubscriptions: number
   readonly sharedSubscriptions: number
-  /** Counts of distinct filters and groups in the cluster. */
+  /** Distinct common wildcard filters in the whole cluster. `sharedGroups` is also cluster-wide. */
   readonly wildcardFilters: number
   readonly sharedGroups: number
 }
@@ -47,15 +47,15 @@ export interface RemoteResult {
   /** Each node's Bloom filter has 2^bits positions. */
   readonly bits: number
   readonly tableBytes: number
-  /** Distinct verbatim wildcards and groups, and the sum of each node's count. */
+  /** Distinct verbatim wildcards and groups. `patternsOfNodes` counts each once per node that has it. */
   readonly patterns: number
   readonly patternsOfNodes: number
   /** Number of nodes whose checksum in the index matches the origin's. */
   readonly digestsEqual: number
-  /** Probe topics without subscribers, and the nodes falsely matched for them. */
+  /** Number of probe topics without subscribers. `wasted` counts the nodes falsely matched for them. */
   readonly strays: number
   readonly wasted: number
-  /** Probe topics with a subscriber on one node, the nodes matched for them, and how often that node was missing. */
+  /** Number of probe topics subscribed on one node. `named` counts matched nodes, `missed` false negatives. */
   readonly hits: number
   readonly named: number
   readonly missed: number
@@ -73,7 +73,7 @@ export interface LocalResult {
   readonly kind: 'local'
   readonly clients: number
   readonly subscriptions: number
-  /** Distinct non-wildcard filters, and all distinct filters including groups. */
+  /** Distinct non-wildcard filters. `filters` also includes wildcards and groups. */
   readonly exactFilters: number
   readonly filters: number
   readonly bits: number
@@ -103,7 +103,7 @@ export interface FilterResult {
 
 export type BuildResult = RemoteResult | LocalResult | FilterResult
 
-/** The probes with which a builder measures its own time and memory. */
+/** Lets a builder measure its own CPU time and memory. */
 export interface Meter {
   /** CPU time in ms, from an arbitrary origin. */
   now(): number

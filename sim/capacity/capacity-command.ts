@@ -112,7 +112,7 @@ export function assemble(
   return { result, measured }
 }
 
-/** Returns the exhaustion points in the order of `resources`. */
+/** Returns the client count at which each resource is exhausted, in the order of `resources`. */
 function fullAt(
   plan: CapacityPlan,
   constants: Constants,

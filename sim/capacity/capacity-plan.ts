@@ -202,7 +202,7 @@ export interface NodeSubscriptions {
   readonly all: number
   readonly exact: number
   readonly exactFilters: number
-  /** Wildcard subscriptions that contain a client's own id, and the number of their shapes. */
+  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` counts their distinct shapes. */
   readonly device: number
   readonly deviceShapes: number
   /** Distinct filters in the node's Bloom filter: exact ones and summarized wildcards. */

@@ -27,7 +27,7 @@ export interface CoordinationLoad {
   readonly claimsPerSecond: number
   /** Ownership records deleted for sessions that end with their connection. */
   readonly releasesPerSecond: number
-  /** Revision history kept until compaction: its growth per hour, and its peak size. */
+  /** Hourly growth of etcd's revision history. `historyBytes` is its peak size before compaction. */
   readonly historyBytesPerHour: number
   readonly historyBytes: number
   readonly databaseBytes: number
@@ -40,7 +40,7 @@ export interface StoreFigures {
   readonly recordBytes: number
   /** Keys attached to a lease: members and the leader. Sessions have none. */
   readonly leaseKeys: number
-  /** Member key watch events delivered to all nodes together. */
+  /** Watch events for member keys, summed over all nodes. */
   readonly watchEventsPerSecond: number
   /** Minimum time to claim the sessions of a failed node. */
   readonly deathTakeoverSeconds: number

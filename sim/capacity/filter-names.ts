@@ -27,7 +27,7 @@ export function sharedFilter(number: number): { readonly group: string; readonly
   return { group: `workers-${number % 10}`, filter: `site/${number}/device/+/event` }
 }
 
-/** Returns a topic without subscribers that has to be looked up for that many shapes of device filter. */
+/** Returns a topic without subscribers that must be looked up under `shapes` shapes of device filter. */
 export function unsubscribedTopic(number: number, shapes = 0): string {
   if (shapes === 0) return `plant/${number % 1_000}/device/${number}/state`
   return `devices/x${number}/${'in/'.repeat(shapes - 1)}state`

@@ -17,7 +17,7 @@ export interface GossipLoad {
   readonly way: 'gossip' | 'streams'
   /** Batch transmissions that a node sends. It receives as many. */
   readonly copiesPerSecond: number
-  /** Bytes that a node sends. It receives as many. */
+  /** Bytes of subscription changes that a node sends. It receives as many. */
   readonly bytesPerSecond: number
   /** Cores that each node spends on propagation. */
   readonly coresPerNode: number

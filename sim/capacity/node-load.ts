@@ -23,7 +23,7 @@ export interface Structures {
   readonly bits: number
   readonly tableBytes: number
   readonly ownBloomBytes: number
-  /** Distinct verbatim wildcards and groups of other nodes, and the sum of each node's count. */
+  /** Distinct verbatim wildcards and groups of other nodes. `patternsOfNodes` counts each once per node. */
   readonly patterns: number
   readonly patternsOfNodes: number
   /** False positive forwards per message, summed over all other nodes. */
@@ -210,7 +210,7 @@ export interface NodeCpu {
   readonly forwards: number
   /** Extra cost of QoS 1 over QoS 0 for persistent sessions, without replication. */
   readonly kept: number
-  /** Replication of those messages and of durable queue messages. */
+  /** Replication of stored session messages and of durable queue messages. */
   readonly copies: number
   /** Durable queues, including their publishers and consumers. */
   readonly durable: number

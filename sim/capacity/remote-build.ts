@@ -137,7 +137,7 @@ function nodeId(node: number): NodeId {
   return `node-${node}`
 }
 
-/** Builds the origin's counting Bloom filter for filters `base` to `base + count`, and its summarized wildcards. */
+/** Builds a node's counting Bloom filter from `count` exact filters numbered from `base`, plus `wildcards`. */
 function countedFilters(
   cluster: string,
   base: number,

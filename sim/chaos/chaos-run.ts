@@ -62,9 +62,9 @@ type Ending = Pick<Outcome, 'unsettled' | 'retained'>
 const QUIET_MS = 6000
 /** Time for links to recover and queues to drain after a fault ends. */
 const RECOVERY_MS = 8000
-/** Typical upper bound on the seconds of backlog that a clogged link accumulates per second. */
+/** Typical maximum of the backlog that a clogged link accumulates, in seconds of delay per second clogged. */
 const BACKLOG = 3
-/** Event budget, 20 times what runs normally use. Each run gets one extra minute to settle. */
+/** Event budget per node and virtual minute, 20 times normal use. Each run gets one extra minute to settle. */
 const EVENTS_PER_NODE_MINUTE_MAX = 300_000
 const MEAN_GAPS_MS = [4000, 10_000, 25_000] as const
 
@@ -257,7 +257,7 @@ function droppedOf(world: World): Record<string, number> {
   const sum: Record<string, number> = { droppedQueueFull: 0, retainedRefused: 0 }
   for (const { broker } of world.nodes) {
     if (broker === undefined) continue
-    // One of the durable queues reaches its limit by design.
+    // One queue of the durable queue workload overflows by design, so such runs do not count these drops.
     if (world.queues.every(({ connector }) => connector !== undefined))
       sum['droppedQueueFull'] = (sum['droppedQueueFull'] ?? 0) + broker.mqtt.stats.droppedQueueFull
     sum['retainedRefused'] = (sum['retainedRefused'] ?? 0) + broker.mqtt.stats.retainedRefused

@@ -88,7 +88,7 @@ export class ConnectorWorkload {
     return destination
   }
 
-  /** Restarts the senders with another definition, and may resize. The request may be refused. */
+  /** Changes the pipelined connector's timeout and partition count, which restarts its senders. May be refused. */
   #update(): void {
     const { nodes } = this.#world
     const { broker } = nodes[this.#random.uint32() % nodes.length] as (typeof nodes)[number]

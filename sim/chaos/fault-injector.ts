@@ -25,7 +25,7 @@ export class FaultInjector {
   readonly #activeFaults = new Set<() => void>()
   readonly #calm: GossipFaultRates
   #storms = 0
-  /** Permanently lost nodes by name, with the generation that was lost with their disks. */
+  /** The name of each permanently lost node → the generation of its replica record when it was lost. */
   readonly #lostNodes = new Map<NodeId, number>()
 
   constructor(world: World, faults: readonly Fault[]) {

@@ -14,7 +14,7 @@ const SETTLE_TIMEOUT_MS = 900_000
 /** Time without deliveries after which the cluster counts as quiescent. */
 const SILENCE_MS = 15_000
 
-/** Waits for the cluster to become quiescent and returns whatever had not settled in time. */
+/** Waits for the cluster to become quiescent. Returns a description of each thing that did not settle in time. */
 export async function waitForQuiescence(
   world: World,
   workloads: readonly (Lasting | undefined)[],

@@ -49,7 +49,7 @@ export class Workload {
   readonly #readers: SimClient[] = []
   /** Group members whose sessions end repeatedly. */
   readonly #brief: BriefMember[] = []
-  /** A separate generator, so that this group does not change the draws of seeds without it. */
+  /** A separate generator for the `#brief` group, so that it does not change the draws of other clients. */
   readonly #briefRandom: Random
   /** A client that drops its connection at a random time and never returns. */
   #permanentlyLeaving: SimClient | undefined

@@ -19,7 +19,7 @@ export interface Outcome {
   readonly history: History
   /** The outcome for durable queues; absent if the run has none. */
   readonly work?: QueueOutcome | undefined
-  /** Absent without connectors. */
+  /** The outcome for connectors; absent if the run has none. */
   readonly connectors?: ConnectorOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]

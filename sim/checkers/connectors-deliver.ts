@@ -8,13 +8,13 @@ import { isDelayedByUnreachableNode, sessionsOf } from './order.ts'
 /** The outcome for connectors, which most runs do not have. Every published message matches every connector. */
 export interface ConnectorOutcome {
   readonly history: History
-  /** When each connector was first routed by every node. Messages sent after that must reach it. */
+  /** By connector, when every node first routed to it. Messages sent after that must reach its destination. */
   readonly routedMs: ReadonlyMap<string, number>
   /** By connector, every write to its destination. */
   readonly stored: ReadonlyMap<string, readonly StoredMessage[]>
 }
 
-/** Destinations reject these messages permanently. */
+/** True for the messages that the simulated destinations reject permanently. */
 export function isPoison(payload: string): boolean {
   return Number(payload.split('-').at(-1)) % 41 === 0
 }

@@ -1,6 +1,6 @@
 import { type Checker, seconds, type Violation } from './checker.ts'
 
-/** Lease TTL of the simulated nodes. */
+/** The configured lease TTL of the simulated nodes. Replication shortens the lease, but shorter pauses are not checked. */
 const LEASE_MS = 10_000
 
 /**

@@ -44,7 +44,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
   return violations
 }
 
-/** The broker may detect a disconnect slightly before the client does, and its clock may be ahead. */
+/** Tolerance for early session expiry: the broker may see a disconnect first, and its clock may be ahead. */
 const EARLY_MS = 2000
 
 function mayBeOver(

@@ -41,7 +41,7 @@ export const sharedGroupsServe: Checker = outcome => {
       .filter(({ clientId }) => clientIds.has(clientId))
       .map(({ abandonedMs, closedMs }) => Math.min(abandonedMs ?? Infinity, closedMs ?? Infinity))
     const connections = history.connections.filter(({ clientId }) => clientIds.has(clientId))
-    // Messages left by an ended session go to another member much later.
+    // Messages orphaned by an ended session reach another member only much later.
     const mayBeLeft =
       members.some(({ endedMs }) => endedMs !== undefined) ||
       connections.some(({ cleanStart, endsSession }) => cleanStart || endsSession)

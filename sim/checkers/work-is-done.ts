@@ -151,7 +151,7 @@ function deliveredTwice(
   return violations
 }
 
-/** Returns since when the consumer had owed an acknowledgement on receiving this message. It acknowledges in order. */
+/** Returns when the consumer's acknowledgement timeout began, as of this delivery. Consumers acknowledge in order. */
 function heldSince({ deliveries, answers }: History, { connection, atMs }: DeliveryRecord): number {
   const before = answers.filter(answer => answer.connection === connection && answer.atMs <= atMs)
   const given = deliveries.filter(delivery => delivery.connection === connection)

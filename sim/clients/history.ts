@@ -16,7 +16,7 @@ export interface ConnectionRecord {
   readonly will: WillRecord | undefined
   connackWrittenMs: number | undefined
   connackMs: number | undefined
-  /** When the broker wrote the last packet received, which proves it still held the connection then. */
+  /** When the broker wrote the last packet that the client received; the broker still held the connection then. */
   lastWrittenMs: number | undefined
   /** The CONNACK reason code; 0 means accepted. */
   reasonCode: number | undefined
@@ -85,7 +85,7 @@ export interface SubscribeAttempt {
   readonly clientId: string
   readonly filter: string
   readonly atMs: number
-  /** When a SUBACK rejected it. */
+  /** When the client received a SUBACK that rejected the subscription. */
   refusedMs: number | undefined
 }
 
@@ -145,7 +145,7 @@ export function payloadOf(publisher: string, sequence: number): string {
   return `${publisher}-${sequence}`
 }
 
-/** Larger than the limit up to which every node stores a retained payload inline. */
+/** Payload size of a large message: above `retained.inlineBytesMax`, so only some nodes store it. */
 const LARGE_BYTES = 3000
 
 /** Pads a payload to the size of a large message. */

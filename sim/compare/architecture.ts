@@ -15,7 +15,7 @@ export interface Demand {
   readonly changes: number
 }
 
-/** A number in the property's unit, or a text, each with its origin. A `null` number in JSON means unbounded. */
+/** A matrix cell: a number in the property's unit, or a text, each with its origin. In JSON, `null` means unbounded. */
 export type PropertyValue = Figure | Words
 
 export interface Words {
@@ -30,7 +30,6 @@ export interface Property {
   readonly unit: 'ms' | '/s' | 'bytes' | 'count' | 'clients' | 'weeks' | 'words'
 }
 
-/** Rows of the matrix, in order. */
 export const properties = {
   spreadP99: { title: 'subscription propagation, P99', unit: 'ms' },
   publishHops: { title: 'network hops per publish', unit: 'count' },

@@ -9,7 +9,7 @@ const WEAKEST_FIRST: readonly Origin[] = ['assumed', 'simulated', 'measured']
 export interface Figure {
   readonly value: number
   readonly origin: Origin
-  /** At least one justification. An assumed figure lists every assumption. */
+  /** Why the value holds; never empty. An assumed figure lists every assumption. */
   readonly reasons: readonly string[]
 }
 

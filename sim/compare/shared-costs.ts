@@ -21,7 +21,7 @@ export interface SharedCosts {
   readonly plan: ComparePlan
   readonly constants: Constants
   readonly simulations: Simulations
-  /** Storm demand when any node may serve a client, and when each client has a fixed home node. */
+  /** Demand of a reconnect storm if any node may serve a client. `neededAtHome` assumes fixed home nodes. */
   readonly needed: Demand
   readonly neededAtHome: Demand
   /** Distinct exact filters in the cluster, excluding wildcards and groups. */
@@ -34,7 +34,7 @@ export interface SharedCosts {
   /** Bytes per filter in an index that stores whole filters, as the local index does. */
   readonly bytesPerFilter: Figure
   readonly plainIndex: Figure
-  /** Assumed total sizes of the session records and the subscription records. */
+  /** Assumed total bytes of all session records. The next two figures are totals in bytes too. */
   readonly sessionRecords: Figure
   readonly subscriptionRecords: Figure
   readonly hybridRetained: Figure

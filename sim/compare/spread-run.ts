@@ -16,7 +16,7 @@ export interface SpreadTask {
   readonly nodes: number
   readonly changes: number
   readonly changesPerSecond: number
-  /** Mean latency of one gossip hop. A message takes two hops. */
+  /** Latency of one gossip hop. The simulation assumes two hops per message. */
   readonly gossipHopMs: number
 }
 

@@ -80,7 +80,7 @@ export interface Constant {
 export interface Constants {
   /** ISO date of the calibration. */
   readonly measuredOn: string
-  /** CPU, core count, and Node and etcd versions. */
+  /** The calibrated machine: CPU, core count, memory, and system, Node and etcd versions. */
   readonly machine: string
   readonly values: Readonly<Record<ConstantName, Constant>>
 }

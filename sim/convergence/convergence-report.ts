@@ -20,7 +20,6 @@ import { sweptFields, type Scenario } from './scenario.ts'
 const PROPAGATION_MS_MAX = 100
 const MISSED_SHARE_MAX = 0.0001
 
-/** Builds the report of a sweep. */
 export function convergenceReport(convergence: Convergence): Report {
   const { scenario, points, results } = convergence
   const sections = [

@@ -29,7 +29,7 @@ interface FrameCounts {
 
 /** The nodes and network of one run, on one virtual clock. */
 export class InterestCluster {
-  /** The virtual clock. The interest code awaits nothing, so promises need not settle between events. */
+  /** Does not wait for promises to settle between events, because the interest code awaits nothing. */
   readonly clock = new VirtualClock(() => Promise.resolve())
   readonly network: PlacedNetwork
   readonly gossip: GossipMesh
@@ -40,7 +40,7 @@ export class InterestCluster {
   /** Uncaught exceptions from production code. */
   readonly uncaughtErrors: unknown[] = []
   readonly #peers: PeerAddress[] = []
-  /** CPU time of one background slice. The timers of nodes in one process fire together, so it is charged per core. */
+  /** CPU time of one slice of background work, charged per core because the nodes' timers fire together. */
   readonly #idleMs: number
   readonly #pauses: { readonly pauseMs: number; readonly random: Random }
 

@@ -15,7 +15,7 @@ export interface Placement {
 }
 
 interface Distance {
-  /** Minimum latency, and the mean of the exponentially distributed extra latency, in ms. */
+  /** Minimum latency. `jitterMs` is the mean of the exponentially distributed extra latency. */
   readonly baseMs: number
   readonly jitterMs: number
 }
@@ -61,7 +61,7 @@ export const placements = {
 
 export type PlacementName = keyof typeof placements
 
-/** Minimum retransmission timeout of a stream. Two round trips apply if they take longer. */
+/** Minimum retransmission timeout of a stream. The timeout is two round trips if that is longer. */
 const RETRANSMIT_MS_MIN = 200
 
 /**

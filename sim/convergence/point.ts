@@ -107,7 +107,7 @@ export interface PointResult {
   readonly changes: number
   /** Number of (change, node) pairs still not applied at the end of the run. */
   readonly neverApplied: number
-  /** Milliseconds from a change until it was applied on all nodes, and on each node. */
+  /** Milliseconds from a change until all nodes had applied it. `perNode` has one sample per receiver. */
   readonly everywhere: Percentiles
   readonly perNode: Percentiles
   /** Percentiles 1 to 100 of `everywhere`, in ms. */

@@ -8,7 +8,7 @@ import { sweptFields, type Scenario } from './scenario.ts'
 export interface Convergence {
   readonly scenario: Scenario
   readonly constants: Constants
-  /** All requested runs, and the results of the finished ones. */
+  /** The settings of all requested runs. `results` covers only the finished ones. */
   readonly points: readonly PointSettings[]
   readonly results: readonly PointResult[]
 }

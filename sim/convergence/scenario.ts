@@ -36,7 +36,7 @@ const partition = z.strictObject({
   cut: z.enum(['one-node', 'half', 'zone']),
 })
 
-/** The bounds and description of every field. The command's flags are derived from it. */
+/** The bounds and description of every scenario field. The command's flags are derived from this table. */
 export const scenarioFields = {
   seed: z
     .int()

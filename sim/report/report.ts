@@ -15,7 +15,7 @@ export interface Section {
   /** Text that explains the section's data and its conclusions. */
   readonly prose?: string
   readonly tables?: readonly Table[]
-  /** Left out of the text form. */
+  /** Charts appear only in the HTML page, not in the terminal output. */
   readonly charts?: readonly Chart[]
 }
 

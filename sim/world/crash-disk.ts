@@ -21,7 +21,7 @@ export class CrashDisk {
   /** Mean write latency, in ms. */
   writeMs = 1
   isFull = false
-  /** The last opening that wrote to the disk. */
+  /** The `openings.current` of the store that last wrote to this disk. */
   lastOpening: string | undefined
 
   constructor(random: Random) {
@@ -113,7 +113,7 @@ export class CrashDiskStore implements Store {
     this.#progress.onFailed(listener)
   }
 
-  /** Every batch counts as a write, because a crash can end the disk's content at any batch. */
+  /** Adds the trailer to every batch, because a simulated crash may keep any prefix of the batches. */
   setWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
     this.#trailer = trailer
   }

@@ -17,10 +17,10 @@ import type { NetworkConditions } from './network-conditions.ts'
 
 /** Fraction of transmissions dropped even on a lossless network. */
 const LOST_SHARE = 0.001
-/** Number of heartbeats for which a message is advertised, and for which it is cached for requests. */
+/** Heartbeats for which a message is advertised. It stays available to requests for `HISTORY_CACHED`. */
 const HISTORY_ADVERTISED = 3
 const HISTORY_CACHED = 5
-/** Wire overhead: the frame, topic and fields of one message, and one message id in a list. */
+/** Wire overhead of one message: its frame, topic and fields. */
 const ENVELOPE_BYTES = 60
 const MESSAGE_ID_BYTES = 22
 
@@ -52,7 +52,7 @@ export interface GossipMeshTraffic {
   copies: number
   /** Transmissions that reached a member that already had the message. */
   duplicates: number
-  /** Advertisements (IHAVE) and requests (IWANT) sent. */
+  /** Advertisements (IHAVE) sent. `asked` counts requests (IWANT). */
   told: number
   asked: number
   bytes: number
@@ -167,7 +167,7 @@ export class GossipMeshMember implements Gossip {
     this.#listener = listener
   }
 
-  /** Heartbeat: repairs the mesh, advertises recent messages to some non-neighbours and expires old history. */
+  /** Repairs the mesh, advertises recent messages to some non-neighbours and expires old history. */
   heartbeat(): void {
     const { degree, lazy } = this.#mesh.options
     const reachable = this.#mesh.reachableFrom(this)

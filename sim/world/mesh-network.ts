@@ -1,10 +1,9 @@
 /**
  * Links between simulated brokers, with delay, one-way blocks, link failures that lose in-flight frames, and ends that
- * detect a failure at different times.
+ * detect a failure at different times. As in the libp2p transport, each end sends a heartbeat every second and closes
+ * after five seconds of silence. A closed link is redialled after a random delay.
  *
- * As in the libp2p transport, each end sends a heartbeat every second and closes after five seconds of silence; a
- * closed link is redialled with backoff. The `PeerTransport` guarantee holds: while a link is up, the frames of a
- * channel arrive in order and without gaps.
+ * The `PeerTransport` guarantee holds: while a link is up, the frames of a channel arrive in order and without gaps.
  */
 import { limits } from '../../src/core/limits.ts'
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'

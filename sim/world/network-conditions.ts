@@ -12,7 +12,7 @@ export interface LatencyProfile {
   readonly baseMs: number
   /** Mean of the exponentially distributed extra latency, in ms. */
   readonly jitterMs: number
-  /** Fraction of messages that need a retransmission, and the delay it adds, in ms. */
+  /** Fraction of messages that need a retransmission, which delays them by `tailMs`. */
   readonly tailShare: number
   readonly tailMs: number
   readonly bytesPerMs: number

@@ -32,7 +32,7 @@ export function nodeOptions(
       batchIntervalMs: 20,
       digestIntervalMs: 1000,
       sharedStrategy: 'round-robin',
-      verbatimWildcardsPerShapeMax: 0, // so that wildcards are summarized
+      verbatimWildcardsPerShapeMax: 0, // summarizes every wildcard, which small runs would otherwise never exercise
     },
     retained: { digestIntervalMs: 5000, inlineBytesMax: 1024 },
     forwarding: { acceptTimeoutMs: 1000, outboxMessagesMax: 1_000_000, outboxBytesMax: 268_435_456 },
@@ -46,7 +46,7 @@ export function nodeOptions(
       queueMessagesMax: 1_000_000,
       queueBytesMax: 268_435_456,
       queueDrop: 'newest',
-      queueWindow: 4, // so that queues are read back from disk
+      queueWindow: 4, // small, so that queued messages are read back from disk
       inflightMax: 32,
       subscriptionsMax: 10_000,
       wildcardLevelsMax: 20_000,

@@ -15,7 +15,7 @@ export class ReplicaDisks {
     this.#random = random
   }
 
-  /** Returns the view of these disks for one process. */
+  /** Returns the `ReplicaStores` through which one process opens these disks. */
   places(clock: Clock): ReplicaStores {
     return {
       list: () => Promise.resolve([...this.#disks.keys()].sort()),

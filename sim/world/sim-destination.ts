@@ -19,7 +19,7 @@ export interface StoredMessage extends Omit<ConnectorMessage, 'payload'> {
   readonly atMs: number
 }
 
-/** `silent` stores the batch and never acknowledges it. `lost` loses it and everything that follows on the connection. */
+/** `silent`: the batch is stored but never acknowledged. `lost`: it and all later ones on the connection vanish. */
 export type DestinationResponse = SendResult | 'silent' | 'lost'
 
 export class SimDestination implements ConnectorType {

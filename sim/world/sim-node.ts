@@ -273,7 +273,7 @@ export class SimNode {
     return { store, copying, standIns }
   }
 
-  /** Records that the node called `name` has ended permanently on this machine, if this machine has that name. */
+  /** Records a permanent end of this machine's node if its current member name is `name`. */
   recordPermanentEnd(name: NodeId): void {
     if (name === this.#name)
       this.#world.permanentEnds.push({ nodeId: this.nodeId, atMs: this.#world.clock.now() })

@@ -33,7 +33,7 @@ const REQUEST_BYTES = 200
 export interface StoreAvailability {
   /** True if the store is down: connections are refused and nothing is executed. */
   isDown: boolean
-  /** True during a leader election: half of the requests are executed, and callers cannot tell which. */
+  /** True during a leader election: every request fails, although half of them are executed. */
   isElecting: boolean
 }
 

@@ -43,7 +43,7 @@ export interface WorldOptions {
   readonly presenceEvents?: boolean
   /** Maximum number of events; see `VirtualClock`. Default: unlimited. */
   readonly eventsMax?: number
-  /** For several clusters in one simulation: this one's name, and the clock that they share. */
+  /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
   readonly cluster?: string
   readonly clock?: VirtualClock
 }

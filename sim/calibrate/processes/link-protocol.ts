@@ -19,7 +19,7 @@ export interface LinkMeasurements {
   readonly atUs: number
   readonly cpuUs: number
   readonly sent: Seen[]
-  /** Received by all hosts together. */
+  /** Messages and frames received by all hosts of the process. */
   readonly received: Seen[]
   readonly receivedBytes: number
 }

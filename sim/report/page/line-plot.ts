@@ -3,7 +3,7 @@ import type { LineChart } from '../report.ts'
 import { shortNumber } from './number-text.ts'
 import { scaleOf, type Scale } from './scale.ts'
 
-/** Maximum points drawn and table rows listed per curve. Longer curves are sampled evenly. */
+/** Maximum points drawn per curve; `ROWS_MAX` limits its table. Longer curves are sampled evenly. */
 const POINTS_MAX = 600
 const ROWS_MAX = 40
 /** Number of distinct curve colours. Further curves reuse them with dash patterns. */
