@@ -25,7 +25,7 @@ export interface BenchArguments {
   /** Names of peers, comma-separated, or `none`. */
   against: string
   mqtt: string
-  /** A file, or `-` for standard output, which then carries nothing else. */
+  /** File for the JSON report, or `-` to print only the JSON on standard output. */
   json: string | undefined
   html: string | undefined
   command: string

@@ -7,7 +7,7 @@ export interface PinnedCommand {
   args: readonly string[]
   core: number | null
   stdio?: StdioOptions
-  /** Aborting it ends the program. */
+  /** Aborting the signal kills the program. */
   signal: AbortSignal
 }
 

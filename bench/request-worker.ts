@@ -4,14 +4,14 @@ import { nodeHeapFlags, spawnPinned, stopChild } from './pinned-process.ts'
 import { siblingScript } from './sibling-script.ts'
 
 export interface RequestWorkerOptions {
-  /** `import.meta.url` of the caller, and the script relative to it, without extension. */
+  /** The caller's `import.meta.url`. `script` is relative to it and has no extension. */
   importer: string
   script: string
   args: readonly string[]
   core: number | null
   /** Number of Grapevine nodes in the process. Default: 1. */
   nodes?: number
-  /** Aborting it ends the process. */
+  /** Aborting the signal kills the process. */
   signal: AbortSignal
 }
 

@@ -23,7 +23,7 @@ export interface BenchOptions {
   version: ProtocolVersion
   /** The command line as typed, for the report. */
   command: string
-  /** Aborting it ends the run and makes `runBench` throw. */
+  /** Aborting the signal stops the benchmark and makes `runBench` throw. */
   signal: AbortSignal
   onProgress: (line: string) => void
   onScenario: (scenario: ScenarioReport) => void

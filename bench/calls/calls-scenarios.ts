@@ -2,10 +2,7 @@ import { RequestWorker } from '../request-worker.ts'
 import type { Metric, Scenario } from '../scenarios/scenario.ts'
 import type { CallsResponse, CallsRequest } from './calls-protocol.ts'
 
-/**
- * Published match times of the broker for which this architecture was first described: 10,000 subscriptions, exact and
- * wildcard, on a different machine (16 threads).
- */
+/** Reference match times, published for another broker: 10,000 subscriptions, on a machine with 16 threads. */
 const published = { publishedExactNs: 148, publishedWildcardNs: 212 }
 
 interface CallsInit extends Pick<Scenario, 'id' | 'title' | 'description' | 'metrics' | 'budgets'> {

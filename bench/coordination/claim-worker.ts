@@ -4,7 +4,7 @@ import type { ClaimRequest, ClaimResponse, ClaimResult } from './claim-protocol.
 
 export interface ClaimWorkerOptions {
   etcdPort: number
-  /** Distinguishes the workers of one etcd. */
+  /** The claim process's index, from which its node id and incarnation are derived. */
   number: number
   core: number | null
   signal: AbortSignal

@@ -35,9 +35,9 @@ export interface DeviceResult {
   /** The two halves of the time at the fixed rate. */
   fixed: readonly [DevicePhase, DevicePhase]
   saturated: DevicePhase
-  /** At the fixed rate. */
+  /** Delivery latency during the fixed-rate phase. */
   latency: LatencySummary
-  /** Totals over the whole run. */
+  /** Lost deliveries over the whole run. The next two counts are also totals. */
   lost: number
   duplicated: number
   reconnects: number

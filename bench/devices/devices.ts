@@ -18,9 +18,9 @@ import { stampedPublish } from '../load/publish-batch.ts'
 import { createReceiveBuffer } from '../load/receive-buffer.ts'
 import { Subscriber } from '../load/subscriber.ts'
 
-/** Deliveries in flight at saturation. A broadcast may have two messages in flight. */
+/** Maximum deliveries in flight at saturation. A broadcast is always allowed two messages in flight. */
 const window = 1000
-/** Saturation is brief even in a long run, which is a soak test of the fixed rate. */
+/** Limit on the saturation phase, so that a long run is a soak test of the fixed rate only. */
 const saturationMsMax = 10_000
 /** Messages are sent from a 1 ms timer. Any delay beyond this counts as latency, so that a stall is not omitted. */
 const timerSlackMs = 2
@@ -42,7 +42,7 @@ export class Devices {
   /** For `keep-alive`: per device, the number and send time of each unanswered PINGREQ. */
   readonly #pings: [number: number, sentAt: number][][] = []
   #sent = 0
-  /** Deliveries that were given up on at the end of a phase. */
+  /** Number of missing deliveries that were counted as lost at the end of a phase. */
   #writtenOff = 0
   #reconnects = 0
   #isSaturating = false

@@ -14,7 +14,7 @@ const spec: DeviceSpec = {
   ...{ ratePerSecond: 500, reconnectsPerSecond: 5 },
 }
 const users = 100
-/** Few iterations keep the setup short. `login-storm` measures password checks. */
+/** Password hash iterations: few, to keep the setup short. `login-storm` measures password checks. */
 const iterations = 101
 
 /** Device traffic with the features of a production cluster. A long run is a soak test. */

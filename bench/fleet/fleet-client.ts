@@ -3,7 +3,7 @@ import { generate, parser, type Packet } from 'mqtt-packet'
 
 const V5 = { protocolVersion: 5 } as const
 const SESSION_EXPIRY_SECONDS = 86_400
-/** Longer than a node makes a CONNECT wait for a failover. */
+/** Longer than the time for which a node holds a CONNECT during a failover. */
 const RESPONSE_TIMEOUT_MS = 30_000
 
 /** An MQTT 5 client with a persistent session that sends one request at a time, at QoS 1. No method rejects. */

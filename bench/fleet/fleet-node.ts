@@ -70,7 +70,7 @@ export class FleetNode {
     return (await this.#status()).local.sessions
   }
 
-  /** Resolves when its replica is in sync. */
+  /** Resolves when this node's replica is in sync. */
   async awaitReplica(signal: AbortSignal): Promise<void> {
     for (
       const endMs = performance.now() + READY_TIMEOUT_MS;

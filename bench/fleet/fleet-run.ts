@@ -24,7 +24,7 @@ export interface FleetResult {
   readonly lastClientSeconds?: number | undefined
   /** Returning clients that were never served, or found their session or message missing. */
   readonly lost: number
-  /** The node came back without its sessions. */
+  /** True if the node restarted without its sessions, because they had failed over. */
   readonly failedOver?: boolean
   readonly bystanderGapSeconds: number
   /** Resident memory in MiB: first of the filled node, then of its peers. */
@@ -138,7 +138,7 @@ class Fleet {
     }
   }
 
-  /** Also waits for the filled node's replica, without which no failover could follow. */
+  /** Queues a message for each device, then waits for the filled node's replica so that failover is possible. */
   async #queueMessages(devices: readonly number[], payload: string): Promise<void> {
     const pending = devices.values()
     const publish = async (backend: number): Promise<void> => {
@@ -152,7 +152,7 @@ class Fleet {
     await this.#nodes[0].awaitReplica(this.#options.signal)
   }
 
-  /** Connects and calls `use` until that returns true. Resolves with false if it never does. */
+  /** Reconnects and calls `use` until it returns true. Resolves with false after `CLIENT_PATIENCE_MS`. */
   async #withClient(
     node: FleetNode,
     device: number,

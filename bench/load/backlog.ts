@@ -121,7 +121,7 @@ class Backlog {
     }
   }
 
-  /** Publishes the backlog at QoS 1, a window at a time, each acknowledged before the next. */
+  /** Publishes the backlog at QoS 1 in batches of `window`, waiting for each batch to be acknowledged. */
   async #publish(): Promise<void> {
     const { kind, subscribers, messages, payloadBytes } = this.#spec
     const connection = await LoadConnection.open({

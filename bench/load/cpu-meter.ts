@@ -12,7 +12,7 @@ export function cpuSecondsOf(pid: number): number {
   }
 }
 
-/** Throws if the kernel has no scheduler statistics. */
+/** Returns the CPU time of a process's live threads. Throws if the kernel has no scheduler statistics. */
 function nanosecondsOf(pid: number): number {
   let sum = 0
   for (const thread of readdirSync(`/proc/${pid}/task`)) {

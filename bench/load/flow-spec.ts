@@ -61,13 +61,13 @@ export interface LoadTiming {
 export interface FlowResult {
   publishedPerSecond: number
   deliveredPerSecond: number
-  /** Totals over the whole run, including warm-up and drain. */
+  /** Messages published in the whole run, including warm-up. The next three counts are also totals. */
   published: number
   delivered: number
   lost: number
   duplicated: number
   latency: LatencySummary
-  /** CPU time of broker and load process during the measured window, in cores. */
+  /** Cores that the broker used during the measured window. `loadCores` is the same for the load process. */
   brokerCores: number
   loadCores: number
   /** CPU use of the subscribers' broker, if it differs from the publishers'. */

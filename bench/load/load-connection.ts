@@ -20,7 +20,7 @@ const responseTimeoutMs = 15_000
 
 export interface LoadConnectionOptions {
   port: number
-  /** As in `LoadTarget`. */
+  /** The broker's self-signed certificate, if `port` is a TLS port. */
   certFile?: string | undefined
   version: ProtocolVersion
   clientId: string
@@ -117,7 +117,7 @@ export class LoadConnection implements PacketSink {
       throw new BrokerFault(`SUBSCRIBE to ${filter} at QoS ${qos} got 0x${granted.toString(16)}`)
   }
 
-  /** Ends the connection, after `last` if given, and waits until the broker has closed it too (at most 2 s). */
+  /** Sends `last` if given, ends the connection, and waits up to 2 s for the broker to close its side. */
   async close(last?: Uint8Array): Promise<void> {
     if (this.#ended) return
     this.#ended = true

@@ -55,7 +55,7 @@ export function encodeConnect({ version, clientId, cleanSession, user }: Connect
 /** Values of the `suback-barrier` user property: which nodes must know a subscription before SUBACK. */
 export type SubackBarrier = 'local' | 'quorum' | 'all'
 
-/** SUBSCRIBE to one filter, packet identifier 1. `barrier` is for version 5. */
+/** Encodes a SUBSCRIBE to one filter with packet identifier 1. `barrier` applies to MQTT 5 only. */
 export function encodeSubscribe(
   version: ProtocolVersion,
   filter: string,

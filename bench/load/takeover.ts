@@ -69,7 +69,7 @@ export class Takeover {
     return await LoadConnection.open(this.#client(session, broker))
   }
 
-  /** Ignores connection faults, because takeovers close connections. A real failure shows at the next takeover. */
+  /** Returns options that ignore faults, since takeovers close connections. A real failure shows at the next one. */
   #client(session: number, broker: 0 | 1): LoadConnectionOptions {
     const { ports, version } = this.#target
     const { payloadBytes } = this.#spec

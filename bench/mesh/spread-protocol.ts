@@ -1,6 +1,6 @@
 /** A histogram of the time until a change is applied on all nodes, summed over the nodes since their start. */
 export interface SpreadCounts {
-  /** Upper bounds of the buckets in ms, and the count in each. The last bucket is unbounded. */
+  /** Upper bounds of the buckets, in ms. `counts` has one more entry, for the unbounded last bucket. */
   bounds: number[]
   counts: number[]
   /** The longest propagation time. */

@@ -20,6 +20,6 @@ export type TransportRequest =
 
 export interface TransportResponse {
   address?: PeerAddress
-  /** Publications received until `atMs` of this process's clock, and its CPU time until then. */
+  /** Publications received and CPU time used so far, sampled at `atMs` on the transport process's clock. */
   count?: { publications: number; atMs: number; cpuSeconds: number }
 }

@@ -7,7 +7,7 @@ export interface StartOptions {
   core: number | null
   /** An empty directory for the broker. The caller removes it after `stop`. */
   directory: string
-  /** Aborting it ends the broker. */
+  /** Aborting the signal stops the broker. */
   signal: AbortSignal
   /** Whether to optimize a peer's settings for throughput or for latency. */
   tuneFor: 'throughput' | 'latency'

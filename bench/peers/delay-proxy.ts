@@ -34,7 +34,7 @@ export class DelayProxy {
     this.#pipe(target, client)
   }
 
-  /** Timers of equal duration fire in the order in which they were set. */
+  /** Forwards data after the one-way delay. Order is preserved, because timers of equal duration fire in order. */
   #pipe(from: Socket, to: Socket): void {
     this.#sockets.add(from)
     from.on('data', chunk => setTimeout(() => to.write(chunk), this.#oneWayMs))

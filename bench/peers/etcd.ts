@@ -30,7 +30,7 @@ export const etcd: BrokerPeer = {
       ['--initial-cluster', `bench=${peerUrl}`],
       ['--log-level', 'error'],
     ].flat()
-    // Set the variable with `env`; both taskset and etcd inherit the environment.
+    // `launch` takes no environment, so the variable is set through `env`.
     const command = 'env'
     const withEnvironment = [`ETCD_UNSUPPORTED_ARCH=${process.arch}`, 'etcd', ...args]
     const isReady = async (): Promise<boolean> => await isHealthy(url)

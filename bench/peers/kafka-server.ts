@@ -8,17 +8,17 @@ import { freePorts } from './free-ports.ts'
 import { ServerProcess } from './server-process.ts'
 
 export interface KafkaSecurity {
-  /** In PEM. Clients must present a certificate of this CA on the mTLS port. */
+  /** The CA certificate in PEM. Clients of the mTLS port must present a certificate signed by it. */
   readonly ca: string
   readonly cert: string
   readonly key: string
-  /** Of the user `sink`, for SASL PLAIN and SCRAM. */
+  /** The password of the user `sink`, for SASL PLAIN and SCRAM. */
   readonly password: string
 }
 
 /** A private single-node Kafka on free loopback ports. */
 export class KafkaServer {
-  /** As HOST:PORT. `sasl` also uses TLS. The last two listen only with `KafkaSecurity`. */
+  /** Each listener's HOST:PORT. `sasl` also uses TLS. `sasl` and `mtls` listen only with `KafkaSecurity`. */
   readonly addresses: Readonly<Record<'plain' | 'sasl' | 'mtls', string>>
   readonly process: ServerProcess
   readonly #directory: string

@@ -27,7 +27,7 @@ export const mosquitto: BrokerPeer = {
   start: options => startMosquitto(options),
 }
 
-/** `moreLines` are appended to its configuration. */
+/** Starts Mosquitto with `moreLines` appended to the generated configuration file. */
 export async function startMosquitto(
   { core, directory, signal, tuneFor, certificate }: StartOptions,
   moreLines: readonly string[] = [],
@@ -50,7 +50,7 @@ export async function startMosquitto(
     'max_queued_messages 0',
     'max_inflight_messages 1000',
     'log_type error',
-    // Nagle's algorithm raises its throughput by a quarter and its p99 latency to milliseconds.
+    // Nagle's algorithm raises Mosquitto's throughput by a quarter, but also its p99 latency to milliseconds.
     `set_tcp_nodelay ${tuneFor === 'latency'}`,
     ...moreLines,
   ]

@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { freePorts } from './free-ports.ts'
 import { ServerProcess } from './server-process.ts'
 
-/** PostgreSQL refuses to run as root. */
+/** The uid and gid of `nobody`, used under root because PostgreSQL refuses to run as root. */
 const NOBODY = 65_534
 
 /** The columns that docs/CONNECTORS.md asks for. */
@@ -84,7 +84,7 @@ async function query<Row extends object>(port: number, sql: string): Promise<Row
   }
 }
 
-/** Debian keeps the server's programs outside PATH. */
+/** Returns the environment with PostgreSQL's program folder added, which Debian leaves out of PATH. */
 function environment(): NodeJS.ProcessEnv {
   return {
     ...process.env,

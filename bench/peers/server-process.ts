@@ -9,7 +9,7 @@ const POLL_MS = 50
 interface ServerOptions extends SpawnOptions {
   /** Polled after each start. A rejection counts as false. */
   readonly isReady: () => Promise<boolean>
-  /** Ends the server without a clean shutdown. */
+  /** The signal that ends the server without a clean shutdown. */
   readonly killSignal: NodeJS.Signals
 }
 

@@ -9,7 +9,7 @@ export interface Bar {
   note: string
   /** Lowest and highest of the runs. */
   range: [number, number]
-  /** CSS class that colours it. */
+  /** The CSS class that sets the bar's colour. */
   colour: string
 }
 

@@ -63,7 +63,7 @@ export interface ContestantResult {
   broker: string
   role: BrokerEntry['role']
   status: 'ok' | 'failed' | 'skipped'
-  /** Why it failed or was skipped. */
+  /** Why the contestant failed or was skipped. */
   reason?: string
   runs: RunReport[]
   /** The median of each metric over the runs without a fault; empty if there are none. */

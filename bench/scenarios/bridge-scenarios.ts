@@ -138,7 +138,7 @@ function measureBridge(
   })
 }
 
-/** The first flow warms up the brokers, and waits for their connection. */
+/** Runs the flow twice and returns the second result. The first warms up the brokers while they connect. */
 async function flowBetween(context: RunContext, from: RunningBroker, to: RunningBroker): Promise<FlowResult> {
   const { load, timing } = context
   const subscribers = { port: to.port, pid: to.pid }

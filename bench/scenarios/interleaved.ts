@@ -7,7 +7,7 @@ const warmUps = 3
 /** Number of interleaved turns, because the machine's speed can change from second to second. */
 const turns = 6
 
-/** Each node's CPU time per delivered message in one turn. */
+/** Each node's CPU nanoseconds per delivered message in one turn. */
 export interface Turn {
   readonly first: number
   readonly second: number

@@ -58,7 +58,7 @@ export interface Scenario {
   needs?: { qos?: 1 | 2; retained?: true; shared?: true; tls?: true }
   /** A broker that the scenario starts itself for comparison. The scenario is skipped if it is not installed. */
   beside?: BrokerPeer
-  /** Returns what to install if the scenario lacks another program. It is then skipped. */
+  /** Returns installation advice if another required program is missing; the scenario is then skipped. */
   missing?: () => string | undefined
   /** Open files that broker and load process each need. */
   openFiles?: number
@@ -69,7 +69,7 @@ export interface Scenario {
   against: 'brokers' | 'bare' | 'both' | 'etcd' | 'own'
   /** The table label when the contestant is not a broker. Default: `etcd` or `grapevine nodes`. */
   contestant?: string
-  /** What the peers are tuned for; by default throughput. */
+  /** The peers' tuning goal. Default: throughput. */
   tuneFor?: 'latency'
   /** The subject is measured once for each of these fsync policies. */
   storageSyncs?: readonly StorageSync[]

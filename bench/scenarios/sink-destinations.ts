@@ -7,10 +7,10 @@ import { KafkaServer } from '../peers/kafka-server.ts'
 import { PostgresServer, SINK_COLUMNS } from '../peers/postgres-server.ts'
 
 export interface BenchDestination {
-  /** The keys of the connector that belong to its type. */
+  /** The type-specific part of the connector definition. */
   readonly keys: object
   open(): Promise<unknown>
-  /** The number of messages that it has received. */
+  /** Returns the number of messages that the destination has stored. */
   count(): Promise<number>
   close(): Promise<void>
 }

@@ -18,7 +18,7 @@ import {
 
 const NAME = 'sink'
 const POLL_MS = 25
-/** Longer than a connector's longest backoff. */
+/** Time without progress after which the run fails; longer than a connector's maximum backoff. */
 const STALL_MS = 30_000
 const BACKLOG_BYTES = 1e9
 const BACKLOG_PAYLOAD_BYTES = 8192
@@ -100,7 +100,7 @@ const backlogScenario: Scenario = {
     }),
 }
 
-/** Publishes for that long, and returns the number of messages. */
+/** Publishes for `measureMs` without consumers, and returns the number of messages published. */
 async function fill(
   context: RunContext,
   { port, pid }: StartedNode,
@@ -144,7 +144,7 @@ async function drain(node: StartedNode, destination: BenchDestination, appended:
   }
 }
 
-/** Returns undefined until the connector has an owner. */
+/** Returns the number of messages in the connector's queue; undefined until the queue has an owner. */
 async function backlogOf({ adminUrl }: StartedNode): Promise<number | undefined> {
   const response = await fetch(`${adminUrl}/api/v1/queues`)
   const { queues } = (await response.json()) as { queues: { status: { messages: number } | null }[] }
