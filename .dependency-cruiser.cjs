@@ -29,7 +29,7 @@ module.exports = {
     {
       name: 'no-cycles',
       severity: 'error',
-      comment: 'Two modules that need each other are one module, or hide a third.',
+      comment: 'Merge modules that import each other, or move the shared part into a third module.',
       from: {},
       to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
     },
@@ -42,39 +42,39 @@ module.exports = {
     {
       name: 'core-is-a-leaf',
       severity: 'error',
-      comment: 'src/core imports nothing of ours, no package and no node: module.',
+      comment: 'src/core must not import other folders, packages or node: modules.',
       from: { path: '^src/core/' },
       to: { pathNot: '^src/core/' },
     },
     ...cores.map(folder => ({
       name: `${folder.replace('src/', '')}-stands-alone`,
       severity: 'error',
-      comment: `${folder} imports src/core and itself; folders meet in src/node.`,
+      comment: `${folder} may import only src/core and itself; src/node combines them.`,
       from: { path: `^${folder}/` },
       to: { pathNot: `^${folder}/|^src/core/|node_modules`, dependencyTypesNot: ['core'] },
     })),
     {
       name: 'cores-without-node',
       severity: 'error',
-      comment: 'Cores run in a simulator: what they need of the world comes through ports.',
+      comment: 'Cores also run in the simulator, so they must use ports instead of node: modules.',
       from: {
         path: '^(src/mqtt|routing|gossip|coordination)/',
         pathNot: '^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$',
       },
-      // `buffer` only computes (isUtf8).
+      // `buffer` is allowed because it does no I/O; the cores use `isUtf8`.
       to: { dependencyTypes: ['core'], pathNot: '^(node:)?buffer$' },
     },
     {
       name: 'only-wiring-knows-adapters',
       severity: 'error',
-      comment: 'broker-node.ts and its neighbours take ports; src/node/wiring brings adapters.',
+      comment: 'src/node depends on ports; only src/node/wiring may import adapters.',
       from: { path: '^src/node/', pathNot: wiring },
       to: { path: adapters },
     },
     {
       name: 'operators-side-below-nodes',
       severity: 'error',
-      comment: 'Configuration, admin, logging and webhooks know ports only; src/cli alone starts nodes.',
+      comment: 'Configuration, admin, logging and webhooks use only ports; only src/cli starts nodes.',
       from: { path: '^src/(admin|config|observability|system|webhooks)/' },
       to: { path: '^src/(node|cli|mqtt|mesh|storage|listeners)/|^(gossip|coordination|routing)/' },
     },
@@ -162,7 +162,7 @@ module.exports = {
     ...vendors.map(({ names, only }) => ({
       name: `${names.split('|')[0].replace('@', '')}-in-its-place`,
       severity: 'error',
-      comment: 'Each vendor is imported in a named few files.',
+      comment: 'This library may be imported only by the files listed in `vendors`.',
       from: { path: '^(src|gossip|coordination|routing|sim)/', pathNot: only },
       to: { path: vendor(names) },
     })),

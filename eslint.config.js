@@ -53,7 +53,7 @@ export default tseslint.config(
       '@typescript-eslint/no-empty-function': 'off',
       // Implementations of asynchronous ports may have nothing to await.
       '@typescript-eslint/require-await': 'off',
-      // Used for an index that was just checked.
+      // `!` is used on array elements whose index was just checked.
       '@typescript-eslint/no-non-null-assertion': 'off',
       // Ports pass `void` as a type argument to event emitters and reducers.
       '@typescript-eslint/no-invalid-void-type': 'off',
@@ -67,7 +67,7 @@ export default tseslint.config(
     rules: { 'no-restricted-globals': 'off', 'no-restricted-properties': 'off' },
   },
   {
-    // Tests print what they compare.
+    // Tests convert arbitrary values to strings and pass methods as values.
     files: ['test/**'],
     rules: {
       '@typescript-eslint/no-base-to-string': 'off',

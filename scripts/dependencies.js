@@ -2,7 +2,7 @@ import { createHash } from 'crypto'
 import { existsSync, readFileSync, writeFileSync } from 'fs'
 import { join } from 'path'
 
-// Inside node_modules: deleted with it, and never committed.
+// The stamp is inside node_modules, so it is deleted with the dependencies and never committed.
 const stamp = join('node_modules', '.grapevine-lockfile-sha256')
 
 function lockfileHash(root) {
@@ -17,7 +17,7 @@ function packagesOf(file) {
   return new Map(packages.filter(([folder]) => folder !== ''))
 }
 
-/** Whether npm's own record of what it installed has every package of the lockfile in its version. */
+/** True if npm's record of installed packages has every required package at the lockfile's version. */
 function matchesRecord(root) {
   const record = join(root, 'node_modules', '.package-lock.json')
   if (!existsSync(record)) return false

@@ -8,7 +8,7 @@ const TIMEOUT_MIN_MS = 1_500_000
 
 setPriority(constants.priority.PRIORITY_LOW)
 try {
-  // Linux schedules sessions against each other first. The runner has given this group its own session.
+  // With autogroups, Linux divides CPU time among sessions first, so lower the priority of this session too.
   writeFileSync('/proc/self/autogroup', String(constants.priority.PRIORITY_LOW))
 } catch {
   // Without autogroups, the process priority is enough.

@@ -54,13 +54,13 @@ function groupOf(path: string, own: string, all: string): Group {
   return SIMULATED_CLUSTER.test(all) ? simulation : 'unit'
 }
 
-/** Recognizes `spawn('name', …)` and the like, `'name',` alone on a line of an argument list, and Playwright's `name.launch()`. */
+/** True if the sources run the program: `spawn('name', …)`, `'name',` on its own line, or `name.launch()`. */
 function isUsed(program: Program, sources: ReadonlyMap<string, string>): boolean {
   if (programs[program] === 'postgresql')
     return [...sources.values()].some(source => source.includes('PostgresServer.start('))
   const runs = new RegExp(`(\\(\\s*'${program}',|^\\s*'${program}',$|\\b${program}\\.launch\\()`, 'm')
   if (program !== 'etcd') return [...sources.values()].some(source => runs.test(source))
-  // These two helpers are also imported by tests that start no etcd, so their callers decide.
+  // These two helpers are also imported by tests that start no etcd, so search only the files that call them.
   const callers = [...sources].filter(([file]) => !/\/(private-etcd|real-mesh)\.ts$/.test(file))
   return callers.some(([, source]) => runs.test(source) || STARTS_ETCD.test(source))
 }

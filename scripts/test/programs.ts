@@ -107,7 +107,7 @@ function unpacked(name: string): string {
   })
 }
 
-/** The wrapper gives the unpacked libraries to this program alone. Its paths are relative, because the folder will be renamed. */
+/** Writes a script that runs the program with the unpacked libraries. Paths are relative: the folder gets renamed. */
 function writeWrapper(folder: string, program: string): void {
   const [file] = PROGRAM_FOLDERS.flatMap(candidate => globSync(join(candidate, program), { cwd: folder }))
   if (file === undefined) throw new Error(`it does not contain ${program}`)

@@ -87,7 +87,7 @@ async function runAll(): Promise<boolean> {
     total.passed += passed
     total.failed.push(...failed)
     total.skipped.push(...skipped)
-    // The times of background files show how long they waited for the CPU.
+    // Leave background files out of the slowest list: their times are mostly waiting for the CPU.
     if (run !== background) Object.assign(total.fileMs, fileMs)
   }
   if (total.passed + total.failed.length + total.skipped.length === 0) total.failed.push('no test matches')
@@ -103,7 +103,7 @@ async function runAll(): Promise<boolean> {
   return total.failed.length === 0
 }
 
-/** Gets the programs that the files need, records each file that cannot run here, and returns the others. */
+/** Installs missing programs and returns the runnable files. The others are recorded as skipped or failed. */
 async function withoutUnrunnable({ skipped, failed }: Results): Promise<TestFile[]> {
   const isRoot = process.getuid?.() === 0
   const candidates = files.filter(({ path, needsNamespaces }) => {

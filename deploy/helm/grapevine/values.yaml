@@ -10,7 +10,7 @@ replicas: 3
 podAntiAffinity: required
 
 image:
-  # Build it with deploy/container/Dockerfile and push it to a registry that the cluster can reach.
+  # Build the image with deploy/container/Dockerfile and push it to a registry that the cluster can reach.
   repository: grapevine
   # Defaults to the chart's appVersion.
   tag: ''
@@ -51,7 +51,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Per node, including the replica that it hosts. An empty className selects the default storage class.
+# Each node's volume, which also holds the replica that it hosts. An empty className selects the default storage class.
 storage:
   size: 10Gi
   className: ''

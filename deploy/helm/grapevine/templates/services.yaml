@@ -1,4 +1,4 @@
-# For clients; routes to ready nodes only.
+# The Service for clients. It routes to ready nodes only.
 apiVersion: v1
 kind: Service
 metadata:
