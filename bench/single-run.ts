@@ -40,7 +40,7 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
   return await withBroker(options.peer, start, async (broker, certFile) => {
     const load = new LoadGenerator(cores?.load ?? null, signal)
     try {
-      const watch = watchOthers([broker.pid, load.pid, process.pid])
+      const watch = watchOthers()
       const address = certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }
       const target = { ...address, version, pid: broker.pid }
       const { cpuSeconds = 0, ...measurement } = await scenario.measure({
@@ -77,9 +77,9 @@ export async function withBroker<T>(
   }
 }
 
-/** Returns a function that reports the cores used since now by processes other than `pids`, minus `leftOutSeconds`. */
-function watchOthers(pids: readonly number[]): (leftOutSeconds: number) => number {
-  const used = () => machineCpuSeconds() - pids.reduce((sum, pid) => sum + cpuSecondsOf(pid), 0)
+/** Returns a function that reports the cores used since now by processes other than this one and its descendants, minus `leftOutSeconds`. */
+function watchOthers(): (leftOutSeconds: number) => number {
+  const used = () => machineCpuSeconds() - cpuSecondsOf(process.pid)
   const startedAt = performance.now()
   const before = used()
   return leftOutSeconds =>

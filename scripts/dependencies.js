@@ -33,7 +33,7 @@ export function reasonToInstall(root) {
   if (!existsSync(join(root, 'node_modules', '.bin', 'node'))) return 'they are not installed yet'
   if (existsSync(join(root, stamp)) && readFileSync(join(root, stamp), 'utf8') === lockfileHash(root))
     return undefined
-  return matchesRecord(root) ? undefined : 'package-lock.json wants others than are installed'
+  return matchesRecord(root) ? undefined : 'they do not match package-lock.json'
 }
 
 /** Records that the current lockfile is installed. */

@@ -96,11 +96,6 @@ export class Workload {
     }
   }
 
-  /** The clients that compete for one client id. At most one of them stays connected. */
-  get racers(): readonly SimClient[] {
-    return this.clients.filter(({ profile }) => profile.clientId === 'racer')
-  }
-
   /** The clients that must be connected at the end. */
   get lasting(): readonly SimClient[] {
     return this.clients.filter(

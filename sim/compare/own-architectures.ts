@@ -90,10 +90,10 @@ function own(shared: SharedCosts, other: Partial<Record<PropertyName, Figure>>, 
         'itself',
     ),
     death: words(
-      'nothing acknowledged; its sessions wait',
-      'warn',
+      'nothing acknowledged, with an in-sync replica',
+      'good',
       'simulated',
-      'sim chaos checks acknowledged messages; session state returns with the node, or the sessions start fresh',
+      'sim chaos loses nodes with their disks, and checks acknowledged messages after the replica is promoted',
     ),
     partition: words(
       'connected clients keep working',
