@@ -34,7 +34,6 @@ export class Backoff {
   }
 }
 
-/** Resolves after `ms` milliseconds. */
 export function pause(clock: Pick<Clock, 'schedule'>, ms: number): Promise<void> {
   return new Promise(resolve => {
     clock.schedule(ms, resolve)

@@ -1,7 +1,7 @@
 import type { ConnectorDefinition } from './ports/connectors.ts'
 import type { QueueOptions } from './ports/queues.ts'
 
-/** Messages that a sender holds in memory: the largest window, and as many again for the next batches. */
+/** Messages that a sender holds in memory: 4,096 in flight at most, and as many again for the next batches. */
 export const SENDER_MESSAGES_MAX = 8192
 
 /** Returns the options of the queue that holds a connector's backlog. */
@@ -12,7 +12,7 @@ export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
     // Assigns each topic to one partition, and delivers only committed messages.
     ordered: true,
     inflightMax: SENDER_MESSAGES_MAX,
-    // Every release requires these two in a declaration. The sender has its own timeouts and retries.
+    // Unused, because the sender has its own timeouts and retries, but every release requires both options.
     answerMs: 60_000,
     attemptsMax: 1,
   }

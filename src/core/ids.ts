@@ -1,4 +1,4 @@
-/** Unique name of a broker in the cluster, chosen by the operator: 1–64 characters of `[A-Za-z0-9._-]`. */
+/** Unique name of a broker in the cluster: 1–64 characters of `[A-Za-z0-9._-]`, a letter or digit first. */
 export type NodeId = string
 
 /** MQTT client identifier; at most `limits.clientIdBytesMax` bytes of UTF-8. */

@@ -11,9 +11,9 @@ export const HASH_POSITIONS = 7
 /** log2 of the positions per segment (4 KiB of bits). A segment is the unit of checksums and repair. */
 export const SEGMENT_BITS = 15
 export const SEGMENT_POSITIONS = 1 << SEGMENT_BITS
-/** A Bloom filter has 2^k positions. This is the smallest k: one segment. */
+/** log2 of the positions in the smallest Bloom filter, which has one segment. */
 export const BLOOM_BITS_MIN = 15
-/** The largest Bloom filter has 2^k positions with this k. */
+/** log2 of the positions in the largest Bloom filter. */
 export const BLOOM_BITS_MAX = 26
 
 /** The MurmurHash3 finalizer: every input bit flips every output bit with probability ½. */
@@ -48,7 +48,7 @@ export class TopicHasher {
     this.#seedHigh = this.high
   }
 
-  /** Sets `low` and `high`. */
+  /** Hashes `text` into `low` and `high`. */
   hash(text: string): void {
     const { length } = text
     let a = this.#seedLow

@@ -1,6 +1,6 @@
 /**
- * Every limit of a node that is not a configuration key (PROTOCOL 1.7). Comments say what happens when a limit is reached; "counted" means
- * that a metric records it.
+ * The fixed limits of a node, which are not configuration keys (PROTOCOL 1.7). Comments say what happens when a limit
+ * is reached; "counted" means that a metric records it.
  */
 export const limits = {
   /** Longer client ids are refused with 0x85 (v5) or 2 (v3.1.1). */
@@ -125,7 +125,7 @@ export const limits = {
   /** Operations and bytes that the local store accepts between two commits. The rest of a burst waits. */
   writeOperationsMax: 8192,
   writeBytesMax: 8 * 1024 * 1024,
-  /** Size of an atomic write, such as all copies of a QoS 2 message, from which further copies for offline clients are dropped. */
+  /** Once an atomic write (the fan-out of a QoS 2 message) exceeds this, copies for offline clients are dropped. */
   atomicWriteBytesMax: 256 * 1024 * 1024,
   /**
    * Recent writes whose keys the change log keeps. After a restart, a replica that lacks older writes is compared with
@@ -176,7 +176,7 @@ export const limits = {
   goneInterestBytesMax: 32 * 1024 * 1024,
   /** Subscriptions waiting for their barrier on one node; later ones fail at once. */
   barrierWaitsMax: 250_000,
-  /** How long a SUBACK waits at the `settled` barrier; then it is sent although some node may not route here yet. */
+  /** How long a SUBACK waits at the `settled` barrier before it is sent without every node's confirmation. */
   settledMs: 200,
 
   /** Size of a value in the coordination store; larger writes are refused. */

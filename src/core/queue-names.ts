@@ -8,7 +8,7 @@ import type { ClientId } from './ids.ts'
 const PREFIX = '$queue/'
 /** A subscription with this prefix reads a queue without consuming from it. */
 const STREAM_PREFIX = '$stream/'
-/** No client id can start with this character [MQTT-1.5.4-2]. */
+/** Marks the id of a queue's session. No client id can contain this character [MQTT-1.5.4-2]. */
 const SESSION_PREFIX = '\u0000'
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 const GROUP_MARK = '@'
@@ -33,7 +33,7 @@ export function queueClientId(name: string): ClientId {
   return SESSION_PREFIX + name
 }
 
-/** Returns undefined for the session of an ordinary client. */
+/** Returns the name of the queue that a session stores, or undefined for the session of an ordinary client. */
 export function queueNameOf(clientId: ClientId): string | undefined {
   return clientId.startsWith(SESSION_PREFIX) ? clientId.slice(SESSION_PREFIX.length) : undefined
 }

@@ -14,7 +14,7 @@ import type { TimelineMemory } from './ports/storage/timeline-memory.ts'
 /** Cap on elapsed time inferred from a wall clock alone. A larger gap may mean the clock was wrong earlier. */
 export const WALL_CLOCK_GAP_MS_MAX = 30 * 24 * 3_600_000
 const SAVE_INTERVAL_MS = 60_000
-/** Anything timestamped between a system resume and the next check expires early by the length of the suspend. */
+/** Short, because a timestamp issued between a system resume and the next check is early by the suspend time. */
 const CHECK_INTERVAL_MS = 100
 /** Shorter reported suspends are measurement noise. */
 const SUSPEND_MS_MIN = 100

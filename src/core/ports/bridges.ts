@@ -6,7 +6,7 @@ import type { ConnectorDefinition } from './connectors.ts'
 import type { RetainedReplica } from './retained.ts'
 
 export interface RemoteDefinition extends ConnectorDefinition {
-  /** `mqtt://` or `mqtts://`. */
+  /** Addresses of the remote broker, as `mqtt://` or `mqtts://` URLs. */
   readonly urls: readonly string[]
   readonly username?: string | undefined
   readonly passwordFile?: string | undefined
@@ -57,7 +57,7 @@ export function isLink(definition: ConnectorDefinition | undefined): definition 
   return definition?.type === 'link'
 }
 
-/** What bridges and links need of the node on which they run. */
+/** The parts of the local node that bridges and links use. */
 export interface LocalBroker {
   readonly options: {
     readonly topicLevelsMax: number
@@ -73,7 +73,7 @@ export interface LocalBroker {
 
 export interface DialOptions {
   readonly timeoutMs: number
-  /** PEM texts. */
+  /** `ca`, `cert` and `key` are PEM contents, not file names. */
   readonly ca?: string | undefined
   readonly cert?: string | undefined
   readonly key?: string | undefined

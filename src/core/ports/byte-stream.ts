@@ -16,7 +16,7 @@ export interface ByteStream {
   write(bytes: Uint8Array): boolean
   /** Bytes written but not yet handed to the OS. If it is 0 right after `write`, the buffer may be reused. */
   readonly pendingBytes: number
-  /** Stops and resumes `onData`. */
+  /** `pause` stops the calls of `onData` until `resume`. */
   pause(): void
   resume(): void
   /** Flushes pending writes, then closes. */

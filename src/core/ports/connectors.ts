@@ -25,7 +25,7 @@ export interface ConnectorDefinition {
   readonly deadLetters?: string | undefined
   /** True to send messages that arrived through a cluster link too. */
   readonly includeRemote?: boolean | undefined
-  /** For all partitions together. */
+  /** Rate limit for sending, shared by all partitions. */
   readonly publishesPerSecond?: number | undefined
   /** Time allowed for `ConnectorDriver.open` and for each `Destination.send`. */
   readonly timeoutMs: number
@@ -36,12 +36,12 @@ export interface ConnectorMessage {
   readonly id: string
   readonly topic: string
   readonly payload: Uint8Array
-  /** As published. */
+  /** The QoS at which the message was published. */
   readonly qos: QoS
   readonly retain: boolean
   /** Set if the message replaced its topic's retained message. */
   readonly stamp: RetainedStamp | undefined
-  /** Wall time of the first enqueue, in µs since 1970. As stable as `id`. */
+  /** Wall time of the first enqueue, in µs since 1970. Like `id`, it is unchanged by retries and failover. */
   readonly enqueuedUs: number
   /** Encoded as in `Publication.properties`. */
   readonly properties: Uint8Array | undefined
@@ -96,7 +96,7 @@ export interface Destination {
   close(): void
 }
 
-/** Belongs to one call of `open`. */
+/** Callbacks from one destination to its sender. Each call of `ConnectorDriver.open` gets its own instance. */
 export interface DestinationEvents {
   /** Reports that the connection was lost, so that the sender reopens it even if there is nothing to send. Settle pending batches first. */
   lost(error: string): void
@@ -109,7 +109,7 @@ export interface ConnectorDriver {
    * backoff and keeps one destination open at all times. Read secrets here, so that rotated files take effect on reconnect.
    */
   open(events: DestinationEvents): Promise<Destination>
-  /** Returns false to discard a message instead of enqueuing it. Not asked while the driver loads. The publication is valid only during the call. */
+  /** Returns false to keep a message out of the queue; skipped while the driver loads. Do not keep `publication`. */
   wants?(publication: Publication): boolean
   /** Sends the partition's retained messages again, for `grapevine connectors resync`. */
   resync?(): void
@@ -131,7 +131,7 @@ export interface DriverContext {
   readSecret(file: string): Promise<string>
   /** False while this node may have lost the partition. The sender checks it before each `open` and `send`. */
   isOwner(): boolean
-  /** True if the message belongs to this partition. It does not check the connector's filters. */
+  /** True if the message belongs to this partition, regardless of the connector's filters. */
   isInPartition(publication: Publication): boolean
   /** Appends a message to this partition alone, without routing it or asking `wants`. Returns false if the partition is closed or full. */
   enqueue(publication: Publication): boolean
@@ -151,7 +151,7 @@ export interface ConnectorType<Definition extends ConnectorDefinition = Connecto
   createDriver(definition: Definition, context: DriverContext): Promise<ConnectorDriver>
 }
 
-/** What a broker needs to run connectors. */
+/** The connector types and secret files that are available to a broker. */
 export interface ConnectorAdapters {
   /** By `ConnectorDefinition.type`. */
   readonly types: ReadonlyMap<string, ConnectorType>
@@ -161,7 +161,7 @@ export interface ConnectorAdapters {
 export interface SenderStatus {
   /** `connecting`: the first attempt is in progress. `failing`: the latest attempt to connect or to send failed. */
   readonly state: 'connecting' | 'connected' | 'failing'
-  /** Kept after recovery. `atMs` is wall time. */
+  /** The latest failure, which is kept after recovery. `atMs` is wall time. */
   readonly lastError: { readonly text: string; readonly atMs: number } | undefined
   /** Failed attempts to connect or to send. */
   readonly failures: number

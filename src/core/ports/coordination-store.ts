@@ -4,7 +4,7 @@ export interface CoordinationEntry {
   readonly value: Uint8Array
   readonly createRevision: number
   readonly modRevision: number
-  /** 0 if the key has no lease. */
+  /** The string `'0'` if the key has no lease. */
   readonly leaseId: string
 }
 

@@ -10,7 +10,7 @@ export interface LeaseCover {
   readonly leaseId: string
   readonly firstInMs: number
   readonly intervalMs: number
-  /** No renewal is sent later than this after the call. */
+  /** Renewals stop this long after the call of `cover`. */
   readonly forMs: number
 }
 

@@ -53,7 +53,7 @@ export interface MemberDescription {
   readonly copy?: MemberReplica
   /** Set on a promoted replica: the member that hosts it in place of the failed node. */
   readonly standIn?: NodeId
-  /** `FAILOVER_VERSION` of the member's release; absent up to cd82b21. */
+  /** `FAILOVER_VERSION` of the member's release; absent for release 0.1.0, which counts as version 1. */
   readonly failoverVersion?: number
 }
 

@@ -20,15 +20,15 @@ export function areSiblings(a: Pick<PeerAddress, 'addresses'>, b: Pick<PeerAddre
 
 /** Bit flags for features added since the first release, exchanged when a link comes up. */
 export const peerFeatures = {
-  /** HOLD and GO on the forward channel (routing/WIRE.md). */
+  /** The node handles the HOLD and GO frames of the forward channel (routing/WIRE.md). */
   hold: 1,
   /** The node can host durable queues and handle requests for them (coordination/WIRE.md). */
   queues: 2,
   /** The node sends and handles notices that every node routes to a migrated session (coordination/WIRE.md). */
   routed: 4,
-  /** The `copies` channel, used for replication. */
+  /** The node has the `copies` channel, which carries replication. */
   copies: 8,
-  /** Durable queues with several partitions. */
+  /** The node supports durable queues with several partitions. */
   partitions: 16,
   /** The node's consumer groups ignore a dead letter that is redriven to another queue of the same name. */
   redrive: 32,
@@ -36,9 +36,9 @@ export const peerFeatures = {
   queueUpdates: 32,
   /** As a replica host, the node postpones failover while the `restarting/<node>` key exists. */
   restartNotice: 64,
-  /** It runs the senders of the connectors whose partitions it owns. */
+  /** The node runs the senders of the connectors whose partitions it owns. */
   connectors: 128,
-  /** PUBLISHER on the forward channel (routing/WIRE.md). */
+  /** The node handles the PUBLISHER frame of the forward channel (routing/WIRE.md). */
   publisher: 256,
 } as const
 

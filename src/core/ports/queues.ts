@@ -250,7 +250,7 @@ export interface QueueConsumer {
    * `hasPriority`: the messages are on the consumer's own node, or their node has no local consumer.
    */
   requestCredit?(hasPriority: boolean): void
-  /** Called when the queue's owner has confirmed the latest credit change, or is gone. */
+  /** Called when the queue's owner has confirmed the latest credit change, or has become unreachable. */
   creditConfirmed?(): void
   /** For readers: the partition has no further message now. Future messages have offsets above `watermarkUs`, if that is given. */
   caughtUp?(watermarkUs: number | undefined): void

@@ -84,7 +84,7 @@ export interface RetainedReplica {
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean
   /** Drops the local payload, which other nodes store, if the topic's entry has this stamp. */
   release(topic: string, stamp: RetainedStamp): void
-  /** Called when a peer's clock agrees with the local one, so stamps ahead of it came from a wrong clock. */
+  /** Called when a peer's clock confirms the local one, which shows that any stamps in the future are wrong. */
   clockConfirmed(): void
 }
 
@@ -94,7 +94,7 @@ export interface RetainedPayloads {
   keepsHere(topic: string, payloadBytes: number): boolean
   /** Called when an entry is stored here, with or without its payload. Not called for deletions. */
   changed(entry: RetainedEntry): void
-  /** Called with a complete message whose payload this node does not store. */
+  /** Called with a complete message whose payload is placed on other nodes, before the payload is discarded here. */
   passing(entry: RetainedEntry): void
   /** Calls `done` once, possibly synchronously, with the payload, or undefined if no reachable node has it. */
   fetch(entry: RetainedEntry, done: (payload: Uint8Array | undefined) => void): void

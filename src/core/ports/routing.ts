@@ -49,7 +49,7 @@ export interface LocalDelivery {
    * the session journal on return. `from` is the forwarding node, or undefined for a local publication.
    */
   deliver(publication: Publication, match: LocalMatch, from?: NodeId): void
-  /** Like `deliver` for a repeated publication, but only if the session may have missed it by migrating here later. */
+  /** Like `deliver`, for a repeated publication that the session may have missed by migrating or being resized. */
   deliverLacking?(publication: Publication, match: LocalMatch, from?: NodeId): void
 }
 
@@ -171,7 +171,7 @@ export interface RemoteNodeInterest {
   writeSegment(index: number, words: Uint32Array): void
   /** Sets the positions of a topic filter, given its hash. */
   addExact(low: number, high: number): void
-  /** Clears those positions of a topic filter whose bit is set in `fallen`. */
+  /** Clears those positions of a topic filter whose bit is set in `fallen`: the ones that no other filter uses. */
   removeExact(low: number, high: number, fallen: number): void
   /** Checksum of the set positions per segment. Owned by the index; must not be modified. */
   readonly checksums: Uint32Array

@@ -39,7 +39,7 @@ export interface SwitchStatus {
   readonly from: SubscriptionMode
   readonly to: SubscriptionMode
   readonly phase: SwitchPhase
-  /** Wall clock ms on the nodes that wrote these values. */
+  /** When the switch and its phase began, by the wall clocks of the nodes that started them. */
   readonly startedAtMs: number
   readonly phaseAtMs: number
   readonly requestedBy: NodeId

@@ -198,8 +198,8 @@ export interface NodeControl {
   /**
    * Makes all current and future members discard the interest and pending QoS ≥ 1 messages kept for a permanently lost
    * node and its workers. `over`: nothing was kept for it. `member`: refused, the node is live. `goes-on`: refused, an
-   * in-sync replica is or will be promoted; `isForced` overrides this until it has been. Rejects with
-   * COORDINATION_UNAVAILABLE if the outcome is unknown.
+   * in-sync replica is or will be promoted; `isForced` overrides this until the promotion. `unknown`: no such node.
+   * Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown.
    */
   forgetNode(
     nodeId: NodeId,

@@ -20,7 +20,7 @@ export type WebhookEvent = (typeof webhookEvents)[number]
 
 /** Receives the events of this node. Its methods never throw or block. */
 export interface NodeEvents extends ClientEvents {
-  /** Reports that a node has joined or left. `NodeEventReporter` decides which member calls this. */
+  /** Reports that a node has joined or left. `NodeEventReporter` ensures that only one member reports each event. */
   nodeChanged(event: 'node.joined' | 'node.left', nodeId: NodeId): void
   /**
    * Called for every message that this node accepts from its publisher, before routing. Undefined if the receiver

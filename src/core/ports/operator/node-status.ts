@@ -61,7 +61,7 @@ export interface MemberStatus {
   readonly startedAtMs: number
   /** Null until the member has reported its load. */
   readonly load: LoadStatus | null
-  /** True if the member cannot renew its lease and therefore acknowledges nothing. */
+  /** True if the member cannot renew its lease and acknowledges nothing. Known only for the queried node itself. */
   readonly suspended: boolean
   /** The member's last reported health problem; null if it is healthy. */
   readonly health: string | null

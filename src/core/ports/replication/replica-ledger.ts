@@ -16,7 +16,7 @@ export interface ReplicaLedger {
   readonly possible: readonly NamedReplica[]
   /** True if the record, as last read or written, names an in-sync replica. */
   readonly hasInSyncReplica: boolean
-  /** Writes the record, with retries. `possible` gains `copy` now and keeps older replicas until they are removed. */
+  /** Records `copy` as the only in-sync replica, with retries. `possible` keeps earlier ones until that succeeds. */
   want(copy: NamedReplica | undefined): void
   onChanged(listener: () => void): void
 }

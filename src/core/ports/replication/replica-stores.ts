@@ -5,7 +5,7 @@ import type { Store } from '../storage/store.ts'
 export interface ReplicaStores {
   /** Returns the nodes for which a replica store exists. */
   list(): Promise<readonly NodeId[]>
-  /** Opens or creates a replica store, which must not be open already. Fails as the node's own store does. */
+  /** Opens or creates a replica store, which must not be open already. Rejects like `LevelStore.open`. */
   open(nodeId: NodeId): Promise<Store>
   /** Deletes a replica store, which must be closed. */
   delete(nodeId: NodeId): Promise<void>

@@ -163,7 +163,7 @@ export interface ReceivedRecord {
   readonly isFromElsewhere?: true
 }
 
-/** Identifies an estate, the orphaned shared-subscription messages of one session. Unique within an incarnation. */
+/** Identifies one set of orphaned shared-subscription messages of a session. Unique within an incarnation. */
 export type EstateId = number
 
 export interface StoredSession {
@@ -243,13 +243,13 @@ export interface SessionJournal {
   shareFilters(clientId: ClientId, source: FilterSource): void
   unshareFilters(clientId: ClientId, source: FilterSource): void
   /**
-   * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as an estate,
-   * which can coexist with a later session of the same client id.
+   * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as orphaned
+   * messages, which can coexist with a later session of the same client id.
    */
   endWithOrphans(record: SessionRecord, positions: readonly number[]): EstateId
-  /** Stores `messages` (at least one) as an estate. The session never queued them and continues to exist. */
+  /** Stores `messages` (at least one) as orphaned messages. The session never queued them and continues to exist. */
   leave(record: SessionRecord, messages: readonly QueuedRecord[]): EstateId
-  /** Removes redistributed messages from an estate, and the estate itself once it is empty. */
+  /** Removes orphaned messages that were redistributed, and their whole set once it is empty. */
   dequeueOrphans(estate: EstateId, positions: readonly number[]): number
   /** Adds a subscription, or replaces the one with the same filter. */
   putSubscription(clientId: ClientId, subscription: SubscriptionRecord): number
@@ -299,9 +299,9 @@ export interface SessionJournal {
   readonly committed: number
   onCommitted(listener: (upTo: number) => void): void
   /**
-   * Yields every stored session, staged session and estate, in no particular order. Unless a session is migrating, its
-   * messages beyond the first `queuedMax` are only summarized in `rest`. Throws `GrapevineError` STORE_CORRUPT naming
-   * the key.
+   * Yields every stored session, staged session and set of orphaned messages, in no particular order. Unless a session
+   * is migrating, its messages beyond the first `queuedMax` are only summarized in `rest`. Throws `GrapevineError`
+   * STORE_CORRUPT naming the key.
    */
   load(queuedMax?: number): AsyncIterable<StoredSession>
 }
