@@ -71,7 +71,7 @@ export class CommitProgress {
     for (const waiter of waiting) if (waiter.sequence <= upTo) waiter.resolve()
   }
 
-  /** Only the first failure is reported. */
+  /** Rejects all waiters and notifies the failure listeners. Only the first failure is reported. */
   fail(error: Error): void {
     if (this.#failure !== undefined) return
     this.#failure = error
@@ -85,7 +85,7 @@ export class CommitProgress {
     return this.reach(this.#appended)
   }
 
-  /** Resolves when that batch is committed. */
+  /** Resolves when the batch with this sequence is committed; rejects if the store fails first. */
   reach(sequence: number): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (sequence <= this.#committed) return Promise.resolve()

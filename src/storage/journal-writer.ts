@@ -71,7 +71,7 @@ export class JournalWriter {
     return this.#store.appendLazily(() => [makeOperation()])
   }
 
-  /** Bytes of the single rows that the current `atomically` call has written; 0 outside such a call. */
+  /** Bytes of the values put one by one in the current `atomically` call, ignoring `write`; 0 outside such a call. */
   get atomicBytes(): number {
     return this.#gatheredBytes
   }

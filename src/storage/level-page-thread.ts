@@ -33,7 +33,7 @@ interface Thread {
 const ROWS_BEFORE_START = 30_000
 /** A scan has ended if no page is requested for this long. */
 const IDLE_MS = 500
-/** Longer values are copied, because their reader may keep them, and with them the whole page. */
+/** Longer values are copied out of the page, because a reader that keeps a view would retain the whole page. */
 const VIEW_BYTES_MAX = 16
 
 export class LevelPageThread {
@@ -63,7 +63,7 @@ export class LevelPageThread {
     return page
   }
 
-  /** Must resolve before the database is closed, because the thread uses its block cache. */
+  /** Must resolve before the database is closed, because the thread uses the database's block cache. */
   async close(): Promise<void> {
     this.#isEnabled = false
     this.#idleTimer?.cancel()

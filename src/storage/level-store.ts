@@ -27,7 +27,7 @@ export interface LevelStoreOptions {
 
 /** All rows of a store at one moment. */
 export interface StoreSnapshot {
-  /** Lets the store write again. Idempotent. */
+  /** Resumes the writes that `snapshot` paused. Idempotent. */
   resumeWrites(): void
   /** Yields the rows in key order. Call once. */
   pages(): AsyncIterable<StorePage>
@@ -38,7 +38,7 @@ export interface StoreSnapshot {
 interface Group {
   /** The last operation on each key. Earlier ones do not matter, because the group is written atomically. */
   readonly operations: Map<string, StoreOperation>
-  /** Sequence of the last batch in it. */
+  /** Sequence of the last batch in the group. */
   upTo: number
 }
 
@@ -50,7 +50,7 @@ const SNAPSHOT_PAGE_ROWS = 500
 
 /** Bytes an iterator reads ahead. */
 const READ_AHEAD_BYTES = 256 * 1024
-/** A request for this many rows is part of a scan. */
+/** A `page` request for at least this many rows counts as part of a scan, and may use the page thread. */
 const SCAN_PAGE_ROWS = 2000
 
 /**
@@ -100,7 +100,7 @@ export class LevelStore implements Store {
     this.#clock = clock
   }
 
-  /** Opens or creates it. Throws `GrapevineError` DATA_DIR_LOCKED, DATA_DIR_UNWRITABLE or STORE_CORRUPT. */
+  /** Opens or creates the store. Throws `GrapevineError` DATA_DIR_LOCKED, DATA_DIR_UNWRITABLE or STORE_CORRUPT. */
   static async open(options: LevelStoreOptions): Promise<LevelStore> {
     const dir = resolve(options.dir)
     const previous = await lastOpening(dir)

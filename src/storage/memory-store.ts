@@ -3,7 +3,7 @@ import type { Store, StoreOperation, StorePage } from '../core/ports/storage/sto
 import { CommitProgress } from './commit-progress.ts'
 
 interface MemoryStoreOptions {
-  /** Its `defer` decides when appended batches are committed. */
+  /** Appended batches are committed in a task passed to `clock.defer`. */
   readonly clock: Pick<Clock, 'defer'>
   /** The backing map, which outlives the store as a disk would. Default: a new, empty map. */
   readonly entries?: Map<string, Uint8Array>

@@ -4,7 +4,7 @@ import { CommitProgress } from './commit-progress.ts'
 
 type Batch = readonly StoreOperation[]
 
-/** How much is passed on between two commits. The batch that exceeds it is not split. */
+/** Limits on the writes passed to the underlying store between two commits. A batch is never split. */
 export interface WriteBudget {
   readonly operations: number
   readonly bytes: number

@@ -1,4 +1,4 @@
-/** Assembles the sessions of a journal from its rows, which it is given in key order (session-keys.ts). */
+/** Assembles the sessions of a journal from its rows, which must arrive in key order (session-keys.ts). */
 import { PositionSet } from '../core/collections/position-set.ts'
 import { limits } from '../core/limits.ts'
 import type {
@@ -49,7 +49,7 @@ export class SessionLoader {
     this.#queuedMax = queuedMax
   }
 
-  /** Yields the sessions that end before the page's last one. Throws `GrapevineError` STORE_CORRUPT. */
+  /** Yields the sessions that the page completes; its final session stays in `this.last`. Throws STORE_CORRUPT. */
   *take(page: StorePage): Iterable<LoadedSession> {
     for (const { 0: key, 1: value } of page) {
       const { last } = this

@@ -153,7 +153,7 @@ export function encodeReleased(key: string): Uint8Array {
   return seal(key, allocate('released message', 0))
 }
 
-/** Decodes what `encodeQueued` or `encodeReleased` made. */
+/** Decodes a record written by `encodeQueued` or `encodeReleased`. */
 export function decodeQueueEntry(key: string, record: Uint8Array): WithoutPosition<StoredQueueEntry> {
   if (isKind(record, 'released message')) {
     unseal(key, record, 'released message', 0)

@@ -51,7 +51,7 @@ export class SessionRows {
     return (this.#filters = filters)
   }
 
-  /** Ignored if the source lacks some rows: those of shared subscriptions that a departing session has left. */
+  /** Uses `source` as the filter list, unless it lacks rows, as when a departing session has left its groups. */
   shareFilters(source: FilterSource): void {
     if (this.#filters?.size === source.size) this.#filters = source
     this.#prefix = undefined

@@ -11,7 +11,7 @@ import { allocate, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 const OUTBOX_PREFIX = 'outbox/'
 const KEY = /^outbox\/([^/]+)\/([0-9]{16})$/
 const POSITION_DIGITS = 16
-/** Positions of one page share all digits but the last three: reading a page touches no key of those before it. */
+/** A page's positions share all but the last three digits, so a prefix read skips the keys of earlier pages. */
 const PAGE_POSITIONS = 1000
 const PAGE_DIGITS = POSITION_DIGITS - 3
 const EXPIRY_BYTES = 8

@@ -67,7 +67,7 @@ export class StoreSessionJournal implements SessionJournal {
   readonly #rows = new Map<ClientId, SessionRows>()
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #estates = new Map<EstateId, Estate>()
-  /** Slots occupied by estates. */
+  /** The slots that hold orphaned messages, by client id. */
   readonly #estateSlots = new Map<ClientId, Set<Slot>>()
   #lastEstate: EstateId = 0
 
@@ -192,7 +192,7 @@ export class StoreSessionJournal implements SessionJournal {
     return isNew ? this.#writer.putNew(key, record) : this.#writer.put(key, record)
   }
 
-  /** Until the rows are written, the copies of one publication share its payload. */
+  /** Defers encoding, so that the queue entries of one publication share its payload until they are written. */
   #enqueueLazily(key: string, message: QueuedRecord, isNew: boolean): number {
     // Copied, because the session changes its object as the delivery proceeds.
     const { qos, retain, subscriptionIdentifiers, publication, target } = message
@@ -352,7 +352,7 @@ export class StoreSessionJournal implements SessionJournal {
     return rows
   }
 
-  /** Returns the first slot that no active session, staged session or estate of this client occupies. */
+  /** Returns the client's first slot that holds no active session, staged session or orphaned messages. */
   #freeSlot(clientId: ClientId): Slot {
     const estates = this.#estateSlots.get(clientId)
     const session = this.#rows.get(clientId)?.slot

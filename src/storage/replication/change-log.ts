@@ -19,20 +19,20 @@ export interface ChangeLogOptions {
 /** The difference between the store and an earlier state of it. */
 export interface Changes {
   readonly keys: readonly string[]
-  /** The last batch of the earlier state's run that reached this store. */
+  /** Sequence of the last batch that this store has from the run that produced the earlier state. */
   readonly lastSequence: number
 }
 
 interface Entry {
   readonly index: number
   readonly run: string
-  /** The last batch of the write. */
+  /** Sequence of the last batch in the logged write. */
   readonly sequence: number
   /** The changed keys, as a JSON array. */
   readonly keys: string
 }
 
-/** Sorts between the prefixes that are written most, so that it does not widen the key range of compactions. */
+/** Sorts between the most written key prefixes, so that log entries do not widen the key range of compactions. */
 const PREFIX = 'sequence/'
 /** Limit on the total length of all entries' keys, in characters. */
 const LENGTH_MAX = 4 * 1024 * 1024

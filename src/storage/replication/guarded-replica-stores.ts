@@ -24,7 +24,7 @@ export class GuardedReplicaStores implements ReplicaStores {
     return this.#places.delete(nodeId)
   }
 
-  /** Closes the store and deletes it if `mayDelete` allows; `open` waits meanwhile. Rejects if either step does. */
+  /** Closes the store, then deletes it if `mayDelete` allows; `open` waits meanwhile. Returns true if deleted. */
   async empty(nodeId: NodeId, store: Store, mayDelete: () => Promise<boolean>): Promise<boolean> {
     const emptying = this.#empty(nodeId, store, mayDelete)
     const emptied = emptying.then(

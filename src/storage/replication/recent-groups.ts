@@ -6,7 +6,7 @@ const LENGTH_MAX = 256 * 1024
 
 /** The keys of the last groups that a replica applied. If the owner crashes before its own disk has them, these rows must be reverted. */
 export class RecentGroups {
-  /** Every group above this number is known. */
+  /** The keys of every group with a higher number than this are known. */
   above: number
   readonly #groups: { readonly number: number; readonly keys: string[]; readonly length: number }[] = []
   #length = 0

@@ -49,7 +49,7 @@ const INDEX_ROWS = 2000
  */
 export class ReplicaFeed {
   readonly nodeId: NodeId
-  /** Rows that the replica has responded to in the current resync. */
+  /** Index rows that the replica has compared in the current resync. */
   rowsCompared = 0
   readonly #context: FeedContext
   #phase: 'down' | 'asking' | 'comparing' | 'level' = 'down'
@@ -62,7 +62,7 @@ export class ReplicaFeed {
   #nextFrame = 0
   /** The current resync is complete once the replica has the groups up to this number; undefined until known. */
   #syncedAt: number | undefined
-  /** The last group that the replica can have. Undefined, and its state not trusted, until it has been resynced. */
+  /** The highest group that the replica can have. Undefined while it needs a resync and its state is untrusted. */
   #offered: number | undefined
   /** Incremented on every link change and resync, to cancel work that belongs to an earlier one. */
   #round = 0
@@ -172,7 +172,7 @@ export class ReplicaFeed {
     return true
   }
 
-  /** Resyncs only the changed rows if both sides can name all of them, and otherwise compares. */
+  /** Resyncs only the changed rows if owner and replica can both list them; otherwise compares the whole store. */
   #resumeOrCompare({ number }: ReplicaState, origin: ReplicaOrigin | undefined): void {
     const changes = origin && this.#context.store.changeLog?.since(origin.run, number)
     if (origin === undefined || changes === undefined || changes.lastSequence < origin.keysKnownAbove)
@@ -250,7 +250,7 @@ export class ReplicaFeed {
     await this.#sendRows(round, keys)
   }
 
-  /** Resolves with no keys if the resync is cancelled. */
+  /** Resolves with the keys of the replica's next `need` frame, or with none if the resync is cancelled. */
   #nextNeed(): Promise<readonly string[]> {
     return new Promise(resolve => (this.#onNeed = resolve))
   }

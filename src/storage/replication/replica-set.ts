@@ -44,7 +44,7 @@ export class ReplicaSet implements ReplicationTarget {
   readonly #options: ReplicaSetOptions
   readonly #feeds = new Map<NodeId, ReplicaFeed>()
   readonly #up = new Set<NodeId>()
-  /** When the link to a replica host failed. Its lag counts from then. */
+  /** When the link to each replica host failed. The replica's lag counts from that time. */
   readonly #downSinceMs = new Map<NodeId, number>()
   /** The last group confirmed by each replica, by name. Unlisted replicas have nothing from this incarnation. */
   readonly #confirmed = new Map<string, number>()
@@ -56,7 +56,7 @@ export class ReplicaSet implements ReplicationTarget {
   #mark: number
   #markedAtMs = 0
   #follower: NodeId | undefined
-  /** A replica that is already waited for. It enters the ledger once it has everything committed without it. */
+  /** A replica that commits already wait for. It enters the ledger once it has confirmed the batches up to `from`. */
   #joining: { readonly copy: NamedReplica; readonly from: number } | undefined
   #lagCheck: Timer | undefined
   /** True once the ledger has been asked to name no replica. */

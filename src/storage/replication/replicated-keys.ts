@@ -13,7 +13,7 @@ export function isReplicated(key: string): boolean {
   return REPLICATED_PREFIXES.some(prefix => key.startsWith(prefix))
 }
 
-/** Yields all committed replicated entries in key order, in pages that are not empty and not one snapshot. */
+/** Yields all committed replicated entries in key order, in non-empty pages. The pages are not one snapshot. */
 export async function* readReplicated(store: Pick<Store, 'page'>): AsyncGenerator<StorePage, void> {
   for (const prefix of REPLICATED_PREFIXES) yield* pagesOf(store, prefix)
 }

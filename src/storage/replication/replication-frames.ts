@@ -20,7 +20,7 @@ export interface ReplicaState {
   readonly number: number
 }
 
-/** Where a replica's content comes from. With it, an owner that has restarted may be able to resume instead of comparing. */
+/** The owner run that a replica was fed from. It lets a restarted owner resync only the changed rows. */
 export interface ReplicaOrigin {
   /** The run of the owner's change log that the replica's `number` refers to. */
   readonly run: string
