@@ -288,10 +288,7 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMoved)
   }
 
-  /**
-   * Clears a node's data after its failover. A promoted replica throws instead: starting empty, it would retire the
-   * node.
-   */
+  /** Clears a node's data after its failover. A promoted replica throws instead, or it would retire the node empty. */
   async #discardStaleData(): Promise<void> {
     const { nodeId, standIn } = this.#options
     if (standIn === undefined) return this.#ports.clearJournals()

@@ -50,7 +50,7 @@ export interface BrokerPorts {
   readonly seenJournal: SeenJournal
   readonly timelineMemory: TimelineMemory
   readonly access: AccessPolicy
-  /** Absent on a promoted replica, which only migrates its partitions. */
+  /** Absent on a promoted replica, which migrates connector partitions without running their senders. */
   readonly connectors?: ConnectorAdapters | undefined
   readonly coordinationStore: CoordinationStore
   /** Renews this broker's lease while the event loop is stalled. It cannot be shared with another broker. */

@@ -28,8 +28,9 @@ export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSou
   /** Resolves when the node has stopped: with the fatal error, or with undefined after `stop`. */
   readonly stopped: Promise<Error | undefined>
   /**
-   * Refuses new clients, disconnects the connected ones and migrates all sessions to other nodes. Resolves with the drain status when no
-   * session is left, on timeout, or when no other node can take them. The node does not accept clients again afterwards.
+   * Refuses new clients, disconnects the connected ones and migrates all sessions to other nodes. Resolves with the
+   * drain status when no session is left, on timeout, or when no other node can take them. Once the drain has started,
+   * the node does not accept clients again.
    */
   drain(options: NodeDrainOptions): Promise<DrainStatus>
   /**

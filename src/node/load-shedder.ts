@@ -29,7 +29,7 @@ export class LoadShedder implements LoadShedding {
   #lateSamples = 0
   #resumedAtMs = -Infinity
   #warnedAtMs = -Infinity
-  /** The delayed client whose turn it is, until it asks again. */
+  /** The delayed client being resumed, until it calls `admitsConnect` again. */
   #admitting: Client | undefined
   #connectsDelayed = 0
 

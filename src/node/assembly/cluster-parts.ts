@@ -1,4 +1,4 @@
-/** First phase of a broker's assembly: its membership in the cluster. Replication builds on that alone. */
+/** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
 import type { Member } from '../../core/ports/membership.ts'
 import { Timeline } from '../../core/timeline.ts'

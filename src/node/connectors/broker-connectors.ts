@@ -1,4 +1,4 @@
-/** One node's part in connectors: it runs those whose partitions it owns, and applies and tests definitions. */
+/** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
 import { connectorQueue } from '../../core/connector-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { isLink, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
@@ -16,7 +16,7 @@ import { RunningConnector, type ConnectorPorts } from '../../mqtt/connectors/run
 import type { QueueDispatcher } from '../../mqtt/queues/queue-dispatcher.ts'
 import type { BrokerQueues } from '../queues/broker-queues.ts'
 
-/** A test must end before the admin client's own timeout. */
+/** A connection test must end before the admin client's own timeout. */
 const TEST_TIMEOUT_MS_MAX = 8000
 
 export const NO_CONNECTORS: ConnectorAdapters = {
@@ -70,7 +70,7 @@ export class BrokerConnectors implements ConnectorControl {
     })
     if (outcome === 'unknown') return this.#create(definition, revision)
     if (outcome !== 'updated') return outcome
-    // If this step fails, applying the same definition again repeats it.
+    // If the resize fails, applying the same definition again retries it.
     const resized = await this.#queues.resize(name, partitions)
     if (typeof resized !== 'string') return unsupported(resized)
     if (resized === 'busy') return BUSY
@@ -152,7 +152,7 @@ function withDefinition(
   return { ...current, ...connectorQueue(definition), partitions, revision: revision + 1 }
 }
 
-/** The schema fixes the order of the keys. */
+/** Comparing JSON is sufficient, because the schema fixes the order of the keys. */
 function isSame(a: ConnectorDefinition | undefined, b: ConnectorDefinition | undefined): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
 }

@@ -7,10 +7,10 @@
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 
-/** The smallest window. It is above 0, so that a drain ends even on a node that stays busy. */
+/** The smallest window; above 0, so that a drain ends even on a node that stays busy. */
 const WINDOW_MIN = 4
 const WINDOW_STEP = 16
-/** Runs shorten toward the end, so that every member gets about this many of them and the sessions are spread evenly. */
+/** Runs of offers to one member shorten toward the end, so that each member has about this many runs left. */
 const RUNS_PER_TARGET = 8
 
 export class DrainPace {

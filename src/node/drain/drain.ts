@@ -1,9 +1,11 @@
 /**
- * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the remaining sessions.
- * The node is drained when it has no sessions, its peers have accepted all its forwards, and it has answered all of theirs.
+ * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the
+ * remaining sessions. The node is drained when it has no sessions, its peers have accepted all its forwards, and they
+ * have flushed theirs to it.
  *
- * This class only schedules; `SessionOwnership.offer` migrates, and no session is ended. Invariants: a session is offered to one member at
- * a time and never while its client is connected; without a target no client is disconnected, unless the drain is forced.
+ * This class only schedules; `ClusterOwnership.offer` migrates, and no session is ended. Invariants: a session is
+ * offered to one member at a time and never while its client is connected; without a target no client is disconnected,
+ * unless the drain is forced.
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -34,7 +36,7 @@ export interface DrainableClients {
   dismiss(count: number): readonly ClientId[]
 }
 
-/** The node's cluster membership, as a drain needs it. */
+/** The cluster membership operations that a drain uses. */
 export interface DrainableMember {
   /** True if the node has joined and is not stopping. */
   isServing(): boolean
@@ -47,7 +49,7 @@ export interface DrainableMember {
   setState(state: MemberState): void
   /** Resigns from leadership. */
   resign(): void
-  /** Stands for leadership again. */
+  /** Makes the node a candidate for leadership again. */
   stand(): void
 }
 
@@ -94,7 +96,7 @@ export class Drain {
   #options: DrainOptions | undefined
   #sinceMs: number | undefined
   #tick: Timer | undefined
-  /** Number of clients that may be disconnected now, including a fraction. */
+  /** Number of clients that may be disconnected now; the fraction carries over between ticks. */
   #allowance = 0
   #isDrained = false
   /** The confirmation requested from the other members once this node was empty. Undefined if none has been requested since. */
@@ -181,8 +183,8 @@ export class Drain {
   }
 
   /**
-   * Calls back once, asynchronously, when the drain completes, is cancelled, or stalls because there is no ready target or it is waiting
-   * for offline nodes.
+   * Calls back once, asynchronously, when the drain completes, is cancelled, or stalls (no ready target, or waiting for
+   * offline nodes). With `offlineSessions: 'keep'`, the drain ends once all clients are disconnected.
    */
   whenEnded(listener: () => void): void {
     this.#onEnded.push(listener)

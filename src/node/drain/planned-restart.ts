@@ -45,7 +45,7 @@ export async function prepareRestart(
   return true
 }
 
-/** In a rolling restart the replica is often still catching up, because its host has just restarted. */
+/** Waits for an in-sync replica. In a rolling restart it is often still catching up, as its host just restarted. */
 async function awaitReplica(context: RestartContext, patienceMs: number): Promise<boolean> {
   const { clock, copying } = context
   for (const endMs = clock.now() + patienceMs; ; await pause(clock, POLL_MS)) {

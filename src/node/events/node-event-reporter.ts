@@ -22,7 +22,7 @@ interface Delegation {
   readonly atMs: number
 }
 
-/** etcd looks for expired leases twice a second. */
+/** Covers the delay with which etcd notices an expired lease: it checks twice per second. */
 const EXPIRY_JITTER_MS = 1000
 
 /**

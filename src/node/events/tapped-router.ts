@@ -2,7 +2,7 @@ import { MeshRouter } from '../../../routing/mesh-router.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 
-/** Passes every message accepted from a publisher to a callback. It is a subclass so that `MeshRouter` pays nothing without one. */
+/** Passes every message accepted from a publisher to a callback. As a subclass, it costs nothing when unused. */
 export class TappedRouter extends MeshRouter {
   readonly #tap: (publication: Publication) => void
 

@@ -40,7 +40,7 @@ import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
 import { SessionListings } from './session-listings.ts'
 
-/** Timeout for the other members to confirm that they no longer route to a drained node; then it asks again. */
+/** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
 const CONFIRM_TIMEOUT_MS = 5000
 
 export interface ControlContext {
@@ -132,7 +132,8 @@ export class BrokerControl implements NodeControl {
   }
 
   /**
-   * Drains until the drain completes, stalls or times out, and resolves with its status. The node does not accept clients again afterwards.
+   * Drains until the drain completes, stalls or times out, and resolves with its status. Once the drain has started,
+   * the node does not accept clients again.
    */
   drainWithin(options: DrainOptions, timeoutMs: number): Promise<DrainStatus> {
     return new Promise(resolve => {

@@ -15,7 +15,7 @@ interface Cluster {
   readonly peers: Pick<ForwardPeers, 'awayNodes'>
 }
 
-/** Returns the node's own id and its workers' ids, as far as messages are spooled for them. */
+/** Returns those member ids of the node and its workers for which messages are spooled. */
 export function spooledNamesOf(nodeId: NodeId, cluster: Cluster): readonly NodeId[] {
   return spooledNames(cluster).filter(name => name === nodeId || nodeOfWorker(name, cluster) === nodeId)
 }

@@ -89,7 +89,7 @@ export class TopicSampler implements TopicSampling {
   }
 }
 
-/** The latest message of each topic that matches one filter. A topic keeps its place, so that the tree stays stable. */
+/** The latest message of each topic that matches one filter. Topics are never evicted, so the tree stays stable. */
 class FilterSample {
   idleSeconds = 0
   /** Messages that may still be examined in this second. */
@@ -137,7 +137,7 @@ class FilterSample {
     this.#topics.set(topic, { rank, latest })
   }
 
-  /** Takes topics from all branches in turn. */
+  /** Returns up to `limit` topics, taken round robin from the branches. */
   read(limit: number): TopicSamples {
     const ranked = [...this.#topics.values()].sort((a, b) => a.rank - b.rank)
     return {

@@ -1,4 +1,4 @@
-/** One node's part in durable queues: the declarations, the queues it owns, and connections to queues on other nodes. */
+/** Durable queues on one node: the declarations, the queues that it owns, and connections to queues on other nodes. */
 import { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
@@ -338,7 +338,7 @@ export class BrokerQueues implements QueueControl {
   }
 }
 
-/** Returns the declarations stored with this node's queues, as of when it last had them open. */
+/** Returns the declarations that were stored with this node's queue sessions when they were last open. */
 function ownDeclarations({ sessions }: MqttBroker): readonly QueueDeclaration[] {
   return [...sessions.sessions.values()].flatMap(session =>
     session instanceof QueueSession && session.declaredAs !== undefined

@@ -81,7 +81,7 @@ export class QueueResizer {
   #isRouted(declaration: QueueDeclaration): boolean {
     const { local, remote } = this.#ports
     const { name, growth } = declaration
-    // This filter is the last that a partition announces, once it is on disk.
+    // A partition announces the marker filter last, once it is on disk, so this route implies all its others.
     const last = resizeMarkerTopic(name)
     const elsewhere = new Set(
       remote.matchParts(last).flatMap(({ group, filter }) => (filter === last ? [group] : [])),

@@ -97,7 +97,7 @@ export class MemberRebalancing implements Rebalancing {
     return migrated
   }
 
-  /** A departing session stays listed here for a while after its new owner has begun to count it. */
+  /** Yields client sessions, except departing ones: they stay listed here although their new owner counts them. */
   *#sessions(): Generator<HeldSession, void> {
     const held = this.#ports.clients.held()
     for (let next = held.next(); next.done !== true; next = held.next()) {

@@ -13,7 +13,7 @@ export class FailedHosts {
   readonly #failedMs = new Map<string, number>()
   /** Consecutive checks without progress. Counting checks instead of time ignores pauses of this node. */
   #stalledChecks = 0
-  /** The highest row count that a comparison has reached. */
+  /** The highest row count that a resync with the current host has reached. */
   #rows = 0
 
   constructor(clock: Pick<Clock, 'now'>, stalledChecksMax: number) {

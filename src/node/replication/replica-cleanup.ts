@@ -35,7 +35,7 @@ export class ReplicaCleanup {
   readonly #checkTimer: Timer
   #isChecking = false
 
-  /** Construct it after this node has joined. */
+  /** Call only after this node has joined the cluster. */
   constructor(context: ReplicaCleanupContext) {
     this.#context = context
     this.#checkTimer = context.clock.repeat(CHECK_INTERVAL_MS, () => void this.#check())

@@ -49,7 +49,7 @@ export async function joiningName(
       { ...context, keys },
       { nodeId: node.id, disk, ...past, patienceMs, ...(onWaiting && { onWaiting }) },
     )
-  // Longer than it takes for a failover to begin.
+  // Two lease TTLs are longer than it takes for a failover to begin.
   const failoverMs = 2 * coordination.leaseTtlMs
   if (mayLackWrites)
     await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, patienceMs: failoverMs })
@@ -80,7 +80,7 @@ export async function joiningName(
 
 async function hasOlderMembers(store: CoordinationStore, keys: CoordinationKeys): Promise<boolean> {
   const { entries } = await store.range(keys.members)
-  // The key holds the member's id, which does not matter here.
+  // The member's id is irrelevant here, so a placeholder is passed.
   return entries.some(({ value }) => !supportsCurrentFailover(decodeMember('any', 1, value) ?? {}))
 }
 

@@ -17,9 +17,9 @@ interface PromotedReplicasContext {
   readonly logger: Logger
   /** The host node's mesh addresses. */
   addresses(): readonly string[]
-  /** Starts an attempt, in this process or in a child. */
+  /** Starts one attempt to run the promoted replica, in this process or in a child process. */
   promote(replica: HostedReplica): Promotion
-  /** Called when a store was neither migrated nor deleted. It is an ordinary, stale replica again. */
+  /** Called when a promotion ends without deleting its store, which is then an ordinary, stale replica again. */
   onSuperseded(): void
 }
 

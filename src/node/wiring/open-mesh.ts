@@ -13,7 +13,7 @@ import type { Mesh } from '../mesh.ts'
 
 const HOST_KEY = 'identity/host-key'
 
-/** Listens for the other members of the cluster. Rejects as `createMeshHost` and `SiblingSockets.open`, and with STORE_CORRUPT. */
+/** Listens for the other members. Rejects like `createMeshHost` and `SiblingSockets.open`, or with STORE_CORRUPT. */
 export async function openMesh(
   {
     node: { id: nodeId, cluster },

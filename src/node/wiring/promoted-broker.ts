@@ -34,7 +34,7 @@ export interface Promotion {
   readonly sessionCount: number
   /** Settles once the replica's store is closed: with the broker's incarnation if all sessions have migrated. */
   readonly ended: Promise<Incarnation>
-  /** Makes `ended` reject soon. */
+  /** Aborts the attempt; `ended` rejects once the store is closed. */
   stop(): void
 }
 
@@ -45,7 +45,7 @@ export function openReplicaStores(
   return new LocalReplicaStores(join(node.dataDir, 'copies'), { ...storage, clock })
 }
 
-/** Runs in the calling process. The replica's store must be closed. */
+/** A promotion attempt that runs in the calling process. The caller must have closed the replica's store. */
 export class PromotedBroker implements Promotion {
   readonly ended: Promise<Incarnation>
   readonly #failure = Promise.withResolvers<never>()
