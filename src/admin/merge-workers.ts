@@ -19,7 +19,7 @@ import { mergeStats } from './routes/stats-routes.ts'
 import { mergeTopics, topicsUrl } from './routes/topic-routes.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 
-/** Merges the workers' successful responses. The first worker's response comes first. `silent` names the other workers. */
+/** Merges the workers' successful responses, the first worker's first. `silent` names the workers that failed. */
 type Merge = (answers: readonly never[], silent: readonly string[]) => object
 
 /** The merge function of each route that needs one, keyed by method and route. */

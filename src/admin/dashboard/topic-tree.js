@@ -5,7 +5,7 @@ import { preview } from './payload.js'
 
 /** @typedef {TopicsView['topics'][number]} Sample */
 
-/** A branch opens by itself if it appears with at most this many children, and is not too deep. */
+/** A new branch is expanded automatically if it has at most this many children and is within `OPEN_DEPTH_MAX`. */
 const OPEN_CHILDREN_MAX = 10
 const OPEN_DEPTH_MAX = 4
 const byName = new Intl.Collator('en', { numeric: true })

@@ -10,7 +10,7 @@ export const payloadShape = {
 
 export type PayloadView = z.output<z.ZodObject<typeof payloadShape>>
 
-/** `head` is the start of a payload of `bytes` bytes. */
+/** `head` is the start of the payload, and `bytes` its full size. Only operators get the contents. */
 export function payloadView(head: Uint8Array, bytes: number, caller: Caller | undefined): PayloadView {
   if (caller?.role !== 'operator') return { bytes, payload: null, encoding: 'text' }
   try {

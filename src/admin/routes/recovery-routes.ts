@@ -40,7 +40,7 @@ export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, re
       },
     },
     async (request, reply) => {
-      // A forwarded response is buffered whole.
+      // The member proxy buffers a whole response in memory, which a backup may not fit in.
       if (request.caller?.through !== undefined)
         return reply
           .code(400)
