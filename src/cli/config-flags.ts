@@ -16,7 +16,7 @@ function optionOf({ kind }: ConfigKey): Options {
   return { type: isBoolean ? 'boolean' : 'string', requiresArg: !isBoolean, hidden: true }
 }
 
-/** yargs aligns tab-separated columns. */
+/** Renders the help text for the configuration keys. Columns are separated by tabs, which yargs aligns. */
 function configHelp(keys: readonly ConfigKey[], presets: Readonly<Record<string, unknown>>): string {
   const lines = [
     'Configuration keys, also settable in a file or environment variables (see grapevine config print).',

@@ -100,13 +100,13 @@ async function createWhenEtcdAnswers(
   }
 }
 
-/** False if etcd answers and refuses the node, which an operator has to fix. */
+/** True if etcd is unreachable. False if etcd responds and refuses the node, which an operator has to fix. */
 function isEtcdDown(error: unknown): error is GrapevineError {
   if (!(error instanceof GrapevineError) || ('isStanding' in error && error.isStanding === true)) return false
   return error.code === 'ETCD_UNREACHABLE' || error.code === 'COORDINATION_UNAVAILABLE'
 }
 
-/** Does what `sessions.onStop` asks, unless the node cannot serve or must stop at once. Returns true if it was drained completely. */
+/** Applies `sessions.onStop`, unless the node cannot serve or must stop at once. Returns true if fully drained. */
 async function prepareStop(
   node: GrapevineNode,
   { onStop, drainTimeoutMs: timeoutMs }: NodeConfig['sessions'],

@@ -14,7 +14,7 @@ export interface AdminRequest {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE'
   /** Sent as JSON. */
   readonly body?: unknown
-  /** A field that a Grapevine node always includes in the response; it tells a node from another HTTP server. */
+  /** A field that a node's response always has, which distinguishes a Grapevine node from another HTTP server. */
   readonly mark: string
   readonly timeoutMs?: number
 }

@@ -137,7 +137,7 @@ export function startTrace(client: AdminClient, body: TraceStart): Promise<Trace
   return client.ask({ path: '/api/v1/traces', method: 'POST', body, mark: 'name' })
 }
 
-/** Fetches the spans after the first `from`. */
+/** Fetches a trace's spans, skipping the first `from`. */
 export function readTrace(client: AdminClient, name: string, from: number): Promise<TracePageView> {
   return client.ask({ path: `/api/v1/traces/${name}?from=${from}`, mark: 'spans' })
 }

@@ -58,7 +58,7 @@ export function planTransfers(nodes: readonly NodeLoad[], kind: LoadKind, limit 
   return transfers.filter(({ count }) => count > 0)
 }
 
-/** A node's share is the mean per worker times its number of workers. */
+/** True if every node is within `TOLERANCE` of its share: the mean per worker times its number of workers. */
 function isEven(nodes: readonly NodeLoad[], countOf: (node: NodeLoad) => number): boolean {
   const mean = sum(nodes, countOf) / sum(nodes, ({ workers }) => workers.length)
   return nodes.every(node => {

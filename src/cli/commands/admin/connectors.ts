@@ -20,7 +20,7 @@ interface ConnectorsArguments extends AdminArguments {
   readonly force?: boolean | undefined
 }
 
-/** A node responds after it has asked the other nodes, or has connected to the destination. */
+/** Longer than the default, because the node first queries the other nodes or connects to the destination. */
 const TIMEOUT_MS = 30_000
 
 export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {

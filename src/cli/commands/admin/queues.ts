@@ -20,7 +20,7 @@ interface QueuesArguments extends AdminArguments {
 }
 
 const TEXT = { type: 'string', requiresArg: true } as const
-/** The response arrives only after every message has been moved, or the owners have applied a change. */
+/** Long, because the node responds only after it has moved every message or the owners have applied a change. */
 const ACTION_TIMEOUT_MS = 300_000
 
 export const queuesCommand: CommandModule<object, QueuesArguments> = {
