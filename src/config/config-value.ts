@@ -5,7 +5,7 @@ import { meantKey, type ConfigKey } from './config-keys.ts'
 import { parseQuantity, quantityForms } from './quantity.ts'
 import { parseYaml } from './sources/yaml-file.ts'
 
-/** A long list with a fault in every item is reported by its first faults only. */
+/** Maximum number of faults reported for one value, such as a long list with a fault in every item. */
 const ISSUES_MAX = 50
 
 const BOOLEANS = new Map([
@@ -136,7 +136,7 @@ function coerceWithin(value: unknown, path: string, keys: readonly ConfigKey[]):
   return key === undefined ? value : coerceParsed(key, value)
 }
 
-/** Identifies a list item by its name where it has one, since that is easier to find than an index. */
+/** Describes a fault in a list item. The item is identified by its name if it has one, otherwise by its number. */
 function itemFaults(
   keys: readonly ConfigKey[],
   items: readonly unknown[],

@@ -6,7 +6,7 @@ import { crossFieldFaults, type ConfigFault } from './cross-field-rules.ts'
 import { unknownVariables } from './sources/environment.ts'
 import { configSchema, type NodeConfig } from './schema.ts'
 
-/** Further unknown keys in a file are not reported. */
+/** Once this many faults are collected, further unknown keys in a file are not reported. */
 const UNKNOWN_KEYS_MAX = 100
 
 /** Sources in order of precedence: flags, environment, file, presets, schema defaults. */

@@ -19,7 +19,7 @@ const DURATIONS: Factors = [
   [/^(w|weeks?)$/i, 7 * DAY_MS],
 ]
 
-/** K, M, G and T alone are left out: they are powers of 1000 in Kubernetes, and of 1024 in Docker. */
+/** Bare K, M, G and T are not accepted: they are powers of 1000 in Kubernetes, and of 1024 in Docker. */
 const SIZES: Factors = [
   [/^(b|bytes?)$/i, 1],
   ...['k', 'm', 'g', 't'].flatMap((prefix, index): Factors => [

@@ -23,7 +23,7 @@ export const WORKERS_MAX = 64
 
 /**
  * Every configuration key with its type, bounds, default and description. Flags, variables, help text,
- * docs/CONFIGURATION.md and the type `NodeConfig` are derived from it. A key's unit comes last in its name.
+ * docs/CONFIGURATION.md and `NodeConfig` are derived from it. A key states its unit in its name or in `meta`.
  */
 export const configSchema = z.strictObject({
   node: z

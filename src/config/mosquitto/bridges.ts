@@ -15,7 +15,7 @@ const ALIASES: Readonly<Record<string, string>> = {
   password: 'remote_password',
 }
 
-/** Without these, the bridge would be less secure than in Mosquitto, or could not connect. */
+/** Options without an equivalent. Ignoring them would make the bridge less secure, or unable to connect. */
 const UNSUPPORTED = ['bridge_psk', 'bridge_identity', 'bridge_ciphers', 'bridge_ciphers_tls1.3']
 
 export function setBridges(values: Values, bridges: readonly ConfBridge[], report: Report): void {

@@ -60,7 +60,7 @@ export function splitLines(file: string, bytes: Uint8Array): ConfFile {
   return { file, lines: texts.flatMap((text, index) => (text === '' ? [] : { line: index + 1, text })) }
 }
 
-/** Mosquitto compares names byte by byte, upper case before lower case of the same letter: Ab.conf, aa.conf, B.conf. */
+/** Lists the `.conf` files in Mosquitto's order, upper case before lower case: Ab.conf, aa.conf, B.conf. */
 async function confFilesIn(directory: string): Promise<string[]> {
   const names = (await readdir(directory)).filter(name => name.endsWith('.conf') && name !== '.conf')
   const sortKey = (name: string): Buffer =>

@@ -42,7 +42,7 @@ const LOGGING = 'Grapevine logs to standard output; see log.level and log.format
 const STORAGE = 'Grapevine always persists to node.dataDir and does not read Mosquitto’s database'
 const TUNING = 'Grapevine has no such setting'
 
-/** `plugin_opt_*` and `auth_opt_*` are handled with their plugin. */
+/** The rule for each directive. `plugin_opt_*` and `auth_opt_*` are not listed: their plugin handles them. */
 export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
   ...converted('structure', text, 'listener include_dir bind_address'),
   ...converted('structure', text, 'plugin auth_plugin global_plugin plugin_load plugin_use'),

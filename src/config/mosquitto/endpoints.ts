@@ -220,7 +220,7 @@ function withDualStack(endpoints: readonly Endpoint[], report: Report): Endpoint
   return result
 }
 
-/** Grapevine does not start with a listener that refuses every client. */
+/** Drops listeners that refuse every client, with which Grapevine would not start. If all do, all are kept. */
 function withoutUnusable(endpoints: readonly Endpoint[], report: Report): Endpoint[] {
   const usable = endpoints.filter(({ source, anonymous }) => anonymous || source !== 'none')
   const outcome =

@@ -54,7 +54,7 @@ export interface Conf {
 
 /** Parser state for one file. Mosquitto resets it for every included file, and resumes it afterwards. */
 interface FileState {
-  /** A string says why it is uncertain which listener the next options would apply to. */
+  /** The listener that the next options apply to, or an error message if that is ambiguous. */
   listener: ConfListener | string
   plugin?: FilePlugin | 'ignored'
   bridge?: ConfBridge
@@ -84,7 +84,7 @@ class ConfParser implements Conf {
   parse({ file, lines }: ConfFile): void {
     const state: FileState = { listener: this.defaultListener }
     for (const line of lines) {
-      // An unknown word may run on into a secret, as in `password=…`.
+      // Only the leading word is kept for messages, because the rest may be a secret, as in `password=…`.
       const at = { file, line: line.line, name: /^\s*([\w.]{0,40})/.exec(line.text)?.[1] ?? '' }
       try {
         this.#parseLine(line, at, state)

@@ -14,18 +14,18 @@ const SECONDS: Readonly<Record<string, number>> = {
   y: 365 * DAY,
 }
 
-/** Only spaces separate words; a tab is part of its word. */
+/** Splits at spaces only; a tab is part of its word. */
 export function words(rest: string): string[] {
   return rest.split(' ').filter(word => word !== '')
 }
 
-/** The whole rest of the line: `#` does not start a comment here. */
+/** Returns the whole rest of the line: `#` does not start a comment here. */
 export function text(rest: string): string {
   if (rest.trim() === '') throw new Error('the value is missing')
   return rest.trim()
 }
 
-/** Like numbers and keywords, a boolean is the first word; Mosquitto ignores whatever follows it. */
+/** Parses the first word; as with numbers and keywords, Mosquitto ignores the rest of the line. */
 export function boolean(rest: string): boolean {
   const [word] = words(rest)
   if (word === 'true' || word === '1') return true
