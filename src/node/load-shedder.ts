@@ -32,7 +32,7 @@ export class LoadShedder implements LoadShedding {
   #urgentUntilMs = -Infinity
   #resumedAtMs = -Infinity
   #warnedAtMs = -Infinity
-  /** The delayed client whose turn it is, until it asks again. */
+  /** The delayed client being resumed, until it calls `admitsConnect` again. */
   #admitting: Client | undefined
   #connectsDelayed = 0
 
