@@ -7,7 +7,7 @@ import type { Logger } from '../core/ports/logger.ts'
 import type { AdminErrorCode } from './error-codes.ts'
 import { errorBody } from './route-schemas.ts'
 
-const NOT_JSON = 'the body has to be JSON, with the header Content-Type: application/json'
+const NOT_JSON = 'the body must be JSON, with the header Content-Type: application/json'
 /**
  * Maximum nesting of a request body: far more than any route accepts, and far less than overflows the stack in
  * `JSON.stringify`.

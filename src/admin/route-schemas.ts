@@ -34,7 +34,7 @@ export function schemaErrorFormatter(errors: FastifySchemaValidationError[], pla
       .flatMap(({ params }) => params['allowedValues'] as unknown[])
   const faults = errors.map(({ keyword, instancePath, params, message }) => {
     if (keyword === 'additionalProperties')
-      return `${place} has ${JSON.stringify(params['additionalProperty'])}, which is not known here`
+      return `${place} has ${JSON.stringify(params['additionalProperty'])}, which is not a known field`
     // A union of literals yields one error per literal and one for the union.
     const allowed = allowedAt(instancePath)
     if (allowed.length > 0) return `${place}${instancePath} must be one of ${allowed.join(', ')}`

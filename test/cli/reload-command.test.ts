@@ -2,12 +2,15 @@ import assert from 'node:assert/strict'
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { createServer, request } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
+import { RealMesh } from '../support/real-mesh.ts'
 import { cleanEnvironment, grapevine, runCli } from './run-cli.ts'
 
 describe('grapevine reload and SIGHUP', () => {
@@ -64,5 +67,31 @@ describe('grapevine reload and SIGHUP', () => {
     node.kill('SIGHUP')
     assert.equal((await client.closed())[0]?.cmd, 'disconnect')
     assert.equal(node.exitCode, null)
+  })
+})
+
+describe('grapevine reload --all', () => {
+  it('reaches the other nodes through the first one, because their admin addresses may be local to their machines', async () => {
+    const mesh = await RealMesh.start({ nodeIds: ['node-0', 'node-1'], store: 'shared' })
+    const posted: string[] = []
+    const gateway = createServer((incoming, outgoing) => {
+      const { url = '', method } = incoming
+      if (method === 'POST') posted.push(url)
+      const forwarded = request(mesh.node(0).adminUrl + url, { method }, response =>
+        response.pipe(outgoing.writeHead(response.statusCode ?? 500, response.headers)),
+      )
+      incoming.pipe(forwarded)
+    })
+    try {
+      await once(gateway.listen(0, '127.0.0.1'), 'listening')
+      const admin = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}`
+      const { code, stdout, stderr } = await runCli(['reload', '--all', '--admin', admin])
+      assert.equal(code, 0, stderr)
+      assert.match(stdout, /^node-0 reloaded .*\nnode-1 reloaded /)
+      assert.deepEqual(posted.sort(), ['/api/v1/reload', '/nodes/node-1/api/v1/reload'])
+    } finally {
+      gateway.close()
+      await mesh.close()
+    }
   })
 })

@@ -440,7 +440,7 @@ describe('durable queues', function () {
       ['%23', {}, /name: expected/],
       ['good', { filters: ['$SYS/#'] }, /filters.0: expected a topic filter that does not begin with \$/],
       ['good', { filters: ['a/#/b'] }, /filters.0/],
-      ['good', { deadLetters: 'good' }, /another queue than their own/],
+      ['good', { deadLetters: 'good' }, /cannot be its own dead-letter queue/],
       ['good', { maxBytes: 5 }, /maxBytes/],
       ['good', { size: 5 }, /size/],
     ] as const) {

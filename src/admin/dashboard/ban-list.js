@@ -30,7 +30,7 @@ export class BanList {
             bans.map(({ by, value, untilMs }) => [
               untrusted(value),
               by,
-              untilMs === null ? 'lifted' : moment(untilMs),
+              untilMs === null ? 'no expiry' : moment(untilMs),
               operatorControls(
                 element(
                   'button',

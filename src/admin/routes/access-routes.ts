@@ -13,6 +13,7 @@ const reloadedSchema = z
   .object({
     nodeId: z.string().describe('The responding node.'),
     disconnected: z.number().describe('Clients disconnected because they are no longer authorized.'),
+    silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
   })
   .describe('The password, ACL and certificate files have been reloaded.')
 

@@ -176,7 +176,7 @@ export type QueuesHereView = z.output<typeof hereSchema>
 function partitionsUnknown(members: readonly string[]): ReturnType<typeof errorBody> {
   return errorBody(
     'PARTITIONS_UNKNOWN',
-    `${members.join(', ')} cannot be asked, or knows no partitions: link and upgrade all nodes first`,
+    `${members.join(', ')}: unreachable, or too old for partitioned queues; reconnect or upgrade these nodes first`,
   )
 }
 
@@ -201,7 +201,7 @@ const ROUTED_TIMEOUT_MS = 5000
 const PEEK_MAX = 50
 const UNKNOWN = errorBody(
   'QUEUE_UNKNOWN',
-  'there is no queue of that name, or the node that has it cannot be asked',
+  'there is no queue of that name, or its owner is unreachable',
 )
 const NOT_DECLARED = errorBody(
   'QUEUE_UNKNOWN',
@@ -209,7 +209,7 @@ const NOT_DECLARED = errorBody(
 )
 const BUSY = errorBody(
   'QUEUE_BUSY',
-  'its partitions were changed before, and the old ones are not empty, or a node is away that may have something for them: wait until `grapevine queues show` lists the new ones alone',
+  'an earlier resize is not complete: the old partitions are not empty, or an offline node may have messages for them; wait until `grapevine queues show` lists only the new partitions',
 )
 const POLL_MS = 50
 
@@ -242,10 +242,10 @@ export function addQueueRoutes(
   }
   /** Waits a bounded time for every node to route to the queue. */
   const whenRouted = async (name: string, caller: Caller | undefined): Promise<QueueView | undefined> => {
-    for (let waitedMs = 0; ; waitedMs += POLL_MS) {
+    for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ; ) {
       const declaration = queues.declared().find(queue => queue.name === name)
       const view = declaration && viewOf(declaration, await statuses(caller))
-      if (view === undefined || view.status?.isRouted === true || waitedMs >= ROUTED_TIMEOUT_MS) return view
+      if (view === undefined || view.status?.isRouted === true || performance.now() >= endMs) return view
       await delay(POLL_MS)
     }
   }
@@ -282,7 +282,7 @@ export function addQueueRoutes(
       if (body.deadLetters === name)
         return reply
           .code(400)
-          .send(errorBody('BAD_REQUEST', 'dead letters need another queue than their own'))
+          .send(errorBody('BAD_REQUEST', 'deadLetters: a queue cannot be its own dead-letter queue'))
       const outcome = await queues.declare({ ...body, name })
       if (outcome === 'exists')
         return reply
@@ -298,7 +298,7 @@ export function addQueueRoutes(
       if (outcome !== 'declared') return reply.code(409).send(partitionsUnknown(outcome))
       const view = await whenRouted(name, caller)
       return view === undefined
-        ? reply.code(404).send(errorBody('QUEUE_UNKNOWN', 'somebody has deleted it just now'))
+        ? reply.code(404).send(errorBody('QUEUE_UNKNOWN', 'the queue was deleted while it was being created'))
         : reply.code(201).send(view)
     },
   )

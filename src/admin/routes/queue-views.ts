@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { StringDecoder } from 'node:string_decoder'
 import type { QueueDeclaration, QueueMessage, QueueStatus } from '../../core/ports/queues.ts'
 import { partsOf, sumCounters } from '../../core/queue-partitions.ts'
 import type { QueueLookView, QueuesHereView, QueueView } from './queue-routes.ts'
@@ -115,6 +116,6 @@ export function messageViewOf({ publication, ...rest }: QueueMessage): QueueLook
     topic,
     bytes: payload.length,
     encoding,
-    payload: shown.toString(encoding === 'text' ? 'utf8' : 'base64'),
+    payload: encoding === 'text' ? new StringDecoder().write(shown) : shown.toString('base64'),
   }
 }

@@ -41,6 +41,20 @@ export async function fetchMemberClients(client: AdminClient): Promise<AdminClie
     .map(({ self, adminUrl }) => (self ? client : client.at(adminUrl)))
 }
 
+/** Reloads every node. A node's own admin URL is its bound address, which on another machine can lead to a different node. */
+export async function reloadAll(client: AdminClient): Promise<PromiseSettledResult<ReloadedView>[]> {
+  const { nodes } = await fetchNodes(client)
+  const reload = async (member: NodesView['nodes'][number]): Promise<ReloadedView> => {
+    const reloaded = await reloadFiles(member.self ? client : await reach(client, member))
+    if (member.self || reloaded.nodeId === member.nodeId) return reloaded
+    throw new GrapevineError(
+      'ADMIN_UNREACHABLE',
+      `${member.nodeId} was not reloaded, because ${member.adminUrl} leads to ${reloaded.nodeId}; run grapevine reload on its machine`,
+    )
+  }
+  return Promise.allSettled(nodes.filter(({ standIn }) => standIn === undefined).map(reload))
+}
+
 export function forgetNode(client: AdminClient, nodeId: string, isForced: boolean): Promise<ForgottenView> {
   const path = `/api/v1/nodes/${encodeURIComponent(nodeId)}${isForced ? '?force=true' : ''}`
   return client.ask({ path, method: 'DELETE', mark: 'forgotten' })
@@ -166,7 +180,11 @@ export async function clientOf(client: AdminClient, nodeId: string): Promise<Adm
       'NODE_UNKNOWN',
       `${nodeId} is down and failing over: its replica was promoted on ${member.standIn}; see grapevine status`,
     )
-  const through = client.viaProxy(nodeId)
+  return reach(client, member)
+}
+
+async function reach(client: AdminClient, member: NodesView['nodes'][number]): Promise<AdminClient> {
+  const through = client.viaProxy(member.nodeId)
   const isReachable = await through.ask({ path: '/health', mark: 'status' }).then(
     () => true,
     () => false,

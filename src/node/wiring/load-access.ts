@@ -36,7 +36,7 @@ export async function loadAccess(
   const faults = hooks.authenticate === undefined ? entryFaults(config) : []
   if (faults.length > 0) {
     const lines = faults.map(({ path, message }) => `${path}: ${message}`)
-    throw new GrapevineError('CONFIG_INVALID', ['the configuration has mistakes:', ...lines].join('\n  '))
+    throw new GrapevineError('CONFIG_INVALID', ['the configuration has errors:', ...lines].join('\n  '))
   }
   const { auth, mqtt } = config
   const { random, logger } = ports

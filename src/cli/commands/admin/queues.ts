@@ -97,7 +97,8 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       client.ask({ path: `${path}/${action}`, method: 'POST', body, mark, timeoutMs: ACTION_TIMEOUT_MS })
     if (action === 'create') {
       const body = optionsOf({ ...argv }, undefined)
-      print(await client.ask<QueueView>({ path, method: 'PUT', body, mark: 'filters' }), renderQueue)
+      const request = { path, method: 'PUT', body, mark: 'filters', timeoutMs: ACTION_TIMEOUT_MS } as const
+      print(await client.ask<QueueView>(request), renderQueue)
     } else if (action === 'update') {
       const changes = optionsOf({ ...argv }, null)
       if (Object.values(changes).every(value => value === undefined))

@@ -1,7 +1,7 @@
 import type { CommandModule } from 'yargs'
 import { errorMessage } from '../../../core/errors.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
-import { fetchMemberClients, reloadFiles } from '../../admin/admin-requests.ts'
+import { reloadAll, reloadFiles } from '../../admin/admin-requests.ts'
 import { say } from '../../errors.ts'
 
 interface ReloadArguments extends AdminArguments {
@@ -20,8 +20,7 @@ export const reloadCommand: CommandModule<object, ReloadArguments> = {
     }),
   handler: async argv => {
     const asked = adminClient(argv)
-    const clients = argv.all ? await fetchMemberClients(asked) : [asked]
-    const answers = await Promise.allSettled(clients.map(reloadFiles))
+    const answers = await (argv.all ? reloadAll(asked) : Promise.allSettled([reloadFiles(asked)]))
     const done = answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []))
     if (argv.json) console.log(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
@@ -30,6 +29,10 @@ export const reloadCommand: CommandModule<object, ReloadArguments> = {
           `${nodeId} reloaded its users, ACLs and certificates; ${disconnected} clients lost access and were disconnected`,
         )
       if (done.length > 0) say('the configuration file is not reloaded; changes to it need a restart')
+    }
+    for (const worker of done.flatMap(({ silent = [] }) => silent)) {
+      say(`${worker} did not confirm the reload; check its log, and run the command again`)
+      process.exitCode = 1
     }
     for (const answer of answers) {
       if (answer.status === 'fulfilled') continue
