@@ -52,7 +52,7 @@ export type MqttPorts = Pick<
   readonly retainedPayloads: RetainedPayloads
   /** The initial access policy; see `MqttBroker.setAccess`. */
   readonly access: AccessPolicy
-  /** Returns the process's memory use in bytes; absent if it cannot be measured. */
+  /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
   readonly heapBytes?: (() => number) | undefined
   readonly queues?: QueuePort | undefined
   readonly links?: ConnectionServices['links']

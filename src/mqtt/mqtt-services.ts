@@ -58,7 +58,7 @@ export interface MqttOptions {
   /** Maximum number of messages in a session's queue; Infinity means no limit. */
   readonly queueMessagesMax: number
   readonly queueBytesMax: number
-  /** Messages, and KiB, of a journaled session's queue that are kept in memory. The rest stay on disk only. */
+  /** How many waiting messages, and how many KiB, a journaled session keeps in memory. The rest stay on disk only. */
   readonly queueWindow: number
   /** Which message a full session queue drops: the incoming one or the oldest waiting one. */
   readonly queueDrop: 'newest' | 'oldest'
@@ -74,11 +74,11 @@ export interface MqttOptions {
   readonly sysIntervalMs: number
   /** True to publish client presence under `$SYS/brokers/…`. */
   readonly presenceEvents?: boolean | undefined
-  /** Connections whose output is held while the node is suspended are closed after this long. */
+  /** If the node stays suspended for this long, connections whose input is paused are closed. */
   readonly suspendHoldMs: number
   /** How far a subscription must propagate before SUBACK, unless the SUBSCRIBE overrides it. */
   readonly subackBarrier: BarrierLevel
-  /** If the barrier is not reached in this time, SUBACK carries 0x80 and the subscription is rolled back. */
+  /** Timeout of `quorum` and `all` barriers, after which SUBACK carries 0x80 and the subscription is rolled back. */
   readonly barrierTimeoutMs: number
   /** Absent means no per-client limits. */
   readonly limits?: ClientLimits
@@ -104,7 +104,7 @@ export interface MqttStats {
   connectsRefused: number
   connectsReceived: number
   packetFaults: number
-  /** Packets of all types. */
+  /** Received packets of all types. */
   packetsReceived: number
   /** Packets sent other than PUBLISH. */
   answersSent: number
@@ -169,9 +169,8 @@ export interface MqttServices {
   readonly forwarder: Pick<Forwarder, 'pendingForwardsOf' | 'whenFlushed'>
   /** Stores retained messages; see `RetainedMessages.publish`. */
   readonly retained: { publish(publication: Publication): boolean }
-  /** Operator bans; absent if there are none. */
+  /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
-  /** The current authentication and ACL policy. */
   readonly access: CurrentAccess
   readonly scheduler: OutputScheduler
   readonly pool: BufferPool
@@ -184,7 +183,7 @@ export interface MqttServices {
   /** Absent if nothing consumes client events. */
   readonly events?: ClientEvents | undefined
   readonly reader: QueueReader
-  /** See `QueuePort`. Called when a consumer of a durable queue connects, disconnects or changes its subscriptions. */
+  /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions. */
   readonly queues?: { subscriptionsChanged(clientId: ClientId): void } | undefined
   /** Throttled log of the clients that hit their subscription quota. */
   readonly overQuota: Pick<ThrottledLog, 'note'>

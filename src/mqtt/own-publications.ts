@@ -1,5 +1,6 @@
 /**
- * Publishes messages that do not arrive on a client connection: wills and operator messages.
+ * Publishes messages that do not arrive on a client connection, such as wills, presence events and messages from the
+ * admin API.
  *
  * It validates nothing. Callers can wait until every affected node has the message and the local journal has committed.
  */

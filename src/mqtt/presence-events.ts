@@ -34,9 +34,9 @@ interface ConnectedClient {
 export class PresenceEvents {
   readonly #services: PresenceServices
   readonly #connected = new Map<ClientConnection, ConnectedClient>()
-  /** User names by client id of the clients that were connected when the previous incarnation crashed, until they are reported. */
+  /** User names by client id, for the clients connected at the previous incarnation's crash and not yet reported. */
   readonly #unreported = new Map<ClientId, SessionRecord['username']>()
-  /** Earlier than any reconnect that resumes a session stored here. */
+  /** Timestamp of crash reports. It precedes any reconnect that resumes a session stored on this node. */
   readonly #startedAtMs: number
 
   constructor(services: PresenceServices) {
@@ -148,7 +148,7 @@ const REASONS: Readonly<Partial<Record<EndCause | 'left', string>>> = {
   unavailable: 'server_busy',
 }
 
-/** The session record does not store these fields. */
+/** Event fields that a crash report cannot fill, because the session record does not store them. */
 const UNKNOWN_CONNECTION = {
   ipaddress: null,
   sockport: null,

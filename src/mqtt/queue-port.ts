@@ -1,4 +1,4 @@
-/** Everything that the MQTT layer knows of durable queues. `ClientQueues` implements it; no other code in src/mqtt imports src/mqtt/queues. */
+/** The interface through which connections, handlers and sessions use durable queues. `ClientQueues` implements it. */
 import type { ClientId, FencingToken } from '../core/ids.ts'
 import type { Publication } from '../core/publication.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
@@ -7,13 +7,13 @@ import type { ConnectionServices } from './connection/connection-services.ts'
 import { Session } from './session/session.ts'
 import type { RequestedSubscription, SubscribePacket } from './wire/control-decoder.ts'
 
-/** The PUBLISH handler calls it only for topics that begin with `$`. */
+/** The PUBLISH handler calls this port only for topics that begin with `$`. */
 export interface QueuePort {
   /** Returns the session that stores a partition, or undefined if the id belongs to a client. */
   createSession(...args: Parameters<typeof makeSession>): Session | undefined
   /** Lets a full or unknown queue refuse the PUBLISH that `slot` acknowledges. */
   allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void
-  /** Applies a consumer's acknowledgement, or refuses a message to a connector's queue, and returns the reason code. Returns undefined for any other message, which must be routed. */
+  /** Handles an ack by topic, or refuses a publish to a connector. Returns the reason code, or undefined to route. */
   acknowledge(
     connection: ClientConnection,
     message: Pick<Publication, 'topic' | 'properties'>,
@@ -22,7 +22,7 @@ export interface QueuePort {
   storedForm(packet: SubscribePacket): readonly RequestedSubscription[]
   /** Returns the SUBACK reason code for refusing a queue filter, or undefined to grant it. */
   refusalOf(session: Session, version: number, requested: RequestedSubscription): number | undefined
-  /** Removes the subscription with this filter and any group or offset, unless it is `kept`. Returns false if there is none. */
+  /** Removes the subscription to `filter` with any group or offset, other than `kept`. False if there is none. */
   unsubscribe(session: Session, filter: string, kept?: string): boolean
   /** Delays the session's new consumers until the returned function is called, after SUBACK. */
   holdConsumers(session: Session): () => void

@@ -19,7 +19,7 @@ export interface SysTopicSources {
   readonly sessions: SessionRegistry
   readonly index: LocalIndex
   readonly stats: MqttStats
-  /** Returns the process's memory use in bytes; absent if it cannot be measured. */
+  /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
   readonly heapBytes?: (() => number) | undefined
 }
 
@@ -107,7 +107,7 @@ export class SysTopics {
     }
   }
 
-  /** Memory use of the whole process. */
+  /** Current and peak heap use of the process. */
   #heap(): Values {
     const bytes = this.#sources.heapBytes?.()
     if (bytes === undefined) return {}

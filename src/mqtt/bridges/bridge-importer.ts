@@ -18,18 +18,18 @@ import { PublishEncoder } from '../wire/publish-encoder.ts'
 import { markCrossed } from './loop-marker.ts'
 import { describeReason } from './remote-error.ts'
 
-/** Beyond this many waiting bytes, QoS 0 messages are dropped. Pausing instead would also stop the PUBACKs of the other direction. */
+/** Beyond this many waiting bytes, QoS 0 messages are dropped. Pausing would also block PUBACKs for outbound ones. */
 const DROP_BYTES = 16 * 1024 * 1024
-/** Beyond this many, reading pauses. Only a remote broker that has no in-flight limit gets here. */
+/** Beyond this many waiting bytes, reading pauses. Only a remote broker without an in-flight limit can cause that. */
 const PAUSE_BYTES = 64 * 1024 * 1024
-/** Estimated memory of a waiting message, besides its packet. */
+/** Estimated memory of a waiting message, in addition to its packet. */
 const OVERHEAD_BYTES = 500
 
 interface ImporterOwner {
   /** Returns undefined if no inbound topic matches. */
   localTopicOf(remoteTopic: string): string | undefined
   setPaused(isPaused: boolean): void
-  /** The remote connection must be closed, so that the unacknowledged messages are sent again. */
+  /** Must close the remote connection, so that the remote broker resends the unacknowledged messages. */
   onLost(error: string): void
 }
 
@@ -39,7 +39,7 @@ export class BridgeImporter {
   readonly #local: InProcessClient
   readonly #encoder = new PublishEncoder()
   readonly #dropped: ThrottledLog
-  /** Settles after the latest QoS 1 message. */
+  /** Resolves once the latest QoS 1 message has been handled. */
   #last: Promise<void> = Promise.resolve()
   #waitingBytes = 0
 
@@ -90,7 +90,7 @@ export class BridgeImporter {
     void this.#local.close('the bridge has disconnected')
   }
 
-  /** Returns the local packet, or why there is none. An invalid packet would close the local connection, and return forever. */
+  /** Returns the local packet, or why to drop the message: an invalid one would disconnect and be resent forever. */
   #encode(message: Publication): { bytes: Buffer; packetIdOffset: number } | string {
     const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#context.broker.options
     if (message.qos === 0 && this.#waitingBytes > DROP_BYTES) return 'too many messages are waiting'
@@ -120,7 +120,7 @@ export class BridgeImporter {
   }
 }
 
-/** A prefix can make a topic too long in bytes, which `topicNameFault` leaves to the decoder. */
+/** Like `topicNameFault`, but also checks the length in bytes, which an added prefix can push over the limit. */
 export function mappedTopicFault(topic: string, levelsMax: number): TopicFault | undefined {
   return Buffer.byteLength(topic) > 0xffff ? 'is too long' : topicNameFault(topic, levelsMax)
 }

@@ -1,4 +1,4 @@
-/** The driver of an MQTT bridge: maps topics, and subscribes to the inbound ones on the connection that also sends. */
+/** The driver of an MQTT bridge: maps topics, and uses one connection for both outbound and inbound messages. */
 import type { BridgeDefinition, BridgeTopic, Dial } from '../../core/ports/bridges.ts'
 import type {
   ConnectorDriver,
@@ -34,7 +34,7 @@ export class Bridge implements ConnectorDriver {
   readonly #scan: RetainedScan
   readonly #outbound: readonly Mapping[]
   readonly #inbound: readonly Mapping[]
-  /** By local topic. */
+  /** Cache of `#routeOf`, by local topic. */
   readonly #routes = new Map<string, Translation>()
   #usesBridgeFlag: boolean
 
@@ -44,7 +44,7 @@ export class Bridge implements ConnectorDriver {
     this.#remote = new RemoteBroker(definition, context, dial)
     this.#scan = new RetainedScan(definition, context, { withTombstones: false })
     this.#outbound = mappingsOf(definition.topics, 'out')
-    // Partitions that remain from a resize only send their backlog.
+    // A bridge with inbound topics has one partition. Extra ones are left from a resize, and only send their backlog.
     const subscribes = context.partition.count === 1 && !context.isTest
     this.#inbound = subscribes ? mappingsOf(definition.topics, 'in') : []
     this.#usesBridgeFlag = definition.bridgeFlag && definition.protocolVersion === '3.1.1'

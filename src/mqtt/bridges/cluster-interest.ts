@@ -1,7 +1,8 @@
 /**
- * Shares the nodes' interest summaries as retained messages under `$SYS/links/interest/NODE`, and unites them.
+ * Shares the nodes' interest summaries as retained messages under `$SYS/links/interest/NODE`, and computes their union.
  *
- * A summary outlives its node's process, because offline sessions do. It is deleted `REMOVAL_DELAY_MS` after the node is retired.
+ * A summary outlives its node's process, because offline sessions do. It is deleted `REMOVAL_DELAY_MS` after the node
+ * is retired.
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { Publication } from '../../core/publication.ts'
@@ -15,14 +16,14 @@ const EVERYTHING = JSON.stringify(['#'])
 
 export interface ClusterInterestPorts extends NodeInterestPorts {
   readonly nodeId: NodeId
-  /** Members, and offline nodes that may return. */
+  /** Returns the cluster's members, and the offline nodes that may return. */
   nodes(): readonly NodeId[]
 }
 
 interface Announcement {
-  /** Time of its stamp. */
+  /** The stamp time of the retained message that carries the summary. */
   readonly time: number | undefined
-  /** Undefined if the payload is unreadable. */
+  /** Undefined if the payload is unreadable or has not been fetched yet. */
   summary: InterestSummary | undefined
   retiredAtMs?: number | undefined
 }
@@ -31,7 +32,7 @@ export class ClusterInterest {
   readonly #ports: ClusterInterestPorts
   readonly #mqtt: Pick<MqttBroker, 'retained' | 'publications'>
   readonly #announced = new Map<NodeId, Announcement>()
-  /** Undefined until the first step. */
+  /** This node's interest; undefined until the first `step`. */
   own: NodeInterest | undefined
   #published: string | undefined
   #publishedAtMs = -Infinity
@@ -42,7 +43,7 @@ export class ClusterInterest {
     this.#mqtt = mqtt
   }
 
-  /** The encoded union of all summaries. It matches everything while one is missing. */
+  /** The encoded union of all summaries. It matches every topic while any node's summary is missing. */
   get encoded(): string {
     if (this.#ports.nodes().some(nodeId => this.#announced.get(nodeId)?.summary === undefined))
       return EVERYTHING
@@ -86,7 +87,7 @@ export class ClusterInterest {
     this.#set(nodeId, announcement)
     this.#mqtt.retained.complete(topic, whole => {
       if (this.#announced.get(nodeId) !== announcement) return
-      // Without an entry, the next step tries again.
+      // If the fetch failed, the announcement is removed, so that the next step retries.
       this.#set(nodeId, whole && { ...announcement, summary: InterestSummary.decode(whole.payload) })
     })
     return nodeId

@@ -75,7 +75,7 @@ export class InboundLinks {
     this.#running?.timer.cancel()
   }
 
-  /** Makes an authenticated connection a link, given the link property of its CONNECT, or returns why it is refused. */
+  /** Accepts an authenticated connection as a link, or returns a refusal. `offered` is CONNECT's link property. */
   accept(connection: ClientConnection, offered: string): PacketFault | undefined {
     const { cluster } = this.#ports
     const [version, from = '', to] = offered.split(' ')

@@ -1,7 +1,7 @@
 import { asBuffer } from '../wire/utf8.ts'
 
 const ENTRIES_MAX = 1000
-/** A longer filter is cut to `prefix/#`. */
+/** A longer filter is shortened to `prefix/#`. */
 const FILTER_LENGTH_MAX = 200
 
 interface Branch {
@@ -14,7 +14,8 @@ interface Branch {
 /**
  * A bounded set of topic filters. Beyond `ENTRIES_MAX` it collapses its largest branches to `prefix/#`.
  *
- * Invariant: it matches every topic that an added filter matches. Topics that begin with `$` always match, because `#` cannot stand for them.
+ * Invariant: it matches every topic that an added filter matches. Topics that begin with `$` always match, because `#`
+ * excludes them.
  */
 export class InterestSummary {
   readonly #root = newBranch()

@@ -26,7 +26,7 @@ export interface LinkHeader {
   readonly isResync: boolean
 }
 
-/** The property identifier and name. */
+/** The bytes with which a link header starts: the user property's identifier and name. */
 const HEADER_START = encodeUserProperty(LINK_PROPERTY, '').subarray(0, -2)
 
 export function withHeader({ qos, stamp, isResync }: LinkHeader, properties: Uint8Array): Uint8Array {

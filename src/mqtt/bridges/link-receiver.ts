@@ -7,7 +7,7 @@ import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
 
-/** A timestamp that is further ahead ends the connection, so that the sender's state shows the cause. */
+/** A timestamp further ahead of the local clock closes the connection, so that the sender reports the clock skew. */
 const CLOCK_WAIT_MS_MAX = 5000
 const CLOCK_RETRY_MS = 100
 
@@ -63,7 +63,7 @@ export class LinkReceiver {
     return true
   }
 
-  /** Sends the snapshot unless the remote cluster has it, or has yet to read the previous one. */
+  /** Sends the interest summary, unless the remote cluster already has it or earlier output is still unsent. */
   sendInterest(encoded: string): void {
     const connection = this.#connection
     if (connection.state !== 'connected' || encoded === this.#sentInterest || connection.pendingBytes > 0)

@@ -24,7 +24,7 @@ import { RetainedScan } from './retained-scan.ts'
 
 const DROP_CHECK_INTERVAL_MS = 1000
 
-/** Marks the scan's messages while they are in the queue. */
+/** Name of the user property that marks messages from the retained scan while they are in the connector's queue. */
 const RESYNC_NAME = 'grapevine-resync'
 const RESYNC = encodeUserProperty(RESYNC_NAME, '')
 
@@ -34,7 +34,7 @@ export class LinkSender implements ConnectorDriver {
   readonly #remote: RemoteBroker
   readonly #scan: RetainedScan
   readonly #dropChecks: Timer | undefined
-  /** The latest snapshot, which outlives its connection. Undefined matches everything. */
+  /** The remote cluster's latest interest, kept across reconnects. Undefined matches every topic. */
   #interest: InterestSummary | undefined
 
   constructor(definition: LinkDefinition, context: DriverContext, dial: Dial) {

@@ -1,8 +1,10 @@
 /**
- * Summarizes the subscriptions on this node for the clusters that link to it, including those of offline sessions, shared groups and queues.
+ * Summarizes the subscriptions on this node for the clusters that link to it, including those of offline sessions,
+ * shared groups and queues.
  *
- * Additions take effect at once. Removals take effect when a new summary, built by scanning the index, replaces the current one. That waits
- * `REMOVAL_DELAY_MS` and for a complete cluster, so that the new owner of a migrated session has announced its filters first.
+ * Additions take effect at once. Removals take effect when a new summary, built by scanning the index, replaces the
+ * current one. The replacement waits for `REMOVAL_DELAY_MS` and a complete cluster, so that the new owner of a migrated
+ * session has announced its filters.
  */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
@@ -27,7 +29,7 @@ export interface NodeInterestPorts {
 interface Rebuild {
   readonly summary: InterestSummary
   readonly startedAtMs: number
-  /** Undefined once the scan is done. */
+  /** The index's filters that are still to be scanned; undefined once the scan is done. */
   unread: Iterator<string> | undefined
 }
 
@@ -51,7 +53,7 @@ export class NodeInterest {
     this.step()
   }
 
-  /** Undefined while the summary may lack subscriptions. */
+  /** The encoded summary; undefined while it may lack subscriptions. */
   get encoded(): string | undefined {
     return this.#isComplete ? (this.#encoded ??= this.#current.encode()) : undefined
   }
@@ -93,7 +95,7 @@ export class NodeInterest {
     this.#rebuild = this.#encoded = undefined
   }
 
-  /** The index reports only the first subscriber of a filter, which may be a connector, so these filters are polled. */
+  /** Adds the filters of queues and connectors, by polling: the index reports only a filter's first subscriber. */
   pollQueues(): void {
     const wanted = new Set<string>()
     const skipped = new Set<string>()

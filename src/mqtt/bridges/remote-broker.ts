@@ -13,7 +13,7 @@ import { reason } from '../reason-codes.ts'
 import { RemoteClient, type RemoteListener, type RemoteOptions } from './remote-client.ts'
 import { describeReason, type RemoteError } from './remote-error.ts'
 
-/** The sender may hand over this many windows, so that the client refills its window as soon as a PUBACK arrives. */
+/** The sender may submit this many in-flight windows of messages, so that each PUBACK is followed by a send at once. */
 const WINDOWS_AHEAD = 4
 const BATCH_MESSAGES_MAX = 128
 const BATCH_BYTES_MAX = 256 * 1024
@@ -30,7 +30,7 @@ export class RemoteBroker {
   readonly #definition: RemoteDefinition
   readonly #context: DriverContext
   readonly #dial: Dial
-  /** Partitions start at different URLs, and each stays with one until it fails. */
+  /** Index of the URL in use. Partitions start at different URLs, and advance when a connection attempt fails. */
   #urlIndex: number
 
   constructor(definition: RemoteDefinition, context: DriverContext, dial: Dial) {
@@ -40,7 +40,7 @@ export class RemoteBroker {
     this.#urlIndex = context.partition.index
   }
 
-  /** `clientId` is made unique among the partitions. Errors name the URL; `cause` holds the `RemoteError`, if there is one. */
+  /** Connects with a per-partition suffix on `clientId`. A connection error names the URL and sets `cause`. */
   async connect(options: SessionOptions, listener: RemoteListener): Promise<RemoteClient> {
     const { urls, username, passwordFile, tls = {}, keepAlive, inflightMax, timeoutMs } = this.#definition
     const { clock, partition, isTest } = this.#context
@@ -117,7 +117,7 @@ function verdictOf(result: number | RemoteError): SendVerdict {
     case reason.packetIdentifierInUse:
       return { outcome: 'retry', error }
     default:
-      // A wrong ACL that denies every topic must not empty the backlog.
+      // Not rejected outright: a misconfigured remote ACL that denies every topic must not empty the backlog.
       return { outcome: 'suspect', error }
   }
 }

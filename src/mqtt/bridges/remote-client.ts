@@ -38,19 +38,19 @@ export interface RemoteOptions {
   readonly sessionExpirySeconds: number
   /** Sets Mosquitto's bridge flag, which gives MQTT 3.1.1 subscriptions No Local and Retain As Published. */
   readonly isBridge?: boolean
-  /** Unacknowledged QoS 1 messages in each direction. CONNACK may lower it for outgoing ones. */
+  /** Maximum number of unacknowledged QoS 1 messages in each direction. CONNACK may lower it for outgoing ones. */
   readonly inflightMax: number
-  /** For outgoing packets. CONNACK may lower it. */
+  /** Maximum size of an outgoing packet. CONNACK may lower it. */
   readonly packetBytesMax?: number | undefined
-  /** Time allowed for a response, during which the remote broker sends nothing at all. */
+  /** The connection is closed if a response is outstanding and the remote broker sends nothing for this long. */
   readonly timeoutMs: number
   readonly userProperties?: Record<string, string>
 }
 
 export interface RemoteListener {
-  /** `expiresAtMs` is on `Clock.now`. Call `acknowledge` in the order of arrival. */
+  /** The message's `expiresAtMs` is a `Clock.now` time. Call `acknowledge` in the order of arrival. */
   onMessage(message: Publication, acknowledge: () => void): void
-  /** Called once after CONNACK, unless `close` ended the connection. */
+  /** Called at most once, when an established connection ends other than by `close`. */
   onLost(error: RemoteError): void
 }
 
@@ -126,8 +126,8 @@ export class RemoteClient {
   }
 
   /**
-   * `expiresAtMs` is on `Clock.now`. QoS and the retain flag are lowered to what the remote broker supports. A message above the packet
-   * size limit is not sent, and is settled with 0x95 Packet too large.
+   * Queues a message, whose `expiresAtMs` is a `Clock.now` time. QoS and the retain flag are lowered to what the remote
+   * broker supports. A message above the packet size limit is not sent, and is settled with 0x95 Packet too large.
    */
   publish(message: Publication, done: PublishCallback): void {
     if (this.#error !== undefined) return done(this.#error)
@@ -143,7 +143,7 @@ export class RemoteClient {
     return this.#suback.promise
   }
 
-  /** Stops or resumes reading. No timeout applies meanwhile. */
+  /** Pauses or resumes reading. The response timeout does not apply while reading is paused. */
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused) return
     this.#isPaused = isPaused

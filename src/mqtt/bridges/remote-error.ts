@@ -26,7 +26,7 @@ const RETURN_CODES: readonly number[] = [
 export class RemoteError extends Error {
   /** True if a message in flight may be the cause. */
   readonly isMessageSuspect: boolean
-  /** From CONNACK or DISCONNECT. */
+  /** The reason code of the CONNACK or DISCONNECT, if one was received. */
   readonly reasonCode: number | undefined
 
   constructor(message: string, isMessageSuspect = false, reasonCode?: number) {
@@ -35,7 +35,7 @@ export class RemoteError extends Error {
     this.reasonCode = reasonCode
   }
 
-  /** Closing the connection is the only way in which an MQTT 3.1.1 broker can refuse a message. */
+  /** Suspects the messages in flight: an MQTT 3.1.1 broker can refuse a message only by closing the connection. */
   static closed(socketError: string | undefined): RemoteError {
     return new RemoteError(`the remote broker closed the connection${suffix(socketError)}`, true)
   }

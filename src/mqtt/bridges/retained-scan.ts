@@ -11,16 +11,16 @@ import { levelsMatch } from '../../core/topic.ts'
 import { hasCrossed } from './loop-marker.ts'
 
 const STEP_INTERVAL_MS = 100
-/** Per step. A message that is enqueued costs `ENQUEUE_COST` plus one per 100 bytes; a topic or bucket that is only examined costs 1. */
+/** Work budget per step. A topic or bucket costs 1; enqueuing a message adds `ENQUEUE_COST` and 1 per 100 bytes. */
 const STEP_COST_MAX = 10_000
 const ENQUEUE_COST = 20
-/** The scan waits while the partition holds more messages, or more of its `maxBytes`, so that it displaces no live messages. */
+/** The scan waits while the backlog exceeds this count or share of `maxBytes`, so as not to displace live messages. */
 const BACKLOG_MAX = 5000
 const BACKLOG_SHARE_MAX = 0.1
 
 interface ScanOptions {
   readonly withTombstones: boolean
-  /** Returns the properties under which a message is enqueued. */
+  /** Returns the properties with which a message is enqueued; by default its own. */
   readonly propertiesOf?: (message: Publication) => Uint8Array
 }
 
@@ -33,7 +33,7 @@ export class RetainedScan {
   #timer: Timer | undefined
   #bucket = 0
   #bucketsLeft = 0
-  /** The rest of the current bucket. */
+  /** The topics of the current bucket that are still to be examined. */
   #topics: string[] = []
   /** Topics that could not be read or enqueued. They are retried after the last bucket. */
   #failed: string[] = []
@@ -106,7 +106,7 @@ export class RetainedScan {
         this.#failed.push(topic)
     }
     this.#readCount++
-    // The expiry of a tombstone is not that of a message.
+    // A tombstone's `expiresAtMs` is its TTL, and must not be sent as a Message Expiry Interval.
     if (isTombstone(entry)) enqueue({ ...entry, expiresAtMs: undefined })
     else broker.retained.complete(topic, enqueue, true)
   }

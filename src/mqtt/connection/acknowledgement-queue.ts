@@ -20,19 +20,19 @@ interface AcknowledgementOwner {
 
 /** The pending response to one packet. */
 export class AcknowledgementSlot implements Acceptance {
-  /** PUBACK, PUBREC or PUBCOMP, encoded on release; 0 if the response is already encoded in `bytes`. */
+  /** PUBACK, PUBREC, PUBREL or PUBCOMP, encoded on release; 0 if the response is already encoded in `bytes`. */
   readonly packetType: number
   readonly packetId: number
   bytes: Uint8Array | undefined
   reasonCode = 0
-  /** Journal sequence that must be committed first. */
+  /** Journal sequence that must be committed before the response is sent. */
   storeSequence = 0
   /** Journal sequence that must be committed before this publication is sent to a peer; 0 means no wait. */
   sendAfter = 0
   outstanding = 0
   /** Number of slow subscribers that hold this slot. */
   heldCount = 0
-  /** Set by `Acceptance.onFull`. */
+  /** True if a destination peer's forwarding queue is full, so that the publisher must pause. */
   isFull = false
   /** Rejects a direct publish to a full or unknown queue. Undefined if the client cannot be told. */
   refuse: Acceptance['refuse']

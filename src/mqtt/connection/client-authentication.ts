@@ -14,7 +14,6 @@ import { reason } from '../reason-codes.ts'
 import type { SinkAnswer } from '../wire/packet-framer.ts'
 import { encodeAuth } from '../wire/control-encoder.ts'
 
-/** Callbacks for the outcome of an exchange. */
 export interface AuthenticationEnd {
   onSuccess(username: string, data: Uint8Array | undefined, proof: unknown): void
   onFailure(reasonCode: number, detail: string): void

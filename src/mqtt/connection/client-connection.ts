@@ -46,7 +46,7 @@ export interface ConnectionTerms extends SendingTerms {
 interface DisconnectOptions {
   readonly withWill?: boolean
   readonly serverReference?: string | undefined
-  /** Replaces the detail in the log, for information that the client must not see. */
+  /** Logged instead of `detail`; may contain information that the client must not see. */
   readonly inLog?: string
 }
 
@@ -60,7 +60,7 @@ interface InputEnd {
 
 /** How long a half-closed connection waits for its pending acknowledgements. */
 const HALF_CLOSE_TIMEOUT_MS = 3000
-/** In the first byte of PUBLISH. */
+/** The bit that marks QoS 2 in the first byte of PUBLISH. */
 const QOS_2_FLAG = 0x04
 /** Reason codes of a node that is stopping or draining. */
 const SHUTDOWN_REASONS: readonly number[] = [
@@ -86,7 +86,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   silenceMaxMs = 0
   hasCopied = false
   lastReceivedAtMs: number
-  /** The client id and user name as given in CONNECT, for logging. */
+  /** The client id from CONNECT, or the assigned one. `claimedUsername` is the unverified user name from CONNECT. */
   clientId: ClientId | undefined
   claimedUsername: string | undefined
   session: Session | undefined
@@ -281,7 +281,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return this.#acknowledgements.open(type, packetId, bytes)
   }
 
-  /** Called once all of a slot's dependencies have been registered. */
+  /** Schedules a flush. Call it once all dependencies of a slot from `openSlot` have been registered. */
   slotReady(): void {
     this.#mark()
   }
@@ -532,7 +532,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   /** Applies the publish rate limit to the packet that starts with `first`. Returns undefined if the packet is to be handled now. */
   #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAnswer | undefined {
     if (throttle.isStopped) {
-      // See #flushBacklog.
+      // During `#flushBacklog`, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
       const type = first >> 4
       if (type === packetType.publish) return (first & QOS_2_FLAG) === 0 ? undefined : 'retry'
       return type === packetType.disconnect ? 'retry' : 'continue'
@@ -567,8 +567,9 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   /**
-   * Publishes the throttled messages at once, before a takeover or shutdown would discard them. The session may already belong to another
-   * connection or node, so packets that change it are skipped, and a QoS 2 PUBLISH ends the flush: the client sends that again.
+   * Publishes the throttled messages at once, before a takeover or shutdown would discard them. The session may already
+   * belong to another connection or node, so packets that change it are skipped. A QoS 2 PUBLISH ends the flush; the
+   * client will retransmit it.
    */
   #flushBacklog(): void {
     const backlog = this.#backlog

@@ -16,7 +16,7 @@ import type { SessionRegistry } from '../session/session-registry.ts'
 export interface HeldSession {
   readonly clientId: ClientId
   readonly isConnected: boolean
-  /** Set while the session is migrating to another node, which already serves it. */
+  /** Set while the session is migrating to another node. */
   readonly departure?: object | undefined
 }
 
@@ -51,7 +51,7 @@ export class ClientDirectory {
     return this.#registry.isExpecting
   }
 
-  /** Number of orphaned shared-subscription messages that no other group member has yet. */
+  /** Number of orphaned shared-subscription messages that are still to be redistributed. */
   get estateCount(): number {
     return this.#registry.estates.count
   }

@@ -13,7 +13,7 @@ type PublicationsJournal = Pick<SessionJournal, 'putReceived' | 'deleteReceived'
 
 /** A QoS 2 message from the client that is awaiting PUBREL. */
 export interface Receipt {
-  /** Undefined if every recipient is known to have the message. */
+  /** The id under which the message was routed; undefined if every recipient is known to have it. */
   readonly id: MessageId | undefined
   /** Set if a previous owner of the session received the message, so local sessions may lack it. */
   readonly isFromElsewhere?: true

@@ -15,10 +15,10 @@ const outOfMemory: PacketFault = {
 
 export class ConnectMemory {
   #total = 0
-  /** Size of each client's largest packet so far. */
+  /** Bytes counted for each client: the size of its largest packet so far. */
   readonly #shares = new Map<object, number>()
 
-  /** Accounts for `byteCount` received bytes of a client's packet. Returns a fault if that would exceed the total. */
+  /** Accounts for `byteCount` received bytes of a client's packet. Returns a fault if the total limit is exceeded. */
   hold(client: object, byteCount: number): PacketFault | undefined {
     const share = this.#shares.get(client) ?? 0
     if (byteCount <= limits.ordinaryConnectBytesMax || byteCount <= share) return undefined

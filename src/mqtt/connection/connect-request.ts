@@ -53,7 +53,7 @@ export class ConnackEncoder {
   }
 }
 
-/** Upper bound on the size of a cached CONNACK. */
+/** Upper bound in bytes on the size of a cached CONNACK. */
 const ORDINARY_BYTES = 64
 
 /** True if the CONNACK contains nothing specific to this client. */
@@ -89,7 +89,7 @@ function encodeAcceptance(
     ...(request.isKeepAliveOverruled ? { serverKeepAlive: request.keepAliveSeconds } : {}),
     ...(request.isExpiryOverruled ? { sessionExpiryInterval: request.expiryIntervalSeconds } : {}),
   }
-  // The terms are mandatory. The offers are omitted if they exceed the client's maximum packet size.
+  // `terms` are mandatory. `offers` are omitted if the CONNACK would exceed the client's maximum packet size.
   return encodeWithin(packetBytesMax, [offers, aliases, {}], offered =>
     encodeConnack(version, reason.success, sessionPresent, { ...offered, ...terms }),
   )

@@ -8,8 +8,8 @@ const METHOD = /^(GET|HEAD|POST|PUT|DELETE|OPTIONS|CONNECT|PATCH|TRACE|PRI) /
 const PROXY_2 = '\r\n\r\n\0\r\nQUIT\n'
 
 /**
- * Guesses the peer's protocol from its first bytes and returns advice for the log, or undefined for a CONNECT. Other
- * input is rejected immediately, because it may announce a length that never arrives [MQTT-3.1.0-1].
+ * Guesses the peer's protocol from its first bytes and returns advice for the log, or undefined for a CONNECT. The
+ * caller must reject other input at once, because it may announce a length that never arrives [MQTT-3.1.0-1].
  */
 export function foreignProtocolOf(chunk: Uint8Array): string | undefined {
   if (chunk[0] === TLS_HANDSHAKE && chunk[1] === 3) {

@@ -25,7 +25,7 @@ export class OutputScheduler {
     this.#clock = clock
   }
 
-  /** Schedules a flush at the end of this tick. The caller must mark a connection at most once per tick. */
+  /** Schedules a flush at the end of this tick. The caller must not mark a connection again until it is flushed. */
   mark(connection: Flushable): void {
     this.#dirty.push(connection)
     if (this.#scheduled) return

@@ -36,7 +36,7 @@ export interface PacketOutput {
   readonly outputLength: number
   /** Appends [start, end) of `source`, copying only if necessary. The bytes must not change. */
   appendRun(source: Uint8Array, start: number, end: number): void
-  /** Bytes that have not reached the operating system. */
+  /** Number of bytes written to the stream that have not reached the operating system. */
   readonly pendingBytes: number
   /** Called once the reserved bytes are filled. `isGuarded` marks output that a suspended node must not send. */
   written(isGuarded: boolean): void
@@ -81,7 +81,7 @@ export class PublishSender implements SessionClient {
     return this.#output.username
   }
 
-  /** False for clients: a QoS 1 message may arrive twice, and the duplicate may be out of order [MQTT-4.6.0-6]. */
+  /** False: a client may get a QoS 1 message before its commit, as duplicates may be out of order [MQTT-4.6.0-6]. */
   get takesKeptAlone(): boolean {
     return false
   }

@@ -27,7 +27,7 @@ export class PublishThrottle {
   #exceededAtMs = -Infinity
   #pause: Timer | undefined
 
-  /** Returns undefined if no limit is configured, or the client is in-process. */
+  /** Returns undefined if no publish rate limit is configured, or the client is in-process. */
   static of(connection: ClientConnection): PublishThrottle | undefined {
     const { limits } = connection.services.options
     if (limits === undefined || limits.publishesPerSecond + limits.publishBytesPerSecond === 0)

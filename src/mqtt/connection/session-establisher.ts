@@ -102,7 +102,7 @@ export class SessionEstablisher {
     for (const ready of this.#components.pending.takeReady()) this.#finish(ready)
   }
 
-  /** True if the node lacks disk or memory for the session. A non-persistent one is refused only on exhaustion. */
+  /** True if the node lacks disk or memory for the session. A non-persistent one needs only memory for a client. */
   #lacksCapacity({ expiryIntervalSeconds }: ConnectRequest): boolean {
     const { room } = this.#services
     return expiryIntervalSeconds > 0 ? room.isFull : room.isExhausted

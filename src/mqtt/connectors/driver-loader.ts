@@ -1,4 +1,4 @@
-/** Loads a connector's driver, and keeps the secrets that it reads out of error texts. */
+/** Loads a connector's driver, and redacts the secrets that the driver has read from error texts. */
 import { printable } from '../../core/logging/printable.ts'
 import type {
   ConnectorAdapters,
@@ -16,7 +16,7 @@ export class DriverLoader {
   readonly #secrets = new Set<string>()
   #loading: Promise<ConnectorDriver> | undefined
   #isStopped = false
-  /** Undefined until it has loaded. */
+  /** Undefined until `load` has succeeded. */
   driver: ConnectorDriver | undefined
 
   constructor(
@@ -36,7 +36,7 @@ export class DriverLoader {
     }
   }
 
-  /** After a failure, the next call tries again. */
+  /** Loads the driver once. After a failure, the next call retries. */
   load(): Promise<ConnectorDriver> {
     return (this.#loading ??= this.#create().catch((error: unknown) => {
       this.#loading = undefined

@@ -1,4 +1,4 @@
-/** Runs one definition of a connector on one partition that is open on this node: it joins the queue, the sender and the driver. */
+/** Runs a connector on one partition that is open on this node, by wiring up the queue, the sender and the driver. */
 import { SENDER_MESSAGES_MAX } from '../../core/connector-queue.ts'
 import type {
   ConnectorAdapters,
@@ -105,7 +105,7 @@ export class RunningConnector {
     return this.#ports.adapters.types.get(type)?.exports?.(this.definition, message) !== false
   }
 
-  /** `exports` is asked again, because the message may have been enqueued while no connector ran, or under an earlier definition. */
+  /** Settles and returns true for an obsolete message. Rechecks `#exports`, as the definition may have changed. */
   #discards(delivery: Delivery): boolean {
     const { dispatcher } = this
     const isExpired = dispatcher.session.isExpired(delivery.publication)

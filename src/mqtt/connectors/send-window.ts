@@ -36,7 +36,7 @@ export class SendWindow {
   #inFlightCount = 0
   #bytes = 0
   #sequence = 0
-  /** Limits the messages in flight. It shrinks when a failure cannot be attributed to one message, and doubles with each accepted round. */
+  /** Limit on messages in flight. Shrinks on a failure that no single message explains; grows with each success. */
   #limit = INFLIGHT_MAX
   #isProbeDue = false
   /** The message that an accepted probe has just overtaken. It is rejected if it closes the connection once more. */
@@ -115,14 +115,14 @@ export class SendWindow {
     this.#putBack(unsettled)
   }
 
-  /** Makes all messages in flight wait again, after the connection has closed. */
+  /** Requeues all messages in flight, after the connection has closed. */
   rewind(): void {
     this.#putBack([...this.#inFlight].flatMap(({ entries }) => entries))
     this.#inFlight.clear()
     this.#inFlightCount = 0
   }
 
-  /** Called when the destination is unreachable, after which an earlier probe no longer shows that it works. */
+  /** Called when the destination is unreachable, since an earlier accepted probe then no longer proves it healthy. */
   forgetProbe(): void {
     this.#overtaken = undefined
   }
@@ -138,7 +138,7 @@ export class SendWindow {
     return false
   }
 
-  /** Prefers the first message of another key, which keeps the order, unless that has failed more often than a later message. */
+  /** Picks the message with the fewest disconnects, with a penalty for overtaking a message of the same key. */
   #probeIndex(): number {
     const keys = new Set<string>()
     const costs = this.#waiting.map(({ delivery, disconnects }, index) => {

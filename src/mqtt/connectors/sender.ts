@@ -40,7 +40,7 @@ export interface SenderPorts {
   /** Settles a message that must no longer be sent, such as an expired one, and returns true for it. */
   readonly discards: (delivery: Delivery) => boolean
   settle(delivery: Delivery, outcome: 'done' | 'reject'): void
-  /** Makes an error text fit for logs and the admin API. */
+  /** Removes secrets and control characters from an error text, for logs and the admin API. */
   redact(text: string): string
 }
 
@@ -49,7 +49,7 @@ export interface SenderOptions {
   readonly publishesPerSecond: number | undefined
 }
 
-/** One attempt to open the destination, and its use. */
+/** One connection to the destination, from the attempt to open it until it is closed. */
 interface Connection {
   destination: Destination | undefined
   readonly timeouts: Set<Timer>
@@ -65,7 +65,7 @@ export class Sender {
   readonly #failureLog: ThrottledLog
   readonly #rejectionLog: ThrottledLog
   #connection: Connection | undefined
-  /** Set during a backoff, and while waiting for the rate limit. */
+  /** Timer that resumes sending; set during a backoff and while waiting for the rate limit. */
   #pause: Timer | undefined
   /** True after a failure, until no batch is in flight: a resent message must not overtake one that may still fail. */
   #isRewinding = false
@@ -115,7 +115,7 @@ export class Sender {
     return { state: this.#state, lastError: this.#lastError, failures: this.#failures, inflight }
   }
 
-  /** Unsettled messages stay in the queue. */
+  /** Stops sending and closes the connection. Unsettled messages stay in the queue. */
   stop(): void {
     this.#isStopped = true
     this.#sweepTimer.cancel()
@@ -246,7 +246,7 @@ export class Sender {
   #setHealthy(): void {
     const { clock, logger } = this.#ports
     this.#state = 'connected'
-    // An idle connection must last a while, or a destination that disconnects at once would be retried without backoff.
+    // Reset only well after the last error, or a destination that disconnects at once would be retried without backoff.
     if (clock.wallNow() - (this.#lastError?.atMs ?? 0) > 2 * BACKOFF_MS_MAX) this.#backoff.reset()
     if (this.#isFailureLogged) logger.info('connector is sending again', { event: 'connector.recovered' })
     this.#isFailureLogged = false

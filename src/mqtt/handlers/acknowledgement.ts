@@ -60,7 +60,7 @@ export function handleAcknowledgement(
   return 'continue'
 }
 
-/** Closes the connection; the message is resent on the next one [MQTT-4.13.1-1], in 3.1.1 [MQTT-4.8.0-1]. */
+/** This fault closes the connection; the message is resent on the next [MQTT-4.13.1-1], in 3.1.1 [MQTT-4.8.0-1]. */
 function unexpectedAcknowledgement(name: string): PacketFault {
   return {
     reasonCode: reason.protocolError,

@@ -72,7 +72,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
       return connect(withPermittedWill(admitted))
     }
     const { serverReference, serverMoved } = services.options
-    const elsewhere = serverMoved === true ? reason.serverMoved : reason.useAnotherServer // section 4.11
+    const elsewhere = serverMoved === true ? reason.serverMoved : reason.useAnotherServer // MQTT 5 section 4.11
     return serverReference === undefined
       ? refuse(reason.serverUnavailable, 'the node is draining: connect to another node')
       : refuse(elsewhere, 'the node is draining', { serverReference })

@@ -138,7 +138,7 @@ function receiveConnect(
 /** A 3.1.1 CONNACK with return code 1, which clients of every version read as "unacceptable protocol version". */
 const unacceptableProtocol = new Uint8Array([packetType.connack << 4, 2, 0, 1])
 
-/** An unsupported version gets return code 1 [MQTT-3.1.2-2]. */
+/** Refuses a CONNECT that could not be decoded. An unsupported protocol version gets return code 1 [MQTT-3.1.2-2]. */
 function refuseUnreadable(connection: ClientConnection, fault: PacketFault): SinkAnswer {
   if (fault.reasonCode === reason.unsupportedProtocolVersion)
     connection.refuse(unacceptableProtocol, fault.reasonCode, fault.detail)

@@ -74,7 +74,7 @@ function topicFaultOf(fault: TopicFault): PacketFault {
   return { reasonCode, detail: `topic ${fault}` }
 }
 
-/** Returns the topic of a packet with an alias, recording the alias if it is set [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
+/** Returns the alias's topic, first storing the mapping if the packet has a topic [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
 function resolveAlias(connection: ClientConnection, topicAlias: number): string | PacketFault {
   const { decoder, options } = connection.services
   const { topic } = decoder
@@ -212,8 +212,8 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
 }
 
 /**
- * True if a retained publish must be refused because the node is full. An MQTT 3 publish, which cannot be refused, and
- * a QoS 2 retransmission are never refused here; an MQTT 3 message is routed without being retained.
+ * True if a retained publish must be refused because the node is full. A QoS 2 retransmission is never refused. MQTT 3
+ * has no way to refuse, so its message is routed without being retained.
  */
 function isRetainRefused({ version, services, session }: ClientConnection, topic: string): boolean {
   const { decoder, retained } = services

@@ -39,7 +39,7 @@ interface Subscribed {
   readonly slot: AcknowledgementSlot
   readonly codes: number[]
   readonly created: readonly CreatedSubscription[]
-  /** Runs after SUBACK, whether or not the barrier was reached. */
+  /** Starts the new queue consumers. Runs after SUBACK, whether or not the barrier was reached. */
   readonly begin: (() => void) | undefined
 }
 

@@ -35,7 +35,7 @@ export interface InProcessListener {
   onLost?(error: GrapevineError): void
 }
 
-/** A request that settles with the broker's reason code. */
+/** The pending response to a request; it resolves with the broker's reason code. */
 type Response = PromiseWithResolvers<number>
 
 interface QueuedPublish extends EncodedMessage {
@@ -52,10 +52,10 @@ export class InProcessClient {
   readonly #closed = Promise.withResolvers<void>()
   /** The broker's Receive Maximum; 0 until CONNACK. */
   #inflightMax = 0
-  /** Requests by packet identifier. */
+  /** Requests that await a response, by packet identifier. */
   readonly #inflight = new Map<number, Response>()
   #lastPacketId = 0
-  /** Publishes that wait for the broker, from index `#queueStart` on. */
+  /** Publishes that wait for flow control, from index `#queueStart` on. */
   #queue: QueuedPublish[] = []
   #queueStart = 0
   /** QoS 0 publishes that the broker has not read yet. */
@@ -184,7 +184,7 @@ export class InProcessClient {
     this.#queueStart = 0
   }
 
-  /** Returns a free packet identifier for the request. */
+  /** Registers the request under a free packet identifier, which it returns. */
   #track(response: Response): number {
     do this.#lastPacketId = (this.#lastPacketId % PACKET_ID_MAX) + 1
     while (this.#inflight.has(this.#lastPacketId))

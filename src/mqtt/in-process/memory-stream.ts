@@ -2,7 +2,7 @@ import { IN_PROCESS_REMOTE } from '../../core/in-process.ts'
 import type { ByteStream, ByteStreamListener } from '../../core/ports/byte-stream.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 
-/** Size of the chunks that a listener receives, and the number of pending bytes from which `write` returns false. */
+/** Approximate size of a delivered chunk, and the number of pending bytes from which `write` returns false. */
 const CHUNK_BYTES = 64 * 1024
 
 /** One end of an in-memory connection. As with a socket, its listener is never called from inside one of its methods. */
@@ -12,7 +12,7 @@ export class MemoryStream implements ByteStream {
   readonly #clock: Pick<Clock, 'defer'>
   #peer: MemoryStream = this
   #listener: ByteStreamListener | undefined
-  /** Written by the peer and not yet passed to the listener. */
+  /** Chunks that the peer has written and the listener has not received yet. */
   #input: Uint8Array[] = []
   #inputBytes = 0
   #isPaused = false
@@ -40,7 +40,7 @@ export class MemoryStream implements ByteStream {
     this.#schedule()
   }
 
-  /** `onDrain` follows whenever the peer has read everything, even if this returned true. */
+  /** Copies the bytes. `onDrain` is called whenever the peer has read everything, even if `write` returned true. */
   write(bytes: Uint8Array): boolean {
     if (this.#isEnding) return false
     const peer = this.#peer

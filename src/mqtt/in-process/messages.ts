@@ -14,7 +14,7 @@ import { asBuffer } from '../wire/utf8.ts'
 export interface MessageProperties {
   /** True declares that the payload is UTF-8. */
   readonly payloadFormatIndicator?: boolean | undefined
-  /** In seconds. */
+  /** The message's lifetime, in seconds. */
   readonly messageExpiryInterval?: number | undefined
   readonly contentType?: string | undefined
   readonly responseTopic?: string | undefined
@@ -52,7 +52,7 @@ export interface EncodedMessage {
 
 type MessageLimits = Pick<MqttOptions, 'topicLevelsMax' | 'packetBytesMax' | 'retainAvailable'>
 
-/** Rejects every message for which the broker would close the connection, which would fail the other messages in flight. */
+/** Encodes and validates messages. An invalid one would close the connection and fail the other messages in flight. */
 export class MessageEncoder {
   readonly #limits: MessageLimits
   readonly #decoder: PublishDecoder

@@ -19,13 +19,13 @@ export interface IdBudget {
 }
 
 export class SessionArrival {
-  /** True once all nodes route here, so the old owner can leave the routes. */
+  /** True once all nodes route the session's messages to this node, so that the old owner can withdraw its routes. */
   isRouted = false
   /** True once the routing barrier for `isRouted` has been started. */
   isAwaitingRoutes = false
   /** Nodes whose direct messages may be on hold. */
   readonly senders = new Set<NodeId>()
-  /** Called when direct messages start to wait for pending forwards from nodes that were down to a previous owner. */
+  /** Called when direct messages start to wait for a returning node's pending forwards to a previous owner. */
   readonly onHeld: () => void
   readonly #budget: IdBudget
   readonly #ids = new Map<Incarnation, Set<number>>()

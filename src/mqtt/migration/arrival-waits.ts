@@ -2,8 +2,9 @@
  * Controls how long a migrated session waits for its previous owners. Direct messages are held until those owners have
  * caught up, and message ids are remembered until no tail can repeat them.
  *
- * The wait ends after `HOLD_MS` without progress on a long queue; the remaining tail then arrives out of order, which
- * is counted. Invariant: messages released by a change of the tail marks are sent only after that change is on disk.
+ * The wait times out after `HOLD_MS`, unless a long queue is still arriving; the remaining tail is then delivered out
+ * of order, which is counted. Invariant: messages released by a change of the tail marks are sent only after that
+ * change is on disk.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -19,7 +20,7 @@ export const TAIL_LATE =
   'migrated session may receive messages out of order: those of a previous owner are late'
 /** How long direct messages wait for previous owners to catch up. */
 const HOLD_MS = 2000
-/** How long an ordered queue waits for messages that a node which was down may still have to forward to a previous owner. */
+/** How long an ordered queue waits for the pending forwards that an offline node may have for a previous owner. */
 const ORDERED_HOLD_MS = 10_000
 /** How long ids not covered by the watermarks are remembered after the last tail has ended. */
 const REMEMBER_MS = 60_000
@@ -149,7 +150,7 @@ export class ArrivalWaits {
     if (!this.#isStopped) arrival.until(this.#services.clock.schedule(ms, task))
   }
 
-  /** Stops waiting for the selected tails after a timeout. */
+  /** Stops waiting for the selected tails, whose timeout has elapsed. */
   #abandonWait(session: Session, isSelected: (mark: TailMark) => boolean): void {
     if (!session.tails.some(isSelected)) return
     this.late(session.clientId)

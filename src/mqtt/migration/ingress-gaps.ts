@@ -34,7 +34,7 @@ export class IngressGaps {
     this.#keep([...this.#gaps, ...opened])
   }
 
-  /** Called when the tail of `from` is complete; `floors` are that owner's final watermarks. */
+  /** Narrows the gaps once the tail from node `from` is complete; `floors` are that node's final watermarks. */
   shrink(from: NodeId, floors: readonly MessageId[]): void {
     const numbers = new Map(floors.map(({ incarnation, number }) => [incarnation, number]))
     this.#keep(

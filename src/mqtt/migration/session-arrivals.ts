@@ -115,8 +115,8 @@ export class SessionArrivals implements ArrivingSessions {
       sent,
     )
     if (own !== undefined) {
-      // Messages for the session's earlier stay here may still arrive, unseen by later owners, so the earlier
-      // watermarks apply.
+      // The session is returning. Messages routed to its earlier stay on this node may still arrive, and later owners
+      // never saw them, so the watermarks of that stay apply.
       session.history.floors = replaced?.history.floors
       session.history.loosenTails()
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
@@ -137,7 +137,7 @@ export class SessionArrivals implements ArrivingSessions {
       estates.leave(session, places.left)
     })
     waits.hold(session, arrival)
-    replaced?.withdraw() // Only after the new session is in the routes, so that their common filters are never withdrawn.
+    replaced?.withdraw() // withdrawn after the new session is routed, so that the filters they share never leave the routes
     held.put(session)
     held.wentOffline(session)
     this.#takeOver(session, staged.pendingForwards)
@@ -147,7 +147,7 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /**
-   * Records what this node received but the old owner had not. A session that was still routed here has missed nothing.
+   * Records the messages that this node received but the old owner had not. A session still routed here has no gaps.
    */
   #openGaps(session: Session, { record, origin }: StagedSession, isRouted: boolean): void {
     const gaps = new IngressGaps(record.gaps)
@@ -177,8 +177,8 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /**
-   * Notes that the sessions staying here have all messages of this node's previous incarnation. Call before any tail
-   * arrives.
+   * Records that every session that is not departing has received all messages of this node's previous incarnation.
+   * Call before any tail arrives.
    */
   outlived(incarnation: Incarnation | undefined): void {
     for (const session of this.#components.held.byId.values())

@@ -35,8 +35,8 @@ import { willRecord } from '../session/will.ts'
  */
 const GAP = 2 ** 26
 /**
- * Timeout of the routing barrier. Lost gossip is repaired within two digests, and a migration times out after three
- * seconds.
+ * Timeout of the routing barrier: long enough for two gossip digests to repair a lost update, and shorter than the
+ * migration timeout.
  */
 const ROUTED_MS = 2000
 
@@ -65,7 +65,7 @@ export class SessionDepartures implements DepartingSessions {
     done: (snapshot: SessionSnapshot) => void,
   ): FreezeAnswer {
     const { held, wills, arrivals } = this.#components
-    // The ownership record may already name the staged session; this node would find out with its next claim.
+    // The ownership record may already name this node as the staged session's owner; only a claim will show that.
     if (arrivals.isStaged(clientId)) return 'busy'
     const session = held.get(clientId)
     if (session?.isJournaled !== true || session.expiryIntervalSeconds === 0) return 'nothing'
@@ -121,7 +121,7 @@ export class SessionDepartures implements DepartingSessions {
     this.#services.reader.readBelow(session, isSettled ? nextPosition : Infinity, done)
   }
 
-  /** Calls back when all nodes route to the session here, or on timeout. Nearly always immediate. */
+  /** Calls `done` when all nodes route to the session on this node, or on timeout. Usually they already do. */
   #whenRouted({ subscriptions }: Session, done: () => void): void {
     const { barrier } = this.#services
     if (barrier.isAppliedUpTo(subscriptions.addedAtMs)) done()
@@ -255,7 +255,7 @@ function hasPublication(message: QueuedMessage): message is QueuedMessage & Queu
   return message.publication !== undefined
 }
 
-/** The record's token may be newer than the session's, after a claim by this node whose outcome it never learned. */
+/** True if `token` is the session's, or is newer because this node never learned the outcome of its own claim. */
 function isOwnedUnder(session: Session, token: FencingToken): boolean {
   const order = compareTokens(session.token, token)
   return order === 0 || (order < 0 && !session.isClaimed && session.departure === undefined)

@@ -37,9 +37,7 @@ export class SessionHistory {
   floors: DedupWatermarks | undefined
   /** Ranges below the watermarks that the session may have missed. */
   gaps: IngressGaps | undefined
-  /**
-   * Recently received wills. A node acting for a dead node may publish one again, even after the session has migrated.
-   */
+  /** Ids of recently received wills. The leader may republish a dead node's will, even after this session migrates. */
   #hadWills: readonly MessageId[] = []
   readonly #session: HistoryOwner
   readonly #services: Pick<MqttServices, 'journal' | 'router'>
@@ -127,17 +125,15 @@ export class SessionHistory {
     return false
   }
 
-  /**
-   * Stores the id: the publisher may retransmit after this node restarts, when neither the tail nor the queue has it.
-   */
+  /** Stores a repeated QoS 2 id: the publisher may retransmit after a restart, when neither tail nor queue has it. */
   #keepRepeated({ id, qos }: Publication): void {
     const { clientId, isJournaled } = this.#session
     if (qos === 2 && id !== undefined && isJournaled) this.#services.journal.putKnown(clientId, { id })
   }
 
   /**
-   * Called when a node sends directly or rejoins. Holds new messages behind any forwards it still has for a previous
-   * owner.
+   * Called when a node sends a direct message or rejoins. Holds new messages behind that node's pending forwards for a
+   * previous owner.
    */
   awaitOwed(nodeId: NodeId): void {
     if (this.arrival === undefined) return

@@ -35,7 +35,7 @@ interface TailComponents {
 export class SessionTails implements ArrivingTails {
   readonly #services: Pick<MqttServices, 'journal' | 'room'>
   readonly #components: TailComponents
-  /** The other members; undefined until the first membership update. */
+  /** The other cluster members; undefined until the first membership update. */
   #members: ReadonlySet<NodeId> | undefined
 
   constructor(services: Pick<MqttServices, 'journal' | 'room'>, components: TailComponents) {
@@ -63,7 +63,7 @@ export class SessionTails implements ArrivingTails {
     if (claims.has(clientId)) return 'later'
     const expirySeconds = arrivals.expiryOf(clientId)
     if (expirySeconds !== undefined) {
-      // Ownership was transferred but the response was lost: the record already names this node.
+      // Ownership was transferred but the response was lost: the ownership record already names this node.
       void establisher.claimUnattended(clientId, expirySeconds)
       return 'later'
     }

@@ -1,6 +1,6 @@
 /**
- * The parts received so far of a session that another node is handing over. They are also on disk, but otherwise
- * invisible.
+ * The parts received so far of a session that is migrating to this node. They are also on disk, but receive no messages
+ * and no client.
  *
  * Invariant: all parts are valid for a session, and the messages are sorted by position.
  */

@@ -24,8 +24,8 @@ export function directFrom(mark: TailMark): number {
 }
 
 /**
- * Returns a position beyond every message of that tail. Half the gap, because an older release's mark advances with its
- * tail.
+ * Returns a position beyond every message of the mark's tail. It adds only half the gap, because the mark of an older
+ * release advances as its tail arrives.
  */
 export function behind(mark: TailMark): number {
   return tailFrom(mark) + GAP / 2
@@ -39,7 +39,7 @@ export function heldFrom(tails: Tails): number {
   return Math.min(awaited === undefined ? Infinity : behind(awaited), endOfGap(heldAt(tails)))
 }
 
-/** True if the previous owner has sent its backlog, and delivery waits only for what other nodes may still forward to it. */
+/** True if the previous owner has sent its backlog, and delivery waits only for other nodes' pending forwards to it. */
 export function awaitsOwed({ isPassed, owing, heldAt: gap }: TailMark): boolean {
   return gap !== undefined || (isPassed !== true && owing !== undefined)
 }
@@ -54,17 +54,17 @@ export function endOfGap(position: number): number {
   return position + GAP
 }
 
-/** Returns the mark with all waits ended, both for that owner and for pending forwards to it. */
+/** Returns the mark with all waits ended, both for its previous owner and for pending forwards to that owner. */
 export function withoutWaits({ owing: _owing, heldAt: _heldAt, ...mark }: TailMark): TailMark {
   return { ...mark, isPassed: true }
 }
 
-/** Returns the next expected position of an awaited long queue, or undefined if there is none. */
+/** Returns the next expected position if the rest of a long queue is awaited from a previous owner, else undefined. */
 export function restAtOf(tails: Tails): number | undefined {
   return tails.find(({ position, restTo = 0, isPassed }) => position < restTo && isPassed !== true)?.position
 }
 
-/** Returns the first position of the messages that reached that owner after the session had left. */
+/** Returns the first position of the messages that reached the previous owner after the session had left. */
 function tailFrom({ position, restTo = position }: TailMark): number {
   return restTo
 }

@@ -12,7 +12,7 @@ import type { MessageId } from '../../core/publication.ts'
 import type { Session } from '../session/session.ts'
 
 export class TailMerger {
-  /** Messages from shared subscriptions that the session has since ended; they go to other members. */
+  /** Messages from shared subscriptions that the session has since left; they go to other group members. */
   readonly left: QueuedRecord[] = []
   readonly #session: Session
   readonly #from: number
@@ -21,8 +21,8 @@ export class TailMerger {
   #waiting: Map<string, QueuedRecord> | undefined
 
   /**
-   * `mark`: the owner's mark at its next message, or undefined if there is no tail. An instance is valid for one
-   * event-loop turn.
+   * `mark` is the previous owner's mark, positioned at its next message; undefined if there is no tail. An instance is
+   * valid for one event loop turn.
    */
   constructor(session: Session, mark: TailMark | undefined) {
     this.#session = session
@@ -32,7 +32,7 @@ export class TailMerger {
 
   /**
    * Adds the message unless it is a duplicate or its subscription has ended [MQTT-3.10.4-2]. Messages queued before the
-   * session left that owner are added regardless of the current subscriptions.
+   * session left the previous owner are added regardless of the current subscriptions.
    */
   follow(entry: QueuedRecord): void {
     const { publication, position } = entry

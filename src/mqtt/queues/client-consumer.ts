@@ -101,8 +101,8 @@ function attemptProperty(attempt: number): Uint8Array {
 }
 
 /**
- * Maps a PUBACK code to its meaning. A message that is too large for this client is retried, since another client may
- * accept it.
+ * Maps a PUBACK reason code to an outcome. Undefined means that the message is too large for this client; it is
+ * retried, since another client may accept it.
  */
 function outcomeOf(reasonCode: number = reason.packetTooLarge): Outcome {
   if (reasonCode < 0x80) return 'done'

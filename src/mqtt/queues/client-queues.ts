@@ -26,7 +26,7 @@ export class ClientQueues implements QueuePort {
   readonly #ports: ClientQueuesPorts
   /** The attached consumers, by client id and then by stored filter. */
   readonly #active = new Map<ClientId, Map<string, ClientConsumer>>()
-  /** Clients whose SUBACK has not been sent yet. */
+  /** Clients whose new consumers must wait, because their SUBACK has not been sent yet. */
   readonly #held = new Map<ClientId, SessionClient>()
 
   constructor(ports: ClientQueuesPorts) {

@@ -28,9 +28,9 @@ export class ConsumerAttachment implements QueueAttachment {
   #credit = 0
   /** With `ackTopics`, the time after which an unacknowledged message no longer counts as held. */
   #heldMs = Infinity
-  /** Set while a partition has requested more credit. */
+  /** Timer for the next rebalance; set while a partition has requested more credit. */
   #timer: Timer | undefined
-  /** The last delivery (see `Delivery.isLast`) that the consumer holds. */
+  /** The message that the consumer holds on its final allowed delivery (`Delivery.isLast`), if any. */
   #last: (MessageRef & { readonly sinceMs: number }) | undefined
 
   constructor(consumer: QueueConsumer, ports: AttachmentPorts) {
@@ -88,7 +88,7 @@ export class ConsumerAttachment implements QueueAttachment {
     for (const [share, credit] of credits) share.change(Math.floor((credit * this.#credit) / total) - credit)
   }
 
-  /** Each partition isolates only its own last deliveries. Two from different partitions must not fail together either. */
+  /** Admits one final delivery at a time across partitions, so that two such messages cannot fail together. */
   #admit({ isLast, queueId, position }: Delivery): boolean {
     if (isLast !== true) return true
     const nowMs = this.#ports.clock.now()
@@ -107,7 +107,7 @@ export class ConsumerAttachment implements QueueAttachment {
     idle?.change(-1)
   }
 
-  /** True if a partition with a backlog has no credit and none is being revoked for it yet. */
+  /** True if a partition with a backlog has no credit, and no credit is being revoked from any partition. */
   get #isAnyStarved(): boolean {
     for (const { isLowering } of this.#shares.values()) if (isLowering) return false
     return this.#requesting.some(({ credit }) => credit === 0)

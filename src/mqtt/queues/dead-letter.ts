@@ -10,7 +10,7 @@ import { metadataOf } from './message-metadata.ts'
 
 const SOURCE_PROPERTY = 'dead-letter-source'
 const REASON_PROPERTY = 'dead-letter-reason'
-/** Present only in transit. Its value is the target queue, followed by `ROUTED` if the queue's prefix is not part of the original topic. */
+/** Marks a redrive in transit. Holds the target queue, plus `ROUTED` if the original topic lacks the queue's prefix. */
 const REDRIVE_PROPERTY = 'dead-letter-redrive'
 const ROUTED = ' routed'
 /** Carries `MessageMetadata.origin` while a connector's message is outside its partition. */
@@ -82,7 +82,7 @@ export function deadLetterOf(
   // The topic of a message that is already a dead letter starts with the prefix of `from`.
   const isLetter = isTransferred(publication) && !metadataOf(publication).isRedriven
   const own = publishedTopic(topic, from.name)
-  // `put-back` must not deliver one group's dead letter to the other groups.
+  // The `put-back` command must not deliver one consumer group's dead letter to the other groups.
   const published = isLetter ? own : isGroupName(from.name) ? queuePrefix(from.name) + own : topic
   const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY]
   return {
@@ -133,7 +133,7 @@ export function parseRedrive(
   const isRouted = value.endsWith(ROUTED)
   const target = isRouted ? value.slice(0, -ROUTED.length) : value
   const prefix = queuePrefix(target)
-  // An older node keeps the property, and passes it on if it dead-letters the message again.
+  // A node of an older release keeps the property, and passes it on if it dead-letters the message again.
   if (!publication.topic.startsWith(prefix)) return undefined
   const topic = isRouted ? publication.topic.slice(prefix.length) : publication.topic
   const properties = without(publication.properties ?? NONE, [REDRIVE_PROPERTY], 'all')

@@ -16,7 +16,7 @@ export class EnqueueTimes {
   /** The highest time assigned, restored or reported as a watermark. */
   #lastUs = 0
   #lastPlaced = { position: -1, enqueuedUs: 0 }
-  /** Samples stored by releases without enqueue times. They give a lower bound for the messages those releases enqueued. */
+  /** Time and position samples from releases without enqueue times. They give lower bounds for those messages. */
   samples: readonly QueuePositionSample[] = []
 
   constructor(clock: Pick<Clock, 'wallNow'>) {

@@ -43,7 +43,7 @@ export function isFor(declaration: QueueDeclaration, publication: Publication): 
   return growth >= part.from && growth < part.to && isInPartition(declaration, publication)
 }
 
-/** Like `isFor`, whichever generation of partitions the message was routed to. */
+/** Like `isFor`, but ignores the generation of partitions to which the message was routed. */
 export function isInPartition(
   { part, ordered = false }: QueueDeclaration,
   publication: Publication,

@@ -14,11 +14,11 @@ const MARK = '\u0000'
 export interface MessageMetadata {
   /** Wall time in µs since 1970; 0 if the message was enqueued by a release that did not record it. */
   readonly enqueuedUs: number
-  /** Counted only in queues with `deliveriesMax`. */
+  /** Number of deliveries so far; counted only in queues with `deliveriesMax`. */
   readonly deliveries: number
   /** True if the message returned from a dead-letter queue. */
   readonly isRedriven: boolean
-  /** Set in a connector's queue; see message-origin.ts. */
+  /** How the message was published; set only in a connector's queue. See message-origin.ts. */
   readonly origin?: string | undefined
 }
 

@@ -9,7 +9,7 @@ import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { metadataOf } from './message-metadata.ts'
 
-/** The stored field has a 16-bit length, so a longer client id is left out. */
+/** A longer client id is left out of the record, because the stored `publisher` field has a 16-bit length. */
 const PUBLISHER_LENGTH_MAX = 8192
 const FIXED_FIELDS = 6
 
@@ -26,7 +26,7 @@ export function stableId(queueId: string, { id }: Publication): string | undefin
   return id && `${queueId}-${id.incarnation.toString(36)}-${id.number.toString(36)}`
 }
 
-/** For a message that an older release enqueued, returns what its stored form still shows. */
+/** A message that an older release enqueued has no record, so its fields are derived from the stored publication. */
 export function decodeOrigin(publication: Publication, queueId: string, position: number): Origin {
   const metadata = metadataOf(publication)
   if (metadata.origin === undefined) {

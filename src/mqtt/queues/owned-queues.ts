@@ -69,7 +69,7 @@ interface OwnedPartition {
   declaration: QueueDeclaration
   /** True once every linked node routes to the partition. */
   isRouted: boolean
-  /** Only the latest announcement of the filters may set `isRouted`. */
+  /** Number of times the filters were announced. Only the latest announcement may set `isRouted`. */
   announcementCount: number
 }
 
@@ -285,7 +285,7 @@ export class OwnedQueues {
     })
   }
 
-  /** Closes the partition and detaches its dispatcher. A session with a client is not migrated. */
+  /** Closes the partition and detaches its dispatcher, because a session that has a client cannot migrate. */
   #detach(name: string, session: QueueSession): void {
     if (this.#open.has(name)) this.#close(name)
     if (session.client !== undefined) session.detach()
@@ -310,8 +310,8 @@ export class OwnedQueues {
   }
 
   /**
-   * Rendezvous hashing: all nodes that see the same members agree. Successive partitions go to successive nodes in the
-   * ranking.
+   * True if this node should create the partition. With rendezvous hashing, all nodes that see the same members agree;
+   * successive partitions go to successive nodes in the ranking.
    */
   #isFirst({ name: own, part }: QueueDeclaration): boolean {
     const { candidates, nodeId } = this.#ports

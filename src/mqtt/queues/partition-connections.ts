@@ -33,7 +33,7 @@ export interface PartitionConnectionsPorts {
   readonly timeline: Pick<Timeline, 'now'>
   readonly clock: Clock
   readonly links: QueueLinks
-  /** Shows when an acknowledgement has been committed. */
+  /** Used to tell when an acknowledgement has been committed. */
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
   /** Resolves to the partition's owner, or to undefined if no reachable node owns it. */
   readonly find: (name: string) => Promise<NodeId | undefined>
@@ -164,7 +164,7 @@ export class PartitionConnections implements PartitionConnector {
     else attachment.creditConfirmed()
   }
 
-  /** Only successes are repeated after a link failure. A refused message is redelivered anyway. */
+  /** Passes the outcome to the owner. Only `done` is resent after a link failure; refused messages return anyway. */
   #settle(
     number: number,
     { name, consumer, owner }: Attachment,
@@ -395,7 +395,7 @@ class RemoteConsumer implements QueueConsumer {
   }
 }
 
-/** Each node has its own timeline, so expiry is sent as the remaining time. */
+/** Shifts the expiry by `ms`. Each node has its own timeline, so frames carry the expiry as the remaining time. */
 function shifted(publication: Publication, ms: number): Publication {
   const { expiresAtMs } = publication
   return expiresAtMs === undefined ? publication : { ...publication, expiresAtMs: expiresAtMs + ms }

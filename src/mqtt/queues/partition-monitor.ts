@@ -54,7 +54,7 @@ export class PartitionMonitor {
     }
   }
 
-  /** Returns the first messages, as far as they are in memory. */
+  /** Returns up to `messagesMax` of the first messages, of those that are in memory. */
   peek(messagesMax: number): readonly QueueMessage[] {
     const tried = Array.from(this.#state.items.values(), item => {
       const { position, attempt, publication } = item
@@ -76,7 +76,7 @@ export class PartitionMonitor {
     return attempt === 1 && key !== undefined ? 'waiting' : 'again'
   }
 
-  /** The oldest message is briefly on disk only, and has no time if an older release enqueued it. */
+  /** Returns the oldest message's age, using the last known time while it is on disk only or has no enqueue time. */
   #oldestMs(): number {
     const { queue, times } = this.#session
     const [tried] = this.#state.items.values()

@@ -19,7 +19,7 @@ export interface Item extends Delivery {
   attempt: number
   /** The consumer that holds the message, if any. */
   holder: Consumer | undefined
-  /** When that consumer received it. */
+  /** When `holder` received the message. */
   sinceMs: number
   dueMs: number
   /** True while the item is scheduled for delivery at `dueMs`. */
@@ -42,7 +42,7 @@ export interface Consumer {
   isSilent: boolean
   /** True if the consumer was notified that more messages wait than its credit allows. */
   isCreditRequested: boolean
-  /** True if the most recent message was a last delivery, which the consumer must hold alone. */
+  /** True if the consumer's latest message was on its final allowed delivery, during which it may hold no other. */
   isExclusive: boolean
 }
 
@@ -135,7 +135,7 @@ export class QueueConsumers {
     }
   }
 
-  /** With `ackTopics` a consumer may never respond to a message, so only held messages use credit. */
+  /** Returns the credit in use. With `ackTopics` a consumer may never respond, so only held messages count. */
   #countOf({ held, unacknowledgedCount }: Consumer): number {
     return this.#declaration().ackTopics === true ? held.size : unacknowledgedCount
   }

@@ -35,9 +35,9 @@ const SWEEP_MS = 1000
 const IN_FLIGHT_MAX = 1_000_000
 /** An ordered queue stops reading ahead when this many messages wait behind their keys. */
 const BLOCKED_MAX = 1000
-/** Delay before a last delivery that a consumer declined is offered again. */
+/** Delay before a final delivery (`isLast`) that a consumer declined is offered again. */
 const DECLINED_MS = 250
-/** After a consumer is lost, its node has this long to report that a last delivery never reached it. */
+/** After a consumer is lost, its node has this long to report that a final delivery never reached the consumer. */
 const DECLINE_GRACE_MS = 1000
 
 interface DispatcherPorts {
@@ -64,7 +64,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   #retries: Item[] = []
   readonly #consumers: QueueConsumers
   #isWaking = false
-  /** The time, and the permission to deliver, during the current delivery round. */
+  /** The time at which the current delivery round began; `#mayDeliver` is likewise sampled once per round. */
   #nowMs = 0
   #mayDeliver = false
   readonly #sweepTimer: Timer
@@ -141,7 +141,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#wake()
   }
 
-  /** False once a delivered message has left the queue, for example to make room. */
+  /** False once a delivered message has left the queue, for example because the full queue dropped it. */
   holds({ position }: MessageRef): boolean {
     return this.#items.has(position)
   }
@@ -219,7 +219,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
 
   canSendAcknowledged(): boolean {
     if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX) return false
-    // A last delivery waits for an idle consumer, which new messages would prevent.
+    // A final delivery needs an idle consumer, so no new messages are sent while one is due.
     const [retry] = this.#retries
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
     if (this.#lateFor !== undefined || (!isRetryWaiting && this.#hasCredit(false))) return true
@@ -236,7 +236,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
 
   sendAcknowledged({ position }: QueuedMessage, publication: Publication): boolean {
     const { id: queueId, ordered, ackTopics: needsTopicAck, connector } = this.#declaration()
-    // A connector's sender keeps the order itself, with many messages of a key in flight.
+    // A connector's sender preserves the order itself, and keeps many messages of one key in flight.
     const key = ordered === true && connector === undefined ? keyOf(publication) : undefined
     const item: Item = {
       queueId,
@@ -303,7 +303,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   #deliverRetries(): void {
     while (this.#mayDeliver && this.#retries[0] !== undefined && this.#retries[0].dueMs <= this.#nowMs) {
       const [item] = this.#retries
-      item.isDue = false // it is removed below, even if it has expired
+      item.isDue = false // keeps `#complete` from removing the item, which is shifted below
       if (this.session.isExpired(item.publication)) this.#complete(item, 'expired')
       else item.isDue = !this.#offer(item)
       if (item.isDue) return
@@ -311,10 +311,10 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     }
   }
 
-  /** Starts a delivery, or dead-letters a message that has used up its deliveries. Returns false if no consumer has room. */
+  /** Starts a delivery, or dead-letters a message that has none left. Returns false if no consumer has credit. */
   #offer(item: Item): boolean {
     const { deliveriesMax } = this.#declaration()
-    // The last delivery is isolated, so that a message is not dead-lettered because another one crashed the consumer.
+    // The final delivery is isolated, so that a message is not dead-lettered because another one crashed the consumer.
     item.isLast = deliveriesMax !== undefined && metadataOf(item.publication).deliveries + 1 >= deliveriesMax
     if (deliveriesMax === undefined) return this.#consumers.deliver(item, this.#nowMs)
     if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
@@ -323,7 +323,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     return true
   }
 
-  /** Deliveries that wait for their count to be committed occupy room too. */
+  /** True if a consumer can take another delivery. Deliveries that wait for their count's commit use credit too. */
   #hasCredit(isLast: boolean): boolean {
     const { pendingCount, firstPending } = this.#counter
     if (firstPending === undefined) return this.#consumers.nextAvailable(isLast) !== undefined
@@ -359,7 +359,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     }
   }
 
-  /** Drops the message if the queue has no dead-letter queue. */
+  /** Moves the message to the dead-letter queue, or drops it if there is none. */
   #deadLetter(item: Item, reason: DeadLetterReason): void {
     const { deadLetters } = this.#declaration()
     item.reason = reason

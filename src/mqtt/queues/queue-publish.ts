@@ -15,7 +15,7 @@ import { SessionDeliveries } from './session-deliveries.ts'
 const MESSAGE_PROPERTY = 'message-id'
 const GROUP_PROPERTY = 'group-id'
 const MESSAGE_ID = /^([0-9]{1,16})\.(.+)$/
-/** The equivalent PUBACK reason codes. */
+/** The PUBACK reason code that is equivalent to each acknowledgement topic. */
 const codes = { ack: reason.success, nack: reason.unspecifiedError, reject: reason.payloadFormatInvalid }
 
 export function messageIdOf({ queueId, position }: MessageRef): string {
@@ -55,7 +55,7 @@ export function handleTopicAck(
   return reason.success
 }
 
-/** Only MQTT 5 can refuse a message. A retained one is never refused, since it is also meant for others. */
+/** Lets a queue refuse the publish, unless it is MQTT 3 (no reason codes) or retained (also meant for others). */
 export function allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void {
   const { version, services, session } = connection
   if (version < 5 || services.decoder.retain || !isQueueFilter(topic)) return

@@ -151,7 +151,7 @@ export class QueueReaders {
       if (message === undefined || enqueuedUs >= sinceUs) high = middle
       else {
         low = message.position + 1
-        // A message without a time is skipped only if a later one proves it old.
+        // A message without an enqueue time is skipped only if a later message is known to be older than `sinceUs`.
         if (enqueuedUs > 0) start = low
       }
     }
@@ -171,7 +171,7 @@ export class QueueReaders {
     return true
   }
 
-  /** Lets the reader's node merge other partitions without waiting for this one. */
+  /** Sends a watermark, so that the reader's node can merge the other partitions without waiting for this one. */
   #reportCaughtUp(reader: Reader): void {
     const nowMs = this.#ports.clock.now()
     if (this.#ports.declaration().part === undefined || nowMs - reader.caughtUpMs < WATERMARK_INTERVAL_MS)

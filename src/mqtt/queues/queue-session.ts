@@ -121,7 +121,7 @@ export class QueueSession extends Session {
     return false
   }
 
-  /** A connector waits only as long as a client's session does, so that one offline node cannot stop it. */
+  /** True for an ordered queue. A connector's wait times out, so that one offline node cannot stop the connector. */
   override get waitsForTails(): boolean {
     const declaration = this.#declaration() ?? this.declaredAs
     return declaration?.ordered === true && declaration.connector === undefined
@@ -345,7 +345,7 @@ export class QueueSession extends Session {
   }
 }
 
-/** At QoS 0 the payload and properties are views that are valid only during the call. */
+/** Copies a QoS 0 publication as QoS 1, because its payload and properties are views valid only during delivery. */
 function copyOf({ topic, payload, properties, retain, expiresAtMs, publisher }: Publication): Publication {
   return {
     ...{ topic, retain, expiresAtMs, publisher, qos: 1 },

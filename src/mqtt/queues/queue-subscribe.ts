@@ -15,7 +15,7 @@ import { packetType } from '../wire/packet-types.ts'
 import { userPropertiesNamed } from '../wire/properties.ts'
 
 const GROUP_PROPERTY = 'consumer-group'
-/** A reader's start position. Delivered messages carry it too, so that a reader can resume. */
+/** The user property with a reader's start offset. Delivered messages carry it too, so that a reader can resume. */
 export const OFFSET_PROPERTY = 'stream-offset'
 
 export function storedForm({ subscriptions, properties }: SubscribePacket): readonly RequestedSubscription[] {
@@ -37,7 +37,7 @@ export function unsubscribe({ subscriptions }: Session, filter: string, kept?: s
   return false
 }
 
-/** A queue's messages are sent at QoS 1 and must be acknowledged. */
+/** Refuses QoS 0, among other things, because a queue's messages are sent at QoS 1 and must be acknowledged. */
 export function refusalOf(
   declarations: QueueDeclarations,
   session: Session,

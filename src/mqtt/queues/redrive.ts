@@ -69,7 +69,7 @@ function mover(
   const consumer: QueueConsumer = {
     ...{ clientId, nodeId: connector.nodeId, credit: CREDIT, canAccept: () => received < count },
     deliver: message => {
-      // Later messages may be moved ones that have failed again.
+      // Messages beyond `count` may be ones that were just moved and have been dead-lettered again.
       if (received >= count) return false
       received++
       void move(message).then(isMoved => {

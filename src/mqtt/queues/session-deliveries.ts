@@ -15,7 +15,7 @@ export interface DeliveryOwner {
 export interface ClientDelivery {
   readonly owner: DeliveryOwner
   readonly delivery: MessageRef
-  /** As sent to the client. */
+  /** The message as sent to the client, with the queue's user properties. */
   readonly publication: Publication
   /** The id for acknowledging on a topic; undefined if PUBACK settles the message. */
   readonly messageId: string | undefined
@@ -87,7 +87,7 @@ export class SessionDeliveries implements QueueDeliveries {
     while (this.#waiting[0] !== undefined && this.#send(this.#waiting[0])) this.#waiting.shift()
   }
 
-  /** Returns false if the client has no room. */
+  /** Returns false if the client is offline or its in-flight window is full. */
   #send(sent: ClientDelivery): boolean {
     const { client, queue } = this.#session
     if (client === undefined || queue.inflightCount >= client.inflightMax) return false

@@ -19,14 +19,14 @@ import type {
 
 /** How long the merge waits for a partition that has neither sent a message nor reported that it has none. */
 const PARTITION_WAIT_MS = 1000
-/** Messages requested ahead from each partition, if the reader takes that many at a time. */
+/** Minimum number of messages prefetched from each partition, unless the reader's credit is lower. */
 const PREFETCH_MIN = 16
 
 interface Partition {
   attachment: PartitionAttachment | undefined
   /** Where to continue if the reader has to attach again. */
   start: StreamStart
-  /** Received, and not passed to the reader yet. */
+  /** Messages received from the partition and not yet passed to the reader. */
   readonly buffer: (Delivery & { readonly offsetUs: number })[]
   /** Resuming from this offset covers every message of the partition that is yet to be received. */
   watermarkUs: number
@@ -79,7 +79,7 @@ export class StreamAttachment implements QueueAttachment {
     this.#merge()
   }
 
-  /** A reader's response only returns credit. */
+  /** Returns the delivery's credit. A reader's response never removes the message. */
   settle(delivery: MessageRef): void {
     this.#unacknowledgedCount--
     const partition = this.#partitions.get(delivery.queueId)
@@ -103,7 +103,8 @@ export class StreamAttachment implements QueueAttachment {
 
   #consumerFor(partition: Partition, credit: number): QueueConsumer {
     const { clientId, nodeId } = this.#consumer
-    // Only the partition knows its exact end. One that attaches late must not skip what arrived since the subscription.
+    // At first the start is passed on unresolved, since only the partition knows its exact end. A partition that
+    // attaches late gets the resolved time, so that it skips nothing published since the subscription.
     const startNow = (): StreamStart =>
       'sinceMs' in partition.start && this.#ports.clock.now() - this.#openedMs < PARTITION_WAIT_MS
         ? { sinceMs: this.#sinceMs }

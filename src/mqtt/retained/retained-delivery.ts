@@ -5,7 +5,7 @@ import { isAbsent, payloadBytesOf, wholeOf } from '../../core/retained-entry.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 import type { Session } from '../session/session.ts'
 
-/** Payloads to prefetch, including the next one: from other nodes (this constant) and from disk (the next). */
+/** Number of payloads requested ahead of delivery: `REMOTE_PREFETCH` from other nodes, `DISK_PREFETCH` from disk. */
 const REMOTE_PREFETCH = 8
 const DISK_PREFETCH = 1000
 /** A delivery of more messages than this does not evict cached payloads. */
@@ -20,7 +20,7 @@ interface Pending {
   next: number
   /** All payloads before this index have been requested. */
   requested: number
-  /** For No Local: true for messages that the client published itself [MQTT-3.8.3-3]. */
+  /** Set for a No Local subscription: returns true for messages that the client published itself [MQTT-3.8.3-3]. */
   readonly isOwnMessage: ((message: Publication) => boolean) | undefined
 }
 

@@ -112,7 +112,8 @@ export class RetainedMessages implements RetainedReplica {
   /**
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, deletes the old message and
-   * returns false. Commit the journal before acknowledging. The payload stays here until its holders have it.
+   * returns false. Commit the journal before acknowledging. A large payload stays on this node until its assigned nodes
+   * have it.
    */
   publish(publication: Publication): boolean {
     const origin = this.#origins.originOf(publication.publisher, this.#incarnation)

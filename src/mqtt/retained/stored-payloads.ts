@@ -41,7 +41,7 @@ const STALE_MIN = 1000
 export class StoredPayloads {
   readonly #components: StoredPayloadsComponents
   readonly #bytesMax: number
-  /** Cached entries in eviction order, starting at `#first`. Some may be stale. */
+  /** Cached entries in eviction order, starting at `#first`. Forgotten (stale) ones remain until `#compact`. */
   #cached: CachedPayload[] = []
   #first = 0
   #cachedCount = 0

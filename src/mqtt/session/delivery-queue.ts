@@ -198,8 +198,9 @@ export class DeliveryQueue {
   }
 
   /**
-   * Evicts journaled messages beyond the first `window` from memory. Those of shared subscriptions stay, as they go to
-   * another member when the session ends. So do open QoS 2 exchanges, which the client may continue as soon as it connects.
+   * Evicts journaled messages beyond the first `window` from memory. Shared-subscription messages stay, since they go
+   * to another member when the session ends. So do open QoS 2 exchanges, which the client may continue as soon as it
+   * connects.
    */
   unload(window = this.window): void {
     this.pinnedBelow = 0
@@ -247,7 +248,7 @@ export class DeliveryQueue {
     this.skipTo(positions.lastBelow(Infinity) + 1)
   }
 
-  /** Later messages have this position or a higher one. */
+  /** Ensures that new messages get this position or a higher one. */
   skipTo(position: number): void {
     this.nextPosition = Math.max(this.nextPosition, position)
   }
@@ -286,14 +287,14 @@ export class DeliveryQueue {
     return this.#waiting.slice(start, start + max)
   }
 
-  /** Takes out the waiting message at this position. */
+  /** Removes the message that waits in memory at this position. Throws if there is none. */
   take(position: number): void {
     const [message] = this.#waiting.splice(this.#indexOf(position), 1)
     if (message?.position !== position) throw new Error(`no message waits at position ${position}`)
     this.#count(message, -1)
   }
 
-  /** Takes out the waiting messages in memory below `position`. */
+  /** Removes and returns the messages that wait in memory below `position`. */
   dropBelow(position: number): readonly QueuedMessage[] {
     const end = this.#indexOf(position)
     const dropped = this.#waiting.slice(this.#head, end)
@@ -304,8 +305,8 @@ export class DeliveryQueue {
   }
 
   /**
-   * The message to send next, or undefined when none waits, it is held, it is not in memory, or its packet identifier is still in
-   * flight.
+   * Returns the next message to send; undefined if none waits, or the next one is held, is on disk only, or needs a
+   * packet identifier that is still in flight.
    */
   peek(): QueuedMessage | undefined {
     const next = this.#waiting[this.#head]
@@ -402,7 +403,6 @@ export class DeliveryQueue {
     return this.#inflight.entries().sort(([, a], [, b]) => a.position - b.position)
   }
 
-  /** The message in flight under that identifier. */
   inflight(packetId: number): QueuedMessage | undefined {
     return this.#inflight.get(packetId)
   }
@@ -449,7 +449,7 @@ export class DeliveryQueue {
     return low
   }
 
-  /** Resets the byte count with the last disk-only message, since `#dropStored` only estimates sizes. */
+  /** Counts a disk-only message. Removing the last one resets the bytes, since `#dropStored` only estimates sizes. */
   #countStored(sign: 1 | -1, bytes: number): void {
     const change = sign < 0 && this.storedCount === 0 ? -this.#storedBytes : sign * bytes
     this.#storedBytes += change

@@ -14,7 +14,7 @@ import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
 import { willRecord } from './will.ts'
 
-/** The sweep normally ends a session within a second of its expiry. */
+/** How long past its expiry a session counts as overdue. The sweep normally ends it within a second. */
 const OVERDUE_MS = 2000
 
 type HeldServices = Pick<MqttServices, 'ownership' | 'clock' | 'timeline' | 'events' | 'stats'>
@@ -87,7 +87,7 @@ export class HeldSessions implements SessionHolder {
     this.#isStopped = true
   }
 
-  /** Before the node serves, it could not publish the wills of expired sessions. */
+  /** True while the node is serving and not suspended. Otherwise it could not publish expired sessions' wills. */
   get mayExpire(): boolean {
     return this.#isServing && !this.#isStopped && this.#services.ownership.mayAcknowledge()
   }
@@ -97,7 +97,7 @@ export class HeldSessions implements SessionHolder {
     this.#expiry.check()
   }
 
-  /** Must be called when a session is left without a client: it frees memory, and has the session expire in time. */
+  /** Must be called when a session is left without a client. Compacts the session and registers it for expiry. */
   wentOffline(session: Session): void {
     session.compact()
     this.#expiry.watch(session)
@@ -117,7 +117,7 @@ export class HeldSessions implements SessionHolder {
     this.wentOffline(session)
   }
 
-  /** Ends the session's connection because a later one takes its place (0x8E). */
+  /** Closes the session's connection with 0x8E Session taken over, because a later CONNECT replaces it. */
   replaceClient(session: Session): void {
     this.#dropClient(session, 'a later CONNECT with the same client id came')
   }
@@ -157,7 +157,7 @@ export class HeldSessions implements SessionHolder {
     const session = this.#byId.get(clientId)
     if (session?.disconnectedAtMs === undefined || session.departure !== undefined) return
     const offlineMs = this.#services.timeline.now() - session.disconnectedAtMs
-    // The interval that means "never" is 136 years.
+    // 0xFFFFFFFF, which means "never", needs no special case: it is 136 years.
     if (offlineMs < session.expiryIntervalSeconds * 1000 + OVERDUE_MS) return
     this.#services.stats.sessionsExpired++
     this.end(session, 'expired')

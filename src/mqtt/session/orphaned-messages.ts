@@ -1,8 +1,8 @@
 /**
- * Redistributes the orphaned shared-subscription messages of an ended session (its *estate*) to the other group
- * members, local or remote, in their original order (PROTOCOL 12).
+ * Redistributes the orphaned shared-subscription messages of an ended session to the other group members, local or
+ * remote, in their original order (PROTOCOL 12). An `Estate` holds those of one session.
  *
- * One page per estate is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
+ * One page per session is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
  * router picks the member, and drops the message if the group is empty. Only expiry limits how often a message is
  * orphaned. Invariant: a journaled message stays in the journal until its receiver has accepted it as durably as a
  * normal publish. A crash therefore loses nothing, but the page in flight is sent again and may be delivered twice,
@@ -28,7 +28,7 @@ type EstateServices = Pick<MqttServices, 'journal' | 'router' | 'ownership' | 'c
 export class OrphanedMessages {
   readonly #services: EstateServices
   readonly #commits: CommitWaiters
-  /** Estates with no page in flight. */
+  /** The ended sessions' message lists that have no page in flight. */
   readonly #waiting = new Set<Estate>()
   #isServing = false
   #isDue = false
@@ -44,7 +44,7 @@ export class OrphanedMessages {
     return this.#count
   }
 
-  /** Turns an ended session into an estate with these messages, or deletes it from the journal if there are none. */
+  /** Redistributes an ended session's orphaned messages, or deletes the session from the journal if it has none. */
   add(session: Session, messages: readonly OrphanedMessage[]): void {
     const { journal } = this.#services
     const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
@@ -93,14 +93,14 @@ export class OrphanedMessages {
     this.wake()
   }
 
-  /** Schedules the next turn if any estate is waiting. */
+  /** Schedules the next round of redistribution if any messages are waiting. */
   wake(): void {
     if (this.#isDue || !this.#isServing || this.#waiting.size === 0) return
     this.#isDue = true
     this.#services.clock.defer(() => this.#turn())
   }
 
-  /** Remaining messages stay in the journal for the next incarnation. */
+  /** Stops redistributing. Remaining messages stay in the journal for the next incarnation. */
   stop(): void {
     this.#isServing = false
   }

@@ -78,7 +78,7 @@ export class QueueReader {
     this.read(owner)
   }
 
-  /** Calls `done`, possibly synchronously, when no whole queue is being read. */
+  /** Calls `done`, possibly synchronously, once no `readBelow` of an entire queue is in progress. */
   whenAllRead(done: () => void): void {
     const [, first] = [...this.#waiting].find(([queue]) => queue.pinnedBelow === Infinity) ?? []
     if (first === undefined) done()

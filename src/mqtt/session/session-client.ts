@@ -10,7 +10,7 @@ export interface SessionClient {
   readonly username: string | undefined
   /** True if the client exceeds its publish rate limit. */
   readonly isLimited: boolean
-  /** QoS ≥ 1 messages the client and the node allow in flight. */
+  /** Maximum number of QoS ≥ 1 messages in flight: the lower of the client's and the node's limit. */
   readonly inflightMax: number
   /**
    * True if even QoS 1 messages must be committed before they are sent, because a crash could lose and republish them.
@@ -28,7 +28,7 @@ export interface SessionClient {
   sendRelease(packetId: number): void
   /** Calls `Session.pump` after the journal's next commit. */
   awaitStore(): void
-  /** Another connection, or another node, takes the session over: ends this one with 0x8E [MQTT-3.1.4-3]. */
+  /** Closes the connection with 0x8E, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void
   /** Closes the connection without a will, because the will has already been published. */
   loseWill(detail: string): void
@@ -38,7 +38,7 @@ export interface SessionClient {
 export interface QueueDeliveries {
   /** Handles a PUBACK. Returns false if the packet identifier does not belong to a queue message. */
   answered(packetId: number, reasonCode: number): boolean
-  /** Called after an acknowledgement, which may have made room. */
+  /** Sends queue messages that wait for the in-flight window. Called after each acknowledgement. */
   sendWaiting(): void
   /** The messages that await PUBACK, with their packet identifiers. */
   inflightMessages(): Iterable<readonly [packetId: number, message: { readonly publication: Publication }]>

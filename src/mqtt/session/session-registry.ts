@@ -106,7 +106,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return this.sessionCount === 0 && !this.isExpecting && this.estates.count === 0
   }
 
-  /** True if other nodes own all sessions. Their remnants here may still receive messages to pass on. */
+  /** True if other nodes own all sessions. The departed sessions may still receive messages here to pass on. */
   get haveMoved(): boolean {
     if (this.isExpecting || this.estates.count > 0) return false
     return Array.from(this.held.byId.values()).every(({ departure }) => departure?.isGiven === true)
@@ -122,7 +122,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return this.#connections
   }
 
-  /** False until the node has joined its cluster: CONNECT waits. */
+  /** False until the node has joined its cluster. CONNECTs wait until then. */
   get isServing(): boolean {
     return this.held.isServing
   }
@@ -280,7 +280,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#services.ownership.setExpiry(clientId, token, session.expiryIntervalSeconds)
   }
 
-  /** While the node is suspended, connections with held traffic are closed after `suspendHoldMs`. */
+  /** A suspension that lasts `suspendHoldMs` closes connections with paused input. Its end resumes all deliveries. */
   setSuspended(isSuspended: boolean): void {
     this.#watch.setSuspended(isSuspended)
     if (isSuspended) return

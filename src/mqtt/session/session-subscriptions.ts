@@ -35,12 +35,12 @@ type SubscriptionServices = Pick<
 export class SessionSubscriptions {
   readonly #session: Subscriber
   readonly #services: SubscriptionServices
-  /** By filter as subscribed, `$share/…` included. */
+  /** The subscriptions by filter as subscribed, including `$share/…`; undefined while they are packed. */
   #unpacked: ShortMap<LocalSubscription> | undefined
-  /** The index's slot while they are packed, else -1. */
+  /** The slot of the packed subscriptions in the routing index; -1 while they are not packed. */
   #slot = -1
   #packedCount = 0
-  /** Sum of `levelsBehindPlus`. */
+  /** Sum of `levelsBehindPlus` over all filters. */
   #wildcardLevels = 0
   /** Number of shared subscriptions. */
   #sharedCount = 0
@@ -75,7 +75,7 @@ export class SessionSubscriptions {
     return this.#addedAtMs
   }
 
-  /** Here and below, `filter` is the filter as subscribed, including any `$share/…` prefix. */
+  /** `filter` is the filter as subscribed, including any `$share/…` prefix. */
   get(filter: string): LocalSubscription | undefined {
     return this.#byFilter.get(filter)
   }
@@ -86,7 +86,7 @@ export class SessionSubscriptions {
     else for (const packed of this.#services.index.readPacked(this.#slot)) yield [packed.filter, packed]
   }
 
-  /** Packs the subscriptions of a journaled session, if they allow it. */
+  /** Packs the subscriptions of a journaled session, unless `#canPack` rules that out or one is shared. */
   pack(): void {
     if (!this.#session.isJournaled) return
     if (this.#unpacked !== undefined) {
@@ -309,7 +309,7 @@ function levelsBehindPlus(filter: string): number {
   return levels
 }
 
-/** Rows of the journal are sorted by filter. A migrated session's are in any order, and its old owner could have repeated one. */
+/** True if no filter repeats. Journal rows are sorted, so quick to check; a migrated session's are in any order. */
 function areDistinct(records: readonly SubscriptionRecord[]): boolean {
   const isSorted = records.every(
     ({ filter }, i) => i === 0 || (records[i - 1] as SubscriptionRecord).filter < filter,

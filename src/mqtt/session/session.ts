@@ -57,14 +57,14 @@ export class Session implements LocalDelivery {
   /** False for a restored session until this incarnation has claimed its ownership. */
   isClaimed: boolean
   #client: SessionClient | undefined
-  /** Seconds after the disconnection; 0 = ends with the connection. */
+  /** Seconds for which the session outlives its connection; 0 ends it with the connection. */
   expiryIntervalSeconds = 0
   disconnectedAtMs: number | undefined
   readonly subscriptions: SessionSubscriptions
   /** True if the session's state and all changes to it are written to the journal. */
   isJournaled = false
   #queue: DeliveryQueue | undefined
-  /** Where the next queue continues after `compact` dropped an empty one: positions are never reused. */
+  /** The first position of the next queue, after `compact` has dropped an empty one. Positions are never reused. */
   #nextPosition = 0
   #publications: ClientPublications | undefined
   /** Set while the session is migrating away; deliveries are then queued for the new owner. */
@@ -76,7 +76,7 @@ export class Session implements LocalDelivery {
   will: Will | undefined
   #isEnded = false
   #rights = SessionRights.ofUnknown
-  /** The client's durable-queue consumers; undefined until it consumes from a queue. */
+  /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   work: QueueDeliveries | undefined
   /** Messages below this position were queued under another user or ACL, and are authorized again before sending. */
   #reauthorizeBelow = 0
@@ -122,7 +122,7 @@ export class Session implements LocalDelivery {
   identify(username = '', ownRules?: Grant['rules']): void {
     if (this.#rights.areOf(username, ownRules)) return
     this.#setRights(SessionRights.of(this.clientId, this.#services.access.policy, username, ownRules))
-    // Delivery checks topics only, so a filter that the client's own ACL now refuses has to go.
+    // Delivery checks only topics, so subscriptions that the client's own ACL now refuses must be removed.
     if (typeof ownRules === 'object')
       for (const [text, { filter }] of [...this.subscriptions])
         if (!this.rights.maySubscribe(filter)) this.subscriptions.remove(text)
@@ -139,7 +139,6 @@ export class Session implements LocalDelivery {
     this.#reauthorizeBelow = this.#queue?.nextPosition ?? 0
   }
 
-  /** The client's permissions. */
   get rights(): SessionRights {
     return this.#rights
   }
@@ -302,7 +301,7 @@ export class Session implements LocalDelivery {
     this.#deliver(publication, match, true)
   }
 
-  /** Whether retained messages can follow without overrunning the client or its queue. */
+  /** True if another retained message can be sent without overrunning the client or its queue. */
   get canTakeRetained(): boolean {
     const { client } = this
     return client !== undefined && client.canSendAcknowledged() && this.queuedCount < client.inflightMax
@@ -408,7 +407,7 @@ export class Session implements LocalDelivery {
     this.unload()
   }
 
-  /** Reduces the memory of a session whose client is offline. It behaves as before. */
+  /** Reduces the memory use of an offline session, without changing its behaviour. */
   compact(): void {
     this.subscriptions.pack()
     const queue = this.#queue
@@ -470,7 +469,7 @@ export class Session implements LocalDelivery {
 
   /** Stores a message of a migration tail at its final position. */
   protected insert(record: QueuedRecord): void {
-    this.#reauthorizeBelow = Math.max(this.#reauthorizeBelow, record.position + 1) // it was queued elsewhere
+    this.#reauthorizeBelow = Math.max(this.#reauthorizeBelow, record.position + 1) // the message was authorized on another node
     const storeSequence = this.isJournaled ? this.#services.journal.enqueue(this.clientId, record) : 0
     const { position, target, publication } = record
     const queue = this.#messages()
@@ -481,7 +480,7 @@ export class Session implements LocalDelivery {
   }
 
   #deliver(publication: Publication, match: LocalMatch, retain: boolean): void {
-    if (this.#isEnded) return // while the same publication was being delivered to others
+    if (this.#isEnded) return // the session ended while this publication was being delivered to other sessions
     const qos = Math.min(publication.qos, match.qos) as QoS
     if (qos > 0) {
       this.#enqueue(publication, match, qos, retain)
@@ -517,7 +516,7 @@ export class Session implements LocalDelivery {
     this.pump()
   }
 
-  /** Sends a new QoS 1 message without putting it on the waiting list. Returns false if `#send` has to decide. */
+  /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
   #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
     const client = this.#client
     if (client === undefined || message.qos !== 1 || client.takesKeptAlone || !this.isClient) return false

@@ -1,7 +1,7 @@
 import { isSharedFilter, topicFilterFault } from '../../core/topic.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 
-/** A subscription's filter taken apart: `$share/<group>/<filter>` or an ordinary one (MQTT 5 section 4.8.2). */
+/** A parsed filter: `$share/<group>/<filter>`, or an ordinary one without a group (MQTT 5 section 4.8.2). */
 export interface ParsedFilter {
   readonly filter: string
   readonly group: string | undefined

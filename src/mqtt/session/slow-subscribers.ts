@@ -82,8 +82,8 @@ export class SlowSubscribers implements BackPressure {
   }
 
   /**
-   * Holds the publisher for the full sessions it just reached, except `own`: a held client's acknowledgements are not
-   * read.
+   * Holds the publisher for the full sessions that its message just reached. `own`, the publisher's session, is
+   * skipped: a held client's acknowledgements are not read, so its queue could never drain.
    */
   hold(publisher: HeldPublisher, own?: Subscriber): void {
     const reached = this.#reached

@@ -81,8 +81,8 @@ export class WillScheduler {
   }
 
   /**
-   * Cancels a pending will after a reconnect or migration. The coordination store's copy is left to the session's new
-   * holder.
+   * Cancels a pending will after a reconnect or migration. The new connection or owner updates the coordination store's
+   * copy.
    */
   cancel(clientId: ClientId): void {
     this.#pending.get(clientId)?.timer.cancel()
@@ -107,9 +107,7 @@ export class WillScheduler {
     await this.#publications.publishAndWait(this.#messageOf(will))
   }
 
-  /**
-   * Delayed wills stay in the journal and the coordination store, for the next incarnation or the leader to publish.
-   */
+  /** Cancels the timers. Delayed wills stay stored, for the next incarnation or the leader to publish. */
   stop(): void {
     for (const clientId of [...this.#pending.keys()]) this.cancel(clientId)
   }

@@ -34,7 +34,7 @@ export function readAcknowledgement(
   return (reasonCode << 16) | packetId
 }
 
-/** True if the error code is valid for the type [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */
+/** True if the type allows this non-zero code [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */
 function isCodeOf(type: number, reasonCode: number): boolean {
   if (type === packetType.pubrel || type === packetType.pubcomp)
     return reasonCode === reason.packetIdentifierNotFound

@@ -34,7 +34,7 @@ export interface ConnectPacket {
   readonly keepAliveSeconds: number
   readonly sessionExpirySeconds: number
   readonly receiveMaximum: number
-  /** Infinity means no limit. */
+  /** The client's Maximum Packet Size; Infinity means no limit. */
   readonly packetBytesMax: number
   readonly topicAliasMax: number
   readonly wantsResponseInformation: boolean

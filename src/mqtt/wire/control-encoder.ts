@@ -51,7 +51,7 @@ export function encodeRefusal(
   )
 }
 
-/** Encodes the CONNACK for a fault before acceptance. MQTT 3 gets none unless its CONNECT was valid [MQTT-3.1.4-1]. */
+/** Encodes the CONNACK for a fault in CONNECT. MQTT 3 gets one only for a size or memory limit [MQTT-3.1.4-1]. */
 export function encodeFaultAnswer(
   version: ProtocolVersion,
   { reasonCode }: PacketFault,

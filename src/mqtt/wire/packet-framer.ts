@@ -23,7 +23,7 @@ const badLength: PacketFault = { reasonCode: reason.malformedPacket, detail: 're
 
 const HEADER_BYTES_MAX = 5
 
-/** Packets up to this size are allocated in full when they start. The second limit applies to accepted clients. */
+/** Packets up to this size are allocated in full when they start. Accepted clients get the larger limit below. */
 const PREALLOCATE_BYTES_MAX = 64 * 1024
 const PREALLOCATE_ACCEPTED_BYTES_MAX = 1024 * 1024
 

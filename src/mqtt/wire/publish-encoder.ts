@@ -1,10 +1,10 @@
 /**
- * Encodes PUBLISH once per variant and reuses the bytes for every subscriber of that variant. The first subscriber's
- * packet is written directly to its output, since most messages have only one subscriber.
+ * Encodes PUBLISH once per variant and reuses the bytes for every subscriber of that variant. At QoS 1 and 2, the first
+ * subscriber's packet is written directly to its output, since most messages have only one subscriber.
  *
- * A publication is delivered to all its subscribers consecutively, so only the last one's variants are cached.
- * Deliveries of a variant differ only in the packet identifier, which the caller patches into its own copy. Invariant:
- * the returned bytes are valid until the next publication is encoded.
+ * A publication is delivered to all its subscribers consecutively, so only the latest publication's variants are
+ * cached. Deliveries of a variant differ only in the packet identifier, which the caller patches into its own copy.
+ * Invariant: the returned bytes are valid until the next publication is encoded.
  */
 import { Buffer } from 'node:buffer'
 import type { Publication } from '../../core/publication.ts'
@@ -38,7 +38,7 @@ export class PublishEncoder {
   #hasVariants = false
   /** The last topic encoded, cached because messages on one topic tend to arrive together. */
   #topic = ''
-  /** Starts with the `#topicBytes` bytes of that topic. */
+  /** Holds `#topic` in UTF-8, in its first `#topicBytes` bytes. */
   #topicBuffer = Buffer.alloc(0)
   #topicBytes = 0
   // Results of `measure`.

@@ -9,7 +9,7 @@ import { topicNameFault, type TopicFault } from '../../core/topic.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'
 
 const SLOTS = 16_384
-/** A length byte and the topic's bytes. Longer topics are not cached. */
+/** Size of a slot's key: a length byte and the topic's bytes. Longer topics are not cached. */
 const KEY_BYTES = 256
 const FNV_OFFSET = 0x811c9dc5
 const FNV_PRIME = 0x01000193
