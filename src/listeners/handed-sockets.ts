@@ -7,7 +7,7 @@ export interface HandedSockets {
   onSocket(listener: string, take: (socket: Socket) => void): void
 }
 
-/** Identifies a listener among those of a node. The name of one of `mqtt.listeners` cannot start with a colon. */
+/** Returns a key that is unique among a node's listeners, as names in `mqtt.listeners` cannot start with a colon. */
 export function listenerKey({ name, protocol }: ListenerOptions): string {
   return name ?? `:${protocol}`
 }

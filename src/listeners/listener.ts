@@ -6,7 +6,7 @@ import type { TlsFiles } from './tls-files.ts'
 import type { UpgradeOptions } from './web-socket-upgrade.ts'
 
 export interface ListenAddress {
-  /** Set only for an entry of `mqtt.listeners`. */
+  /** The listener's name; set only for an entry of `mqtt.listeners`. */
   readonly name?: string | undefined
   readonly host: string
   /** 0 selects a free port. */
@@ -41,7 +41,7 @@ export interface ListenerComponents {
 
 /** A bound port where clients connect. */
 export interface Listener {
-  /** `host:port` actually bound. */
+  /** The `host:port` that was actually bound. */
   readonly address: string
   /** The URL that clients use: `mqtt://…`, `mqtts://…`, `ws://…/mqtt` or `wss://…/mqtt`. */
   readonly url: string

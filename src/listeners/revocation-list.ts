@@ -23,7 +23,7 @@ const FIELD_0 = 0xa0
 const ISSUING_DISTRIBUTION_POINT = '551d1c'
 const AUTHORITY_KEY_IDENTIFIER = '551d23'
 const RSA_PSS = '2a864886f70d01010a'
-/** The digest of each signature algorithm (RSA, ECDSA, EdDSA), and of each hash that RSA-PSS can name. */
+/** Digest names by object identifier, for signature algorithms (RSA, ECDSA, EdDSA) and for the hashes of RSA-PSS. */
 const DIGESTS: Readonly<Record<string, string | null>> = {
   '2a864886f70d010105': 'sha1',
   '2a864886f70d01010b': 'sha256',
@@ -55,13 +55,13 @@ export function certificateId({ raw }: X509Certificate): CertificateId {
 
 export class RevocationList {
   readonly issuer: string
-  /** Wall clock times; `nextUpdateMs` is Infinity if the CRL has none. */
+  /** Start of the CRL's validity, in wall-clock ms. `nextUpdateMs` is its end, or Infinity if the CRL has none. */
   readonly thisUpdateMs: number
   readonly nextUpdateMs: number
   readonly #serials = new Set<string>()
   readonly #parts: readonly Element[]
   readonly #extensions: readonly Element[]
-  /** Cached results of signature checks, by fingerprint of the CA, because verifying hashes the whole CRL. */
+  /** Fingerprints of the CAs whose signature has been verified. Cached, because verifying hashes the whole CRL. */
   readonly #signers = new Set<string>()
 
   /** Throws if `der` is malformed. */

@@ -50,7 +50,7 @@ export class Revocations {
       candidates.push(identified(sent))
       sent = sent.issuerCertificate
     }
-    // Every possible issuer joins the chain, so that an extra certificate cannot hide a revoked one. A Set visits what is added to it.
+    // Every possible issuer is added to the chain and visited, so that an extra certificate cannot hide a revoked one.
     const first = identified(leaf)
     const chain = new Set([first])
     let code: string | undefined

@@ -9,12 +9,12 @@ import { RevocationList } from './revocation-list.ts'
 import { Revocations } from './revocations.ts'
 
 const MIB = 1024 * 1024
-/** Size limits. A CRL file of this size has about 150,000 entries. */
+/** Size limits of PEM files. A CRL file of `CRL_BYTES_MAX` has about 150,000 entries. */
 const PEM_BYTES_MAX = 4 * MIB
 const CRL_BYTES_MAX = 8 * MIB
 
 export interface LoadedTls extends SecureContextOptions {
-  /** Undefined without `clientCrlFile`. */
+  /** The CRLs of `clientCrlFile`; undefined if that is not set. */
   revocations?: Revocations
 }
 
@@ -26,7 +26,7 @@ export interface TlsFiles {
   readonly keyFile: string
   /** CAs for client certificates. If undefined, no client certificate is requested. */
   readonly clientCaFile?: string | undefined
-  /** CRLs of these CAs. */
+  /** CRLs of the CAs in `clientCaFile`. */
   readonly clientCrlFile?: string | undefined
 }
 

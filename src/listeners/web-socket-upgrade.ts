@@ -97,7 +97,7 @@ function offersMqtt({ headers }: IncomingMessage): boolean {
   return SUBPROTOCOLS.some(name => offered.includes(name))
 }
 
-/** [MQTT-6.0.0-4]. */
+/** Selects the subprotocol for the upgrade response [MQTT-6.0.0-4]. */
 function chooseSubprotocol(offered: ReadonlySet<string>): string | false {
   return SUBPROTOCOLS.find(name => offered.has(name)) ?? false
 }
