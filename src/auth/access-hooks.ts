@@ -109,7 +109,7 @@ export class HookRules implements RuleSource {
     try {
       const answer: unknown = this.#authorize(client, access, topic) ?? undefined
       if (answer === undefined || typeof answer === 'boolean') return answer
-      // The promise of an async hook may stand for a denial. Its rejection must not end the process.
+      // An async hook might resolve to a denial, so it must deny. Its rejection must not end the process.
       if (answer instanceof Promise) answer.catch(() => undefined)
       throw new Error('it must return true, false or undefined, and cannot be async')
     } catch (error) {

@@ -16,7 +16,7 @@ const LINE_LENGTH_MAX = 70_000
 /** Upper estimates of the heap that parsing takes for each entry, and for each level of a topic. */
 const ENTRY_HEAP_BYTES = 500
 const LEVEL_HEAP_BYTES = 40
-/** A file this small is always loaded, since garbage can make a healthy heap look full. */
+/** A file that needs no more heap than this is always loaded, since garbage can make a healthy heap look full. */
 const HEAP_BUDGET_MIN = 16 * MIB
 /** Characters parsed between two turns of the event loop. A long stall would cost the node its lease. */
 const SLICE_LENGTH = 64 * 1024

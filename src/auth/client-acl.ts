@@ -160,7 +160,7 @@ function parseRule(entry: unknown, values: ReadonlyMap<string, string>): AclRule
   if (retain === null) throw fault('has a retain that is not a boolean')
   const listed = isAbsent(fields['qos']) ? undefined : qosLevelsOf(fields['qos'])
   if (listed?.includes(-1) === true) throw fault('has a qos other than 0, 1 and 2')
-  // An empty list may stand for "not set", and must not disable a deny rule.
+  // An empty list may mean "not set", and must not disable a deny rule.
   const qos = !isAllowed && listed?.length === 0 ? undefined : listed
   if (isAllowed && UNSUPPORTED_CONDITIONS.some(name => !isAbsent(fields[name]))) return []
   return topics.flatMap(topic => {

@@ -97,13 +97,13 @@ export class JwtCredentials implements CredentialSource {
       )
   }
 
-  /** Throws for a claim that is no usable name: treating such clients as anonymous would merge their identities. */
+  /** Throws if the claim is not a valid user name: treating such clients as anonymous would merge their identities. */
   #usernameOf(payload: JWTPayload, claimedName: string | undefined): string | undefined {
     const name = this.#usernameClaim
     if (this.#claims.some(([claim, value]) => claim === name && value === '%u')) return claimedName
     const claim = payload[name] ?? ''
     const username = typeof claim === 'boolean' ? undefined : claimText(claim)
-    // All lone surrogates are stored as the same character.
+    // Lone surrogates are refused, because they are all stored as the same character.
     if (username === undefined || /\p{Cs}/u.test(username))
       throw new Error(`its claim ${name} is not a valid user name`)
     return username === '' ? undefined : username
@@ -121,8 +121,8 @@ function isToken(text: string): boolean {
 }
 
 /**
- * True if a claim has the required value. A list has each of its items, and `scope` each of its space-separated words
- * (RFC 8693 section 4.2).
+ * True if the claim has the required value. A list matches any of its items, and `scope` any of its space-separated
+ * words (RFC 8693 section 4.2).
  */
 function holds(name: string, claim: unknown, expected: string): boolean {
   const words = name === 'scope' && typeof claim === 'string' ? (claim.match(/[^ ]+/g) ?? []) : []

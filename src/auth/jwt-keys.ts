@@ -50,7 +50,7 @@ export async function loadTokenVerifier(
 const TIMEOUT_MS = 5_000
 const SECRET_ALGORITHMS = ['HS256', 'HS384', 'HS512']
 
-/** Strips the trailing newlines that editors add to a text secret. */
+/** Reads an HMAC secret. Strips the trailing newlines that editors add to a text secret. */
 async function readSecret(path: string): Promise<TokenVerifier> {
   const bytes = await readKeyFile('secretFile', path, contents => contents)
   const end = bytes.findLastIndex(byte => byte !== 0x0a && byte !== 0x0d) + 1

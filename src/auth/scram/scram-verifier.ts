@@ -11,7 +11,7 @@ export interface ScramVerifier {
   readonly serverKey: Uint8Array
 }
 
-/** The minimum is that of RFC 7677. Above the maximum, each connect would cost a client seconds. */
+/** The minimum is that of RFC 7677. Above `SCRAM_ITERATIONS_MAX`, each connect would cost a client seconds. */
 export const SCRAM_ITERATIONS_MIN = 4096
 export const SCRAM_ITERATIONS_MAX = 1_000_000
 export const SCRAM_SALT_BYTES_MIN = 8
@@ -46,7 +46,7 @@ export function makeVerifier(password: string, iterations: number, salt: Uint8Ar
   }
 }
 
-/** `SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>` in base64, as PostgreSQL has it in `rolpassword`. */
+/** Returns PostgreSQL's `rolpassword` format: `SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>` (base64). */
 export function formatVerifier({ iterations, salt, storedKey, serverKey }: ScramVerifier): string {
   return `SCRAM-SHA-256$${iterations}:${base64(salt)}$${base64(storedKey)}:${base64(serverKey)}`
 }
