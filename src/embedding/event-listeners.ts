@@ -26,7 +26,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
   readonly #failures: ThrottledLog
   /** The listeners of each event name. A name without listeners has no entry. */
   readonly #byName = new Map<NodeEventName, Set<AnyListener>>()
-  /** Node events from before `start`, when the program could not have added a listener yet. */
+  /** Membership events from before `start`, buffered because the program could not have added a listener yet. */
   #early: (() => void)[] | undefined = []
 
   constructor(nodeId: NodeId, ports: ListenerPorts) {

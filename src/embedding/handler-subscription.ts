@@ -66,7 +66,7 @@ export class HandlerSubscription {
   #progressAtMs = 0
   #stallCheck: Timer | undefined
   #resubscribe: Timer | undefined
-  /** Messages can precede SUBACK. Until it arrives they only wait, because pausing the connection would hold SUBACK back. */
+  /** False until SUBACK. Earlier messages are buffered without pausing the connection, which would hold SUBACK back. */
   #isSubscribed = false
   #isClosed = false
 
