@@ -249,7 +249,7 @@ export class WebhookTarget {
     return this.#ports.caller.post(body, signatureHeaders(this.#key, id, this.#ports.clock.wallNow(), body))
   }
 
-  /** Shutdown ends or skips the pause. */
+  /** Waits for `ms`. Shutdown ends or skips the wait. */
   async #pause(ms: number): Promise<void> {
     if (this.#state !== 'open') return
     const { promise, resolve } = Promise.withResolvers<void>()
