@@ -18,7 +18,6 @@ import { workerConfig, workerIndices, WORKERS_DIR } from './worker-plan.ts'
  */
 const DRAIN_TIMEOUT_MS = 3_600_000
 
-/** Dependencies for starting workers. */
 export interface WorkersPorts {
   readonly clock: Clock
   readonly logger: Logger
@@ -50,7 +49,7 @@ export function retireWorkers(
     const { id, dataDir } = own.node
     let isEmpty = false
     const processes = startNodeProcesses({
-      // Listing only itself as a worker makes it treat the others as another machine and drain to them.
+      // With only its own id in `workers`, the retiring worker treats the others as another machine and drains to them.
       orders: [{ config: own, coordinationSocket, siblings, workers: [id] }],
       clock,
       logger,

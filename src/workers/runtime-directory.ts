@@ -16,7 +16,7 @@ export interface RuntimeDirectory {
 }
 
 /**
- * Creates the directory, with mode 0700, in the system's temporary directory, or in `dataDir` if that is missing or read-only. Rejects with
+ * Creates the directory, with mode 0700, in the system's temporary directory, or else in `dataDir`. Rejects with
  * DATA_DIR_UNWRITABLE if both fail.
  */
 export async function createRuntimeDirectory(dataDir: string): Promise<RuntimeDirectory> {

@@ -8,7 +8,7 @@ import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
 import { handleOf, type SocketHandle } from '../listeners/socket-handle.ts'
 
-/** Connections wait for a restarting worker, which has their sessions. Beyond these limits they are closed. */
+/** Limits on connections that wait for a restarting worker, which has their sessions. Any beyond them are closed. */
 const WAITING_MAX = 10_000
 const WAITING_MS_MAX = 15_000
 
