@@ -10,7 +10,7 @@ export const secretFile = z
   .string()
   .regex(/^[A-Za-z0-9_][A-Za-z0-9._-]{0,254}$/, 'expected the name of a file in node.secretsDir, not a path')
 
-/** Spread these into the type's `z.strictObject`. A type may override `filters`, or derive it with `.overwrite()`. */
+/** Keys to spread into every connector type's schema. A type may override `filters` or derive it with `.overwrite`. */
 export const commonKeys = {
   name: z
     .string()

@@ -20,7 +20,7 @@ export function dial(url: string, options: DialOptions): Promise<ByteStream> {
       : connectTcp({ host, port: Number(port || 1883) })
     socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`timed out after ${timeoutMs} ms`)))
     socket.once('error', (error: NodeJS.ErrnoException) => {
-      // An error for a host with several addresses has only a code.
+      // If the host has several addresses, the error has a code but no message.
       reject(error.message === '' ? new Error(error.code) : error)
     })
     socket.once(isTls ? 'secureConnect' : 'connect', () => {

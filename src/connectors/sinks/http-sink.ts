@@ -9,9 +9,9 @@ import { clientIdOf, propertiesOf } from './message-fields.ts'
 import { readTls } from './read-tls.ts'
 import type { HttpSink } from './sink-types.ts'
 
-/** With base64 and the other fields, a body stays below the common limit of 1 MiB. */
+/** These limits keep a body, with base64 and the other fields, below the common limit of 1 MiB. */
 const limits = { batchMessagesMax: 1000, batchBytesMax: 512 * 1024, batchesMax: 1, inflightMax: 1000 }
-/** Statuses that blame the request's content. */
+/** HTTP statuses that are caused by the request's content, so a retry would fail too. */
 const REJECTED: readonly number[] = [400, 413, 422]
 
 export async function open(sink: HttpSink, context: DriverContext): Promise<Destination> {

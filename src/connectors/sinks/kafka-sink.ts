@@ -6,9 +6,9 @@ import { clientIdOf, propertiesOf } from './message-fields.ts'
 import { readTls } from './read-tls.ts'
 import type { KafkaSink } from './sink-types.ts'
 
-/** With headers, a batch stays below Kafka's default `message.max.bytes`. */
+/** These limits keep a batch, with its headers, below Kafka's default `message.max.bytes`. */
 const limits = { batchMessagesMax: 2000, batchBytesMax: 640 * 1024, batchesMax: 1, inflightMax: 2000 }
-/** Errors that blame a record. */
+/** Kafka errors that are caused by a record, so a retry would fail too. */
 const REJECTED = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD']
 /** Retries within the producer keep their sequence numbers, so a leader change causes no duplicates. The sender retries after that. */
 const RETRIES = 3
@@ -104,7 +104,7 @@ function recordOf(message: ConnectorMessage, topic: string): MessageToProduce {
   return { topic, key: Buffer.from(message.topic), value: asBuffer(message.payload), headers, timestamp }
 }
 
-/** The client nests its errors by retry and by broker, and only the innermost ones say what happened. */
+/** Reports the innermost errors, which name the cause. The Kafka client nests its errors by retry and by broker. */
 function describe(error: unknown, topic: string): string {
   const text = [...new Set(causesOf(error))].join('; ')
   if (text.includes('Unknown topic')) return `Kafka has no topic ${topic}; create it`

@@ -10,7 +10,7 @@ export interface RecordedProperties {
   payloadFormatIndicator?: boolean
   contentType?: string
   responseTopic?: string
-  /** Base64. */
+  /** The Correlation Data, in base64. */
   correlationData?: string
   /** Pairs, because names may repeat and their order matters. */
   userProperties?: [name: string, value: string][]

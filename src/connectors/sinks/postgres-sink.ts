@@ -131,7 +131,7 @@ function isCausedByRow(error: unknown): boolean {
   return code === '54000' && routine !== 'GetNewTransactionId' && routine !== 'GetNewMultiXactId'
 }
 
-/** Leaves out the error's detail, which quotes the row. */
+/** Describes an error, without PostgreSQL's `detail` field, which quotes the row. */
 function describe(error: unknown): string {
   if (!(error instanceof pg.DatabaseError))
     return errorMessage(error) || (systemErrorCode(error) ?? 'cannot connect')

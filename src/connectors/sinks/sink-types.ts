@@ -11,7 +11,7 @@ import { commonKeys, defineConnectorType, secretFile } from '../common-keys.ts'
 const caFile = secretFile.optional().describe('CA certificates to trust (default: those of Node.js)')
 const passwordFile = secretFile.optional().describe('file with the password')
 
-/** Its presence, even as `tls: {}`, turns TLS on. */
+/** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */
 const tls = z
   .strictObject({
     caFile,
@@ -126,7 +126,7 @@ function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
   }
 }
 
-/** The Kafka client needs a later Node.js than the broker does. */
+/** Throws if this Node.js version is too old for the Kafka client, which needs a later one than the broker does. */
 export function checkKafkaRuntime(version: string): void {
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 22)) return
