@@ -67,7 +67,7 @@ export class OtlpSpanExporter implements SpanExporter {
   }
 }
 
-/** The spans are already finished and have their ids, so they bypass the SDK's tracer. */
+/** Converts a span for the SDK's processor. It is already finished and has its ids, so it bypasses the SDK's tracer. */
 function readableSpan(span: FinishedSpan, resource: Resource): ReadableSpan {
   const { traceId, parentSpanId, name, startMs, endMs } = span
   const contextOf = (spanId: string): SpanContext => ({ traceId, spanId, traceFlags: TraceFlags.SAMPLED })

@@ -15,7 +15,7 @@ export interface StatsSeries {
   readonly propagationMs: (number | null)[]
 }
 
-/** The process during the last interval. */
+/** The process's resource use during the last interval. */
 export interface ProcessStats {
   /** CPU use, where 100 is one full core. */
   readonly cpuPercent: number
