@@ -18,7 +18,7 @@ export class SystemClock implements Clock {
     return Date.now()
   }
 
-  /** Linux only: there, uptime includes time in suspend. On other systems uptime may follow the wall clock. */
+  /** Derived from uptime, which on Linux includes time in suspend. 0 elsewhere, as uptime may follow the wall clock. */
   suspendedMs(): number {
     if (process.platform !== 'linux') return 0
     for (;;) {
