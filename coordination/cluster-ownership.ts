@@ -104,8 +104,8 @@ export class ClusterOwnership {
   }
 
   /**
-   * Asks `nodeId` to claim the session and its state although the client is not connected there. Returns false if it
-   * did not. A session that another node already owns is surrendered instead: offering it would disconnect the client.
+   * Asks `nodeId` to claim the session although its client is not connected there. Returns false if it stays here. A
+   * session that another node already owns is surrendered instead: an offer would disconnect its client.
    */
   async offer(clientId: ClientId, nodeId: NodeId): Promise<boolean> {
     const expirySeconds = this.#held.expiryOf(clientId)
@@ -129,8 +129,8 @@ export class ClusterOwnership {
   }
 
   /**
-   * Of the sessions that were staged when an earlier incarnation ended, returns the tokens of those whose record it
-   * swapped, which this node owns. The caller discards the rest. Rejects with COORDINATION_UNAVAILABLE.
+   * Checks the sessions that were staged when an earlier incarnation ended. Returns the token of each one whose claim
+   * had succeeded; the caller discards the rest. Rejects with COORDINATION_UNAVAILABLE.
    */
   async verifyStaged(sessions: readonly StagedSession[]): Promise<ReadonlyMap<ClientId, FencingToken>> {
     const tokens = new Map<ClientId, FencingToken>()

@@ -42,9 +42,9 @@ import { ObservedStore } from './store/observed-store.ts'
 import { isPresent, withRetries } from './store/store-calls.ts'
 import { SessionChannel } from './transfer/session-channel.ts'
 
-/** Notified between `join` and `leave`. */
+/** Receives cluster events between `join` and `leave`. */
 export interface CoordinatorListener {
-  /** Live members, including this node, sorted by node id. */
+  /** Called with the live members, including this node, sorted by node id. */
   onMembersChanged?(members: readonly Member[]): void
   /** Called when `absentNodes` or `knownNodes.retired` has changed. */
   onKnownNodesChanged?(): void
@@ -220,7 +220,7 @@ export class Coordinator implements SessionOwnership {
     this.promises.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#store, this.#registration.key)
-    // Starts after membership: a known node that joins between the two reads counts as absent until the next event.
+    // Start after membership: a node that joins between the two reads then counts as absent until the next event.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.copies.records.start()
@@ -397,7 +397,7 @@ export class Coordinator implements SessionOwnership {
     await this.#ports.store.transact({ compare: isOurs, success: [operation], failure: [] })
   }
 
-  /** `over`: the node is retired (drained or forgotten). `goes-on`: a member holds its replica and will fail over. */
+  /** Status of a node that is down. `over`: it was drained or forgotten. `goes-on`: it will fail over to a replica. */
   #failureStatusOf(nodeId: NodeId): 'over' | 'goes-on' | undefined {
     if (this.knownNodes.retired.has(nodeId)) return 'over'
     return this.hasReplicaOnMember(nodeId) ? 'goes-on' : undefined

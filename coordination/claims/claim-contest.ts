@@ -124,7 +124,7 @@ export class ClaimContest {
     return this.#awaited
   }
 
-  /** Never rejects. */
+  /** Retries until the session is claimed or the claim is refused. Never rejects. */
   async run(): Promise<ClaimAnswer> {
     for (;;) {
       if (this.#isOfferObsolete()) return { status: 'refused', reason: 'contended' }
@@ -192,8 +192,8 @@ export class ClaimContest {
   }
 
   /**
-   * An earlier incarnation of this node on another data directory may still be serving under peer leases. Once
-   * `mayTakeFrom` is true it is fenced permanently, because it cannot register alongside this one.
+   * Claims a record that names this node. An earlier incarnation on another data directory may still be serving under
+   * peer leases; once `mayTakeFrom` is true it is fenced permanently, as it cannot register alongside this one.
    */
   #takeOwn({ node, incarnation }: StoredOwnership): Promise<ClaimAnswer | ClaimRefusal> {
     const isSelf = incarnation === this.#context.self().incarnation
@@ -283,8 +283,7 @@ export class ClaimContest {
     if (outcome.outcome === 'unknown') this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
     const revision = outcome.outcome === 'done' ? outcome.result.revision : await this.#readBack(nonce)
     if (revision === undefined) return 'unavailable'
-    // The lease was lost since the write, so another node may have taken the session. Claim again, keeping any migrated
-    // state.
+    // The lease was lost since the write, so another node may own the session. Claim again, keeping migrated state.
     if (this.#context.generation() !== startedIn) {
       this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
       return this.#rereadAndRefuse('contended')

@@ -49,8 +49,8 @@ export class ClaimPolicy {
   }
 
   /**
-   * `nothing-held`: no state remains. `give-up`: the state may be abandoned, and is lost. `refuse`: the client must
-   * retry later. `isAwaited` is true if a failover for the owner is pending.
+   * Decides about a dead owner's session state. `nothing-held`: none remains. `give-up`: it may be abandoned, and is
+   * lost. `refuse`: the client must retry later. `isAwaited` is true if a failover for the owner is pending.
    */
   judge(
     owner: StoredOwnership,
@@ -68,8 +68,8 @@ export class ClaimPolicy {
   }
 
   /**
-   * Time since the death as observed here, or else as recorded. The record uses wall clocks and may be of an earlier
-   * outage, so it counts only towards the grace period: a wrong local clock must not expire sessions.
+   * Time since the death as observed here, or else by its death record. That record uses wall clocks and may be from an
+   * earlier outage, so it counts only towards the grace period: a wrong local clock must not expire sessions.
    */
   #deadForMs(key: string, note: StoredDeath | undefined): number {
     const nowMs = this.#clock.now()

@@ -90,7 +90,7 @@ export class ClaimRewrites {
     if (change !== undefined) change.expiry = seconds
   }
 
-  /** Resolves to true once the interval is stored, or to false if it could not be. */
+  /** Resolves to true once the expiry interval is stored, or to false if it could not be. */
   putExpiry(clientId: ClientId, owned: OwnedRecord, seconds: number): Promise<boolean> {
     const change = this.#changeOf(clientId, owned)
     if (change === undefined) return Promise.resolve(false)

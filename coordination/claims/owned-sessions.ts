@@ -36,7 +36,7 @@ export class OwnedSessions {
     return this.#records.get(clientId)
   }
 
-  /** Returns undefined unless the session is owned under `token`. */
+  /** Returns the session's cached record if this node owns it under `token`. */
   under(clientId: ClientId, token: FencingToken): OwnedRecord | undefined {
     const record = this.#records.get(clientId)
     return record !== undefined && compareTokens(record.token, token) === 0 ? record : undefined

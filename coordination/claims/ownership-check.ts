@@ -75,7 +75,7 @@ export class OwnershipCheck {
     if (epoch.claimed === current) {
       this.#publishedWills = await claims.findPublishedWills()
       const taken = await findTaken(store, keys, { nodeId, incarnation }, owned.list())
-      // Takeovers of sessions this incarnation has not claimed are marked under the earlier owner, if at all.
+      // `findTaken` misses sessions that this incarnation has not claimed: any `lost/` key names an earlier one.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
       // Sessions that migrated meanwhile stay until their migration tail is complete.
       const left = claims.unclaimed().map(({ clientId }) => clientId)
@@ -103,7 +103,7 @@ export class OwnershipCheck {
     this.#publishedWills = []
   }
 
-  /** A `reconnect` record written by an earlier incarnation on this disk refers to the stored state, so it is kept. */
+  /** Returns the superseded sessions. One that an earlier incarnation on this disk claimed again takes that token. */
   async #readBack(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
     const { registration } = this.#components
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>

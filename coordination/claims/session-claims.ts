@@ -237,7 +237,7 @@ export class SessionClaims {
     this.#addRelease(clientId, this.#releaseOf(clientId, token, owned))
   }
 
-  /** True if a write of a refused claim may still be applied. */
+  /** True if a refused claim for this client id left a write of unknown outcome, which may still be applied. */
   isUnsettled(clientId: ClientId): boolean {
     return this.#unsettled.has(clientId)
   }
@@ -367,8 +367,8 @@ export class SessionClaims {
   }
 
   /**
-   * Writes in the background unless the record has expiry 0: another node could take such a session from a dead owner
-   * immediately, although the client was told that it persists.
+   * Stores a new expiry interval. The write is awaited only if the record has expiry 0: another node could take such a
+   * session from a dead owner immediately, although the client was told that it persists.
    */
   async #changeExpiry(clientId: ClientId, owned: OwnedRecord, seconds: number): Promise<boolean> {
     if (seconds === this.#rewrites.expiryOf(clientId, owned)) return true

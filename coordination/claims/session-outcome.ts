@@ -107,7 +107,7 @@ export class SessionOutcomes {
   }
 }
 
-/** A record that names this node is `unknown`: a claim of its own is in progress and will decide the outcome. */
+/** Derives the outcome from a record. One that names this node gives `unknown`: a local claim will decide. */
 function outcomeOf(record: StoredOwnership | undefined, nodeId: NodeId): MigrationOutcome {
   if (record === undefined) return { outcome: 'ended' }
   return record.node === nodeId ? { outcome: 'unknown' } : { outcome: 'moved', to: record.node }

@@ -36,7 +36,6 @@ export class CommitQueue {
     this.#settleFirst(count, undefined)
   }
 
-  /** Fails every waiting caller. */
   fail(failure: CommitFailure): void {
     this.#settleFirst(this.#waiting.length, failure)
   }

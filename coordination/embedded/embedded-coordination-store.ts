@@ -210,7 +210,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     }
   }
 
-  /** A watch has no deadline: its initial state waits as long as the commit takes. */
+  /** Starts the watch once its initial state is committed. A commit timeout is retried, as a watch has no deadline. */
   #startWhenCommitted(watch: { start(): void }): void {
     this.#whenCommitted(failure => {
       if (failure === undefined) watch.start()

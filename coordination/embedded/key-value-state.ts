@@ -175,7 +175,7 @@ export class KeyValueState {
     return undefined
   }
 
-  /** Collects nested results in `transactions`, because their revision is known only when the outermost one ends. */
+  /** Runs the plan. Nested results are collected in `transactions`, because their revision is known only at the end. */
   #execute(
     plan: Plan,
     events: StateEvent[],

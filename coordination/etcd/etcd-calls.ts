@@ -89,7 +89,7 @@ export class EtcdCalls {
     })
   }
 
-  /** Tries one endpoint after another while the fault's kind is no worse than `repeatable`. Never rejects. */
+  /** Tries the endpoints in turn. Resends after an unknown outcome only if `repeatable` says so. Never rejects. */
   async #attempt<T>(call: Call<T>, repeatable: 'notSent' | 'unknown'): Promise<Answer<T>> {
     const endMs = this.#clock.now() + this.#timeoutMs
     const attemptMs = repeatable === 'unknown' ? this.#attemptMs : this.#timeoutMs

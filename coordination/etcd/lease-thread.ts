@@ -25,7 +25,7 @@ interface LeaseThreadContext {
   target(): EtcdTarget | undefined
 }
 
-/** Field of a LeaseKeepAliveResponse. It is absent if the lease has expired. */
+/** Protobuf field number of the TTL in a LeaseKeepAliveResponse. The field is absent if the lease has expired. */
 const TTL_FIELD = 3
 
 /** A `LeaseStandby` in a worker thread. The thread starts with the first `cover`, and connects to etcd only when a renewal is due. */
@@ -90,7 +90,7 @@ export class LeaseThread implements LeaseStandby {
   }
 
   #take({ leaseId, sentMs, sentWallMs, response }: Report): void {
-    // Reading the node's clock first errs towards an earlier time.
+    // Convert to the node's clock. Reading that clock first makes any error shorten the lease, which is safe.
     const ownSentMs = this.#context.clock.now() - sharedNow() + sentMs
     if (isAlive(Buffer.from(response))) this.#listener({ leaseId, sentMs: ownSentMs, sentWallMs })
   }

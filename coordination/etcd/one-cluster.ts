@@ -44,7 +44,7 @@ export class OneCluster {
     return this.#endpoints.all.length === 1 || this.#admitted.has(endpoint)
   }
 
-  /** Await before every call. Rejects like a call, and if `endpoint` belongs to another cluster. */
+  /** Verifies `endpoint`; await it before every call. Rejects if the endpoint fails or belongs to another cluster. */
   async admit(endpoint: EtcdEndpoint, deadline: number): Promise<void> {
     if (this.isAdmitted(endpoint)) return
     const wasMember = this.#reportedIds.get(endpoint) === this.#clusterId

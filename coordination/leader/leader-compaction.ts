@@ -69,7 +69,7 @@ export class LeaderCompaction {
     await this.#compact(term, last.revision)
   }
 
-  /** The next compaction makes up for a failure. A refusal that needs operator action is logged only once. */
+  /** Compacts up to `revision`. A failure waits for the next interval; a persistent refusal is logged only once. */
   async #compact(term: LeaderTerm, revision: number): Promise<void> {
     try {
       await this.#context.store.compact(revision)

@@ -49,7 +49,7 @@ interface DeathsContext {
   readonly logger: Logger
   readonly keys: CoordinationKeys
   readonly signs: Liveness
-  /** Longest time for which a node may still return while its failover has not begun. */
+  /** Longest time after a death for which wills and sessions wait for a pending failover. Default: 0. */
   readonly failoverGraceMs?: number
 }
 

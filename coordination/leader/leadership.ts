@@ -35,7 +35,7 @@ export interface Term {
   readonly leader: NodeId
   /** Increases with every change of leader. */
   readonly term: number
-  /** Wall clock ms at which this node learned of it. */
+  /** Wall clock ms at which this node learned of the term. */
   readonly sinceMs: number
 }
 
@@ -195,7 +195,7 @@ export class Leadership {
     this.#scheduleRetry(() => this.#stepDown())
   }
 
-  /** Rejects only when the store was closed. */
+  /** Deletes the leader key if it still belongs to `term`. Rejects only when the store was closed. */
   async #deleteTerm(term: number): Promise<void> {
     const { store, keys } = this.#context
     await store.transact({

@@ -34,7 +34,7 @@ export class AwaitedOwners {
     return [...this.#claimed].filter(([, claimed]) => claimed < epoch).map(([nodeId]) => nodeId)
   }
 
-  /** Returns true if the state changed and must be persisted. */
+  /** Records the members' claimed epochs and forgets retired nodes. Returns true if the state must be persisted. */
   observe(members: readonly Claimant[], retired: ReadonlySet<NodeId>): boolean {
     let isNews = false
     for (const nodeId of retired) {

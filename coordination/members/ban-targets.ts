@@ -18,7 +18,7 @@ export function parseName(name: string): BanTarget | undefined {
   return KINDS.includes(by) ? { by: by as BanTarget['by'], value: name.slice(slash + 1) } : undefined
 }
 
-/** Returns all target names that match the client, except networks. */
+/** Returns the names of all ban targets that match the client, except CIDR ranges. */
 export function namesOf({ clientId, username, claimedUsername, remote }: BanCandidate): readonly string[] {
   const names = [`client/${clientId ?? ''}`, `address/${addressOf(remote)}`]
   for (const name of new Set([username, claimedUsername])) if (name !== undefined) names.push(`user/${name}`)

@@ -21,7 +21,7 @@ interface BansContext {
 
 export class Bans implements BanControl {
   readonly #context: BansContext
-  /** Keyed by the store key without its prefix. */
+  /** The cached bans by target name, such as `user/alice`. */
   readonly #bans = new Map<string, Ban>()
   /** Parsed CIDR ranges of the network bans, under the same keys. */
   readonly #networks = new Map<string, Network>()

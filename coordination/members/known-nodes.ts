@@ -1,5 +1,5 @@
 /**
- * Every node that has been in this cluster, and which of them are retired, so nothing is kept for them (PROTOCOL 7).
+ * Tracks every node that has been in this cluster, and which are retired and need nothing kept for them (PROTOCOL 7).
  *
  * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing or an
  * operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: a node is retired only while its

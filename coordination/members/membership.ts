@@ -134,7 +134,7 @@ export class Membership {
     if (this.#listener.holdsPeerLease(member.nodeId, member.incarnation)) this.#kept.set(key, member)
   }
 
-  /** Returns true if anything other than the member's load changed. */
+  /** Caches a member key. Returns true if anything other than the member's load changed. */
   #put({ key, value, createRevision, modRevision }: CoordinationEntry): boolean {
     const name = this.#keys.parseMember(key)
     const member = name && decodeMember(name.nodeId, name.incarnation, value)

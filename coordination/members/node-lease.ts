@@ -90,7 +90,7 @@ export class NodeLease {
     return this.#deadline.atMs
   }
 
-  /** Must be cheap: it is called before every acknowledgement. */
+  /** True while the lease may be relied on. Must be cheap: it is called before every acknowledgement. */
   isHeld(): boolean {
     if (this.#deadline.isAhead()) return true
     this.#standby?.poll()

@@ -51,7 +51,7 @@ interface PresenceContext {
 
 type Phase = 'outside' | 'active' | 'recovering' | 'failed' | 'left'
 
-/** Interval for checking whether peer leases are needed, which is once half of the lease has elapsed. */
+/** Interval for checking whether peer leases are needed. They are once half the store lease has passed unrenewed. */
 const PEER_LEASE_CHECK_MS = 250
 /** How long a joining node retries an unresponsive coordination store. */
 const JOIN_TIMEOUT_MS = 10_000
@@ -135,8 +135,8 @@ export class Presence {
   }
 
   /**
-   * `longestMs` is the longest lease an earlier incarnation may hold. Throws NODE_ID_TAKEN, COORDINATION_UNAVAILABLE,
-   * or COORDINATION_CLOSED if the node leaves meanwhile.
+   * Allocates an incarnation and registers it. `longestMs` is the longest lease an earlier incarnation may hold. Throws
+   * NODE_ID_TAKEN, COORDINATION_UNAVAILABLE, or COORDINATION_CLOSED if the node leaves meanwhile.
    */
   async join(description: MemberDescription, epoch: number, longestMs: number): Promise<void> {
     this.#registration.describe(description)
@@ -224,7 +224,7 @@ export class Presence {
   }
 
   /**
-   * True if the lease may be relied on. One obtained during recovery does not count until the lost sessions are known.
+   * True if the store lease or the peer leases are valid. A store lease from recovery counts only once recovery ends.
    */
   #isReliable(): boolean {
     if (this.#isSuspended && this.#phase === 'recovering') return false

@@ -33,9 +33,9 @@ interface Tombstone {
   readonly atRevision: number
 }
 
-/** Key suffix, not a valid queue name, of the cluster-wide counter of partition changes. */
+/** Key suffix of the cluster-wide counter of queue resizes. It is not a valid queue name. */
 const GROWTH = '#growth'
-/** Each publication carries the counter in two bytes. */
+/** Highest resize number: each forwarded publication carries it in two bytes. */
 const GROWTH_MAX = 65_535
 const decoder = new TextDecoder()
 /** Maximum former ids remembered per queue name. */
@@ -189,7 +189,7 @@ export class QueueRecords {
     }
   }
 
-  /** Records that an old partition has no work that precedes the new ones or, with `isOver`, will never get more. */
+  /** Records that a partition replaced by a resize is drained or, with `isOver`, will never receive more messages. */
   async closed({ part }: QueueDeclaration, isOver: boolean, counters?: QueueCounters): Promise<void> {
     if (part === undefined) return
     const found = await this.#read(part.of.name)

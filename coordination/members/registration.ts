@@ -52,7 +52,7 @@ interface LeaveWrite {
 
 /** Poll interval while waiting for the previous incarnation's lease to expire. */
 const POLL_MS = 250
-/** etcd expires leases some time after their TTL. */
+/** Extra wait beyond the lease TTL, because etcd expires leases somewhat late. */
 const EXPIRY_SLACK_MS = 3000
 
 export class Registration {
@@ -215,7 +215,7 @@ export class Registration {
     this.#isStopped = true
   }
 
-  /** Never rejects. Each write compares the last revision, so a delayed write of unknown outcome cannot undo it. */
+  /** Writes the description until it is current. Revision checks keep delayed writes from undoing it. Never rejects. */
   async #writeDescription(leaseId: () => string | undefined): Promise<void> {
     const { store, clock, random } = this.#context
     this.#isWriting = true

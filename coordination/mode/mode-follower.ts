@@ -2,9 +2,9 @@
  * Follows the cluster's subscription mode record (PROTOCOL 9): applies it to the feeds and acknowledges their progress
  * on the node's lease.
  *
- * The leader decides the next phase (`mode-driver.ts`). If there is no record it writes the configured mode or, after
- * the store was emptied, the mode it last followed. Invariant: it acknowledges an epoch only with the progress that the
- * feeds reported for that epoch's plan.
+ * The leader decides the next phase (`mode-driver.ts`). If there is no record, this node writes the configured mode or,
+ * after the store was emptied, the mode it last followed. Invariant: an epoch is acknowledged only with the progress
+ * that the feeds reported for that epoch's plan.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'

@@ -80,7 +80,7 @@ export class AbsentIncarnations {
     return this.#context.isProvenDead(witness) && isOver
   }
 
-  /** Tells the operator, once, if `life` is an earlier incarnation of this node that no witness has refused in time. */
+  /** Warns once if `life` is an earlier incarnation of this node and no witness has refused it peer leases in time. */
   #warnIfUnfenced(life: IncarnationRef, previous: Observation | undefined): void {
     const { clock, logger, peerLeaseMs } = this.#context
     const isOwn = life.nodeId === this.#context.self().nodeId

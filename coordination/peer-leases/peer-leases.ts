@@ -140,7 +140,7 @@ export class PeerLeases {
     return this.#witnessList.withdraw()
   }
 
-  /** Must be called on every membership change. */
+  /** Makes the other members this node's witnesses. Must be called on every membership change. */
   onMembersChanged(members: readonly Member[]): void {
     this.#witnessList.want(members.filter(({ nodeId }) => nodeId !== this.#context.nodeId))
   }

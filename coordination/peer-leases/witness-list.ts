@@ -2,8 +2,8 @@
  * Maintains this incarnation's witness list (`relies/<node>/<incarnation>`, a JSON list of incarnations).
  *
  * The list makes peer leases effective against nodes this one has never seen: before taking anything from an absent
- * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `relied` includes every
- * witness in any value that others can read, so until a write is confirmed it is the union of the old and new lists.
+ * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `onChanged` reports
+ * every witness that others can read, so until a write is confirmed it reports the union of the old and new lists.
  *
  * The key is deleted on leave, by the next incarnation on the same disk, or by the leader once another incarnation of
  * the node has registered. A node that never returns leaves one key of about 30 B per member.

@@ -21,9 +21,9 @@ export interface IncarnationRecord {
   readonly hasMoved?: boolean | undefined
 }
 
-/** Makes every incarnation of an epoch lower than those of the next, whatever the store's revisions. */
+/** Incarnation numbers per epoch, so that a later epoch gives higher incarnations whatever the store's revisions. */
 const REVISIONS_PER_EPOCH = 2 ** 40
-/** Keeps incarnations safe integers, and below `DEAD_LETTERS_FROM`. */
+/** Epochs beyond this no longer raise incarnations, which must stay safe integers below `DEAD_LETTERS_FROM`. */
 const EPOCH_STEPS_MAX = 8190
 
 /** Returns the incarnation whose key was written at that epoch and revision. */

@@ -111,7 +111,7 @@ export class CoordinationKeys {
     return `${this.sessions}${String(bucket).padStart(4, '0')}/`
   }
 
-  /** Marks a session as taken from a dead incarnation. Written in the transaction that takes it. */
+  /** Marks a session as taken from a dead incarnation, or expired by the leader. Written in the same transaction. */
   lost(nodeId: NodeId, incarnation: Incarnation, clientId: ClientId): string {
     return this.lostOf(nodeId, incarnation) + clientId
   }

@@ -40,7 +40,7 @@ export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>)
   }
 }
 
-/** True if the record is older than `title`, which means the coordination store was restored from a backup. */
+/** True if the record is older than `title`, the mark saved on this disk: the store was restored from a backup. */
 export function predatesTitle(
   { epoch, generation }: ReplicaRecord,
   title: PrimaryDiskMark | undefined,

@@ -33,8 +33,8 @@ const DUE = 32
 const LEFT_OUT = 64
 
 /**
- * `dueAtMs` is wall clock ms, set once the client has disconnected. A will longer than `bytesMax` (at most
- * WILL_BYTES_MAX) is encoded as a header only.
+ * Encodes a will for the coordination store; one longer than `bytesMax` (at most WILL_BYTES_MAX) becomes a header only.
+ * `dueAtMs` is wall clock ms, set once the client has disconnected.
  */
 export function encodeWill(
   record: WillRecord,

@@ -60,7 +60,7 @@ export class DiskAuthority {
     return this.#isCleared
   }
 
-  /** Throws NODE_ID_TAKEN while another node has promoted, or may promote, a replica of this node. */
+  /** Returns the replica record writes for a start. Throws NODE_ID_TAKEN while a replica is, or may be, promoted. */
   async begin(epoch: number): Promise<StartWrites> {
     const { store, random, keys, nodeId, disk, isRenamed } = this.#context
     const key = keys.copiesOf(nodeId)

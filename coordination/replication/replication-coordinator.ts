@@ -47,7 +47,7 @@ export class ReplicationCoordinator {
 
   constructor(context: ReplicationContext) {
     this.#context = context
-    // A directory that was moved to another place is the same disk.
+    // Drop the suffix that identifies the directory's location: a moved directory still counts as the same disk.
     this.#disk = context.dataDirId?.split('.')[0]
     this.records = new ReplicaRecordWatcher(context, this.#disk)
     this.title = new DiskAuthority({ ...context, disk: this.#disk })
@@ -58,7 +58,7 @@ export class ReplicationCoordinator {
     return withRetries(this.#context, READ_TIMEOUT_MS, () => this.title.isVoid())
   }
 
-  /** Call once registered. Returns undefined without a data directory. Rejects with COORDINATION_UNAVAILABLE. */
+  /** Opens this node's replica record, if it has a disk, once registered. Rejects with COORDINATION_UNAVAILABLE. */
   async openReplicaLedger(registration: Registration): Promise<ReplicaRecordWriter | undefined> {
     if (this.#disk === undefined) return undefined
     const registered = (): ReturnType<Registration['registered']> => registration.registered()

@@ -46,12 +46,12 @@ export class RestartNotice {
     this.#graceMs = graceMs
   }
 
-  /** Call just before leaving the cluster with sessions on disk. */
+  /** Writes the notice for a planned stop. Call just before leaving the cluster with sessions on disk. */
   async announceStop(nodeId: NodeId): Promise<void> {
     await this.#attempt(() => this.#put(nodeId, 0))
   }
 
-  /** Call as early as possible at startup. `progress` returns a number that changes while the node is loading. */
+  /** Writes the notice; call early at startup. It is renewed while the result of `progress` keeps changing. */
   async announceStart(nodeId: NodeId, dataDirId: string, progress: () => number): Promise<void> {
     const { store, keys, clock } = this.#context
     await this.#attempt(async () => {
@@ -78,14 +78,14 @@ export class RestartNotice {
     })
   }
 
-  /** Call when the node serves clients. */
+  /** Deletes the notice. Call once the node serves clients. */
   async withdraw(): Promise<void> {
     const leaseId = this.#written?.leaseId
     this.stopRenewing()
     if (leaseId !== undefined) await this.#attempt(() => this.#context.store.revokeLease(leaseId))
   }
 
-  /** Leaves the key to expire, so that the next start finds the count. */
+  /** Leaves the notice to expire, so that the next start finds its count of starts. */
   stopRenewing(): void {
     this.#written?.renewals.cancel()
     this.#written = undefined

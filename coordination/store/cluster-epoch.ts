@@ -32,7 +32,7 @@ interface ClusterEpochContext {
 }
 
 const SAVE_MS = 10_000
-/** Delay before warning about nodes that have not reclaimed. Running nodes have by then, even after a lease wait. */
+/** Delay before warning about nodes that have not reclaimed their sessions. Running nodes finish sooner. */
 const CLAIMED_AFTER_MS = 15_000
 
 export class ClusterEpoch {
@@ -60,7 +60,7 @@ export class ClusterEpoch {
     this.#context = context
   }
 
-  /** Sets the only listener for store replacement, which must call `settle` first. `reason` is for operators. */
+  /** Sets the only listener for store replacement. It must call `settle` before writing; `reason` is for logs. */
   onReplaced(listener: (reason: string) => void): void {
     this.#onReplaced = listener
   }
@@ -80,7 +80,7 @@ export class ClusterEpoch {
     return this.#claimed
   }
 
-  /** True after a store replacement, until this node has reclaimed and other owners have had `ms` to do so or suspend. */
+  /** True after a store replacement, until this node has reclaimed its sessions and others have had `ms` to do so. */
   isSettling(ms: number): boolean {
     const isBehind = this.#isAnnounced || this.#claimed < this.#current
     return isBehind || this.#context.clock.now() < this.#replacedMs + ms
@@ -109,7 +109,7 @@ export class ClusterEpoch {
     if (this.#current > 0) this.#save()
   }
 
-  /** The latest queue partition change under which this node, in any incarnation, has published. */
+  /** The latest queue resize number under which this node, in any incarnation, has published. */
   get growth(): number {
     return this.#growth
   }
@@ -206,7 +206,7 @@ export class ClusterEpoch {
     )
   }
 
-  /** Tells the listener that claims and registration are void; it settles the epoch and redoes them. */
+  /** Reports a replaced store to the listener, which settles the epoch, re-registers and reclaims the sessions. */
   #announce(reason: string): void {
     const { logger } = this.#context
     if (!this.#isAnnounced)

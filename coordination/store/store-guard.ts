@@ -112,7 +112,7 @@ export class StoreGuard implements CoordinationStore {
     return this.#guarded('compact', () => this.#store.compact(revision))
   }
 
-  /** A single etcd member answers this locally, which says nothing about the cluster, so the breaker ignores it. */
+  /** Bypasses the breaker: a single etcd member answers locally, which says nothing about the cluster. */
   async status(): Promise<CoordinationStoreStatus> {
     try {
       return await this.#measured('status', () => this.#store.status())

@@ -56,7 +56,7 @@ export class SessionChannel {
     return this.#flooded
   }
 
-  /** One handler per type, registered before the first frame can arrive. */
+  /** Registers the only handler for control frames of `type`. Call before the first frame can arrive. */
   onType(type: string, handler: SessionFrameHandler): void {
     if (this.#frameHandlers.has(type)) throw new Error(`session frames of type ${type} have two handlers`)
     this.#frameHandlers.set(type, handler)

@@ -45,7 +45,7 @@ interface Migration {
 
 /** Freeze timeout. Freezing waits until members, which may be unreachable, have accepted the client's publications. */
 const FREEZE_MS = 3000
-/** Wait for `moved` after the last frame. Longer than a claim contest, though the rewrite fails a late swap anyway. */
+/** How long to wait for `moved` after the last frame: longer than a claim contest. A later swap fails safely. */
 const OUTCOME_MS = 4000
 const RETRY_MS = 1000
 /** Frames sent per event loop turn. */
@@ -161,7 +161,7 @@ export class TransferOwner {
     this.#answer(to, id, 'consent')
   }
 
-  /** If the answer cannot be sent, the claimant retries. */
+  /** Answers a session request. If the answer cannot be sent, the claimant retries. */
   #answer(nodeId: NodeId, id: number, answer: 'consent' | 'retry'): void {
     this.#channel.send(nodeId, { type: 'answer', id, answer })
   }

@@ -74,7 +74,7 @@ export class TransferTail implements WaitingTail {
   #owingSent: readonly NodeId[] | undefined
   #owingConfirmed: readonly NodeId[] | undefined
   #isUnsharedKept = false
-  /** True once the record has confirmed `#to` as the owner, so that its `gone` answer is final. */
+  /** True once the session record has confirmed `#to` as the owner, so that a `gone` answer from it is final. */
   #isOwnerKnown = false
   #timer: Timer | undefined
   /** True while no frame is in flight. */
@@ -91,7 +91,7 @@ export class TransferTail implements WaitingTail {
     this.#subject = subject
     this.#position = subject.position
     this.#to = to
-    this.#isPolling = ports.routedSenders.has(to) // it will send `routed` unprompted
+    this.#isPolling = ports.routedSenders.has(to) // do not ask yet: the new owner will send `routed` unprompted
   }
 
   /** Sends pending messages, or polls the new owner's progress. If `waitsForTurn`, a long tail waits for its turn. */

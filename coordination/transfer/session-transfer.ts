@@ -150,7 +150,7 @@ export class SessionTransfer {
     return this.#owner.consentClean(clientId, token, to)
   }
 
-  /** Implements `SessionOwnership.offer`. */
+  /** Asks `nodeId` to claim the session. Resolves to false if it does not, is unreachable or times out. */
   offer(clientId: ClientId, nodeId: NodeId, expiryIntervalSeconds: number): Promise<boolean> {
     const id = ++this.#lastOffer
     if (!this.#context.channel.send(nodeId, { type: 'offer', id, clientId, expiryIntervalSeconds })) {
