@@ -16,7 +16,7 @@ const TARGET_ERROR_RATE = 1 / 1400
 /** A Bloom filter is shrunk when it is this many times too large. */
 const SHRINK_FACTOR = 8
 
-/** Large enough to make rounding negligible. */
+/** Filter count at which the sizing formula is evaluated; large enough to make its rounding negligible. */
 const SAMPLE_COUNT = 5_000_000
 const POSITIONS_PER_FILTER = optimalFilterSize(SAMPLE_COUNT, TARGET_ERROR_RATE) / SAMPLE_COUNT
 

@@ -28,8 +28,8 @@ export const CHURN_CHANGES_PER_SECOND = 300
  */
 const COUNTED_CHANGES_MAX = 200
 /**
- * Under churn, the batch interval grows by 1 ms for this many changes per second, up to a limit per peer and an overall one.
- * The first value is too high for one client that waits for each SUBACK to lengthen the interval.
+ * Under churn, the batch interval grows by 1 ms for this many changes per second, up to a limit per peer and an overall
+ * one. `quietCluster` is high enough that a single client waiting for each SUBACK does not lengthen it.
  */
 const CHURN_RATE_PER_MS = { quietCluster: 20, busyCluster: 5 }
 const CHURN_MS_PER_PEER = 5

@@ -73,9 +73,9 @@ interface PatternRecords<R> {
 interface Snapshot {
   readonly writes: (readonly InterestRecordChange[])[]
   readonly written: Written
-  /** Names of the records that it writes, except the base. */
+  /** Names of the records that the snapshot writes, except the base. */
   readonly names: readonly string[]
-  /** Log values that it deletes. */
+  /** Log values that the snapshot covers and therefore deletes. */
   readonly superseded: ReadonlySet<Logged>
 }
 

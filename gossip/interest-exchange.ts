@@ -325,7 +325,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#changed()
   }
 
-  /** `from` is the signer, not the relay. It may announce only its own interest, and is charged for the rate limit. */
+  /** Handles gossip signed, not merely relayed, by `from`. A signer may announce only its own interest. */
   #onGossip(message: Uint8Array, from: string): void {
     const member = this.#byPeerId.get(from)
     if (member === undefined) {

@@ -231,7 +231,7 @@ export class LocalInterest {
 
   #beginChange(): boolean {
     if (!this.#isLoaded || this.#isStopped) return false
-    if (this.#self === undefined) return true // `start` applies it
+    if (this.#self === undefined) return true // not started yet: `start` applies the change
     const { clock } = this.#components
     if (!this.hasPending) this.#firstPendingMs = clock.now()
     if (!this.#isFlushAwaited) {

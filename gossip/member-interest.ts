@@ -18,7 +18,7 @@ export class MemberInterest {
   readonly deltas: RateLimit
   readonly frames: RateLimit
   readonly pulls: RateLimit
-  /** This node's registration when the member's latest digest arrived. */
+  /** This node's `registration` value when the member's latest digest arrived; see `InterestExchangeComponents`. */
   heardInRegistration: number | undefined
   #isLinkUp = false
   /** This node's sequence when the link came up. Acknowledging it counts as confirmation. */

@@ -43,7 +43,7 @@ export interface OfflineInterestComponents {
   readonly registration: () => number | undefined
 }
 
-/** An incarnation that this node saw leave, and this node's registration when it last heard from it. */
+/** An incarnation that this node saw leave, and this node's `registration` value when its last digest arrived. */
 interface Departure {
   readonly incarnation: Incarnation
   readonly registration: number

@@ -9,7 +9,7 @@ import type { Pattern } from './pattern-codec.ts'
 export const INTEREST_WIRE_VERSION = 2
 
 const DELTA_TYPE = 1
-/** Marks a removal in the first byte of an exact change. The lower seven bits say which positions fell to zero. */
+/** Marks a removal in the first byte of an exact change. The lower seven bits say which counters fell to zero. */
 const REMOVAL = 0x80
 export const EXACT_CHANGE_BYTES = 9
 
