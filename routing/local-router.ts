@@ -45,12 +45,12 @@ type RouterJournal = Pick<SessionJournal, 'appended' | 'atomically'>
 
 export class LocalRouter {
   readonly stats: LocalRouterStats = { duplicateIds: 0 }
-  /** Indicates whether the current publication is traced. */
+  /** Tells routing whether to trace or sample, and holds the publication being traced. */
   readonly point = new TracePoint()
   /** Group members whose sessions are migrating to another node. */
   readonly #leaving = new Set<LocalSubscription & SharedTarget>()
   readonly #index: Pick<LocalIndex, 'match' | 'matchShared'>
-  /** A delivery's appends must be committed before the publication is acknowledged. */
+  /** The session journal. What a delivery appends must be committed before the publication is acknowledged. */
   readonly journal: RouterJournal
   readonly #tickets: SharedTickets
   readonly #seenJournal: SeenJournal

@@ -44,10 +44,7 @@ const nothingGiven: readonly SharedDispatch[] = []
 
 export class MeshRouter implements PublishRouter {
   readonly stats: RoutedCounts = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
-  /**
-   * The latest queue partition change known to this node, which is stamped on publications as `growth`. It only
-   * increases.
-   */
+  /** The latest queue resize number known to this node, which is stamped on publications. It only increases. */
   growth = 0
   readonly #local: LocalRouter
   readonly #remote: RouterRemote
@@ -164,7 +161,7 @@ export class MeshRouter implements PublishRouter {
     if (publication.qos > 0) this.#publishToUnknown(publication, here, there, acceptance, given)
   }
 
-  /** A retained message goes to all members, because each stores it for future subscribers. */
+  /** Returns `interested` plus all members: every node stores a retained message for later subscribers. */
   #everyNode(interested: readonly NodeId[]): readonly NodeId[] {
     const { members } = this.#forwarder
     return interested.length === 0 ? members : [...new Set([...interested, ...members])]
@@ -250,7 +247,7 @@ export class MeshRouter implements PublishRouter {
     const known = wasRefused
       ? this.#shared.chooseAfterRefusal(group, publication, nodeId, target.among ?? eligibility.any, isLast)
       : this.#shared.choose(group, publication, undefined, isLast)
-    // Otherwise only some of the node's members were asked, or it became unreachable before it could respond.
+    // True if the node has no member at all, rather than none in the requested class or no chance to respond.
     const hasNone = wasRefused && (target.among ?? eligibility.any) === eligibility.any
     const unknown = this.#unknownBut(nodeId) ?? (hasNone ? undefined : this.#unknownBut(undefined))
     const chosen = mayTry ? (known ?? unknown) : undefined
@@ -312,7 +309,7 @@ export class MeshRouter implements PublishRouter {
     acceptance: Acceptance | undefined,
   ): void {
     const known = this.#shared.choose(group, publication)
-    // Nodes with known members may have just refused, while another node's interest is still unknown.
+    // Also consider nodes with unknown interest: those with known members may have just refused.
     const unknown =
       publication.qos === 0
         ? undefined
@@ -353,7 +350,7 @@ export class MeshRouter implements PublishRouter {
     if (storeSequence !== undefined) this.#noteGiven(publication, target, nodeId, isReceived && isStored)
   }
 
-  /** `isKept`: the publisher's receipt is being persisted, so it may retransmit to this node's next incarnation. */
+  /** Logs a QoS 2 dispatch. `isKept` persists it, as the publisher may retransmit after this node restarts. */
   #noteGiven({ id, qos }: Publication, target: SharedTarget, nodeId: NodeId, isKept: boolean): void {
     if (qos === 2 && id !== undefined && !isReserved(id)) this.#local.given.note(id, target, nodeId, isKept)
   }
@@ -414,7 +411,7 @@ function setGrowth(publication: { growth?: number | undefined }, growth: number)
   publication.growth ??= growth
 }
 
-/** Mutates the publication, which is not shared yet, to avoid a copy per message. */
+/** Sets the id in place, to avoid a copy per message. The publication is not shared yet. */
 function identify(publication: { id?: MessageId | undefined }, id: MessageId | undefined): void {
   publication.id = id
 }

@@ -33,7 +33,7 @@ export class QueueOffers {
     this.#forwarder = forwarder
   }
 
-  /** The publication must have an id. A migrating queue may be on two nodes, and both receive it. */
+  /** Offers a publication, which must have an id, to its queue. A migrating queue receives it on both nodes. */
   offer(publication: Publication, acceptance: Acceptance): void {
     const storeSequence = this.#local.offerToQueue(publication, undefined)
     if (storeSequence === undefined) {

@@ -13,7 +13,7 @@ import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import { encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 
-/** Interval between FLUSH broadcasts, per peer. When thousands of sessions migrate, every migration tail requests one. */
+/** Each peer adds this to the interval between FLUSH broadcasts, since thousands of migration tails may request one. */
 export const FLUSH_MS_PER_PEER = 4
 
 interface Wait {

@@ -50,7 +50,7 @@ export class ForwardPeer {
     this.#onRoom = onRoom
   }
 
-  /** Call it after every change that may have filled the queue or freed space. */
+  /** Refreshes `isFull`. Call after every change that may have filled the queue or freed space. */
   updateFull(): void {
     const { isFull } = this.queue
     if (isFull === this.isFull) return
@@ -58,7 +58,7 @@ export class ForwardPeer {
     if (!isFull) this.#onRoom()
   }
 
-  /** Marks the node as a member. A new incarnation is sent what the old one did not accept. Returns false if it already was one. */
+  /** Marks the node as a member; false if it was one. A new incarnation is sent what the old one did not accept. */
   joined(incarnation: Incarnation): boolean {
     if (this.incarnation !== incarnation) {
       this.incarnation = incarnation

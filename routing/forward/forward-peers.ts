@@ -138,7 +138,7 @@ export class ForwardPeers {
     for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)
   }
 
-  /** Outboxes stay on disk for the next incarnation. */
+  /** Stops the lag timers and outbox reads. Outboxes stay on disk for the next incarnation. */
   stop(): void {
     for (const peer of this.#byId.values()) {
       peer.cancelWatch()

@@ -308,7 +308,7 @@ class RemotePublisher implements HeldPublisher {
     if (--this.#count === 0) this.#send(frameKind.go)
   }
 
-  /** A failed send is harmless: the other node limits how long a publisher is held. */
+  /** Sends HOLD or GO. A failed send is harmless: the other node limits how long a publisher is held. */
   #send(kind: typeof frameKind.hold | typeof frameKind.go): void {
     this.#transport.send(this.#nodeId, 'forward', encodePosition(kind, this.#sequence))
   }

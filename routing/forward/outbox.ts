@@ -124,7 +124,7 @@ export class Outbox {
     }
   }
 
-  /** Removes everything. */
+  /** Deletes all records of this outbox from the journal. */
   discard(): void {
     if (this.count === 0) return
     for (const position of this.#kept) this.#journal.delete(this.#nodeId, position)

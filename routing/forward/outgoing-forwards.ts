@@ -21,7 +21,7 @@ export interface OutgoingForward {
   gate: Acceptance | undefined
   /** Position in the outbox; 0 if the entry is only in memory. */
   position: number
-  /** True if it was passed to the transport on this or an earlier link. */
+  /** True if the frame was passed to the transport on this or an earlier link. */
   isSent: boolean
   /** True if the peer sent REFUSE. Its ACCEPT still follows. */
   isRefused: boolean

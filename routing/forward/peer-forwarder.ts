@@ -331,7 +331,7 @@ export class PeerForwarder implements Forwarder {
     if (queue.isDurable) queue.refill(peer.onRefilled)
   }
 
-  /** A QoS 2 publication is held until its receipt is on disk. Otherwise a retransmission after a crash would get a new id. */
+  /** False for a QoS 2 publication until its receipt is on disk: after a crash, a retransmission would get a new id. */
   #maySend(peer: ForwardPeer, entry: OutgoingForward): boolean {
     peer.isHeldBack = (entry.gate?.sendAfter ?? 0) > this.#components.journal.committed
     if (!peer.isHeldBack) entry.gate = undefined
@@ -375,7 +375,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
-    // Even before the sender is known as a member: its later publications depend on this frame.
+    // Accept PUBLISHER even before the sender is known as a member: its later publications depend on this frame.
     if (frame[0] === frameKind.publisher && this.publishers.take(from.nodeId, frame)) return
     const peer = this.#byId.get(from.nodeId)
     if (peer === undefined || peer.incarnation !== from.incarnation || this.#isStopped) return
@@ -432,7 +432,7 @@ export class PeerForwarder implements Forwarder {
     return true
   }
 
-  /** Passes a message to another node. Its acceptance then waits for that node. */
+  /** Passes an undelivered message to the listener for redispatch. Its acceptance then waits for the new node. */
   #redispatch(
     nodeId: NodeId,
     { frame, expiresAtMs, acceptance, attempt }: Undelivered,

@@ -14,7 +14,7 @@ export class PublisherNames {
   readonly #sent = new Map<NodeId, ClientId>()
   readonly #received = new Map<NodeId, ClientId>()
   #isEnabled = false
-  /** Until then, no link has a client id to clear, and `announce` needs no lookup. */
+  /** True once sending was ever enabled. Until then no link has a client id to clear, so `announce` does nothing. */
   #wasEnabled = false
 
   constructor(transport: PeerTransport) {
@@ -32,7 +32,7 @@ export class PublisherNames {
     })
   }
 
-  /** Client ids are sent only while something on other nodes needs them. */
+  /** Turns the sending of client ids on or off. They are sent only while a connector needs them. */
   setEnabled(isEnabled: boolean): void {
     this.#isEnabled = isEnabled
     this.#wasEnabled ||= isEnabled

@@ -37,7 +37,7 @@ export class SeenMessages {
     return numbers !== undefined && number <= Math.max(numbers.highest, numbers.highestRelayed)
   }
 
-  /** `isRelayed`: the id came from a node other than its origin, so it implies nothing about lower numbers. */
+  /** Remembers an id. `isRelayed`: it came from a node other than its origin, so says nothing about lower numbers. */
   add({ incarnation, number }: MessageId, isRelayed = false): void {
     if (this.#last === undefined || incarnation !== this.#lastIncarnation) this.#turnTo(incarnation)
     if (isRelayed) this.#last?.addRelayed(number)

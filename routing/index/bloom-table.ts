@@ -15,7 +15,7 @@ export function bloomTableBytes(bits: number, peers: number): number {
   return rowWordsFor(peers) * 4 * 2 ** (bits - 3)
 }
 
-/** Rounds up by at most a quarter, so that a growing table is not copied for every fourth peer. */
+/** Returns the words per row, rounded up by at most a quarter, so that a table is not copied for every fourth peer. */
 function rowWordsFor(columns: number): number {
   const words = Math.ceil(columns / 4)
   const step = Math.max(1, 2 ** (29 - Math.clz32(words)))
@@ -59,7 +59,7 @@ export class BloomTable<Owner> {
     while (owners.length > 0 && owners.at(-1) === undefined) owners.pop()
   }
 
-  /** `words` has one bit per position, lowest first. */
+  /** Writes one segment of a column. `words` has one bit per position, lowest first. */
   writeSegment(column: number, index: number, words: Uint32Array): void {
     const rows = this.#resized(index)
     const rowWords = rows.length / SEGMENT_ROWS
@@ -138,7 +138,7 @@ export class BloomTable<Owner> {
   }
 }
 
-/** The low ten bits of `offset` are a position within the block that begins at row `block`. */
+/** Returns the first word of the row that holds position `offset` (low ten bits) of the block at row `block`. */
 function rowStart(block: number, offset: number, rowWords: number): number {
   return (block | ((offset >>> 3) & (BLOCK_ROWS - 1))) * rowWords
 }

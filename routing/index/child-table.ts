@@ -73,7 +73,7 @@ export class ChildTable<N extends NamedNode> {
     this.#put(child.number, parent.number, hash)
   }
 
-  /** The child must be in the table. */
+  /** Removes a child, which must be in the table, and frees its number. */
   delete(parent: N, hash: number, child: N): void {
     const entries = this.#entries
     const mask = this.#mask

@@ -13,7 +13,7 @@ const BYTES_MAX = 65_535
 
 export const everyGroup: SharedTarget = { group: '', filter: '' }
 
-/** If the exclusions do not fit in a frame, nothing is excluded: a duplicate is better than a lost message. */
+/** Returns a target for all groups but `groups`. If they exceed a frame, none is excluded: duplicates beat loss. */
 export function everyGroupBut(groups: readonly SharedTarget[]): SharedTarget {
   if (groups.length === 0) return everyGroup
   const filter = groups.map(nameOf).join(BETWEEN)

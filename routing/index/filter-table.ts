@@ -16,7 +16,7 @@ export class FilterTable<V extends object> {
     return this.#exact.size + this.#wildcardFilters.size
   }
 
-  /** Returns a snapshot. */
+  /** Returns a snapshot of all filters. */
   filters(): readonly string[] {
     return [...this.#exact.keys(), ...this.#wildcardFilters]
   }

@@ -66,7 +66,7 @@ export class GroupMembers implements SharedGroup {
     return true
   }
 
-  /** Call it when the subscriber's client connects or disconnects. */
+  /** Updates the list of connected members. Call when the subscriber's client connects or disconnects. */
   refresh(subscriber: LocalDelivery): void {
     remove(this.#connected, subscriber)
     const member = this.#members[indexOf(this.#members, subscriber)]
@@ -207,7 +207,7 @@ function lowerBound(members: readonly LocalSubscription[], clientId: string): nu
   return at
 }
 
-/** Returns -1 if absent. Two sessions may share a client id while one of them is leaving. */
+/** Returns the subscriber's index, or -1. Two sessions may share a client id while one of them is leaving. */
 function indexOf(members: readonly LocalSubscription[], subscriber: LocalDelivery): number {
   const { clientId } = subscriber
   for (let at = upperBound(members, clientId) - 1; at >= 0; at--) {

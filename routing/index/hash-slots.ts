@@ -31,7 +31,7 @@ export class HashSlots {
     this.#put(hash, slot + 1)
   }
 
-  /** The entry must exist. */
+  /** Removes the entry for `hash` and `slot`. Throws if there is none. */
   delete(hash: number, slot: number): void {
     const entries = this.#entries
     const mask = this.#mask

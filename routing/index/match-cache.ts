@@ -1,7 +1,7 @@
 import { TopicHasher } from '../../src/core/interest-hash.ts'
 import { limits } from '../../src/core/limits.ts'
 
-/** Large enough that topics which would fit in the cache rarely collide. */
+/** Hash pairs in the table of topics seen once; enough that topics which would fit in the cache rarely collide. */
 const SEEN_PAIRS = 2 * limits.topicCacheEntriesMax
 
 /**

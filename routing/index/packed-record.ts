@@ -11,7 +11,7 @@ import type { QoS } from '../../src/core/qos.ts'
 const QOS = 3
 const NO_LOCAL = 4
 const RETAIN_AS_PUBLISHED = 8
-/** The subscription is found through the hash table, not through the index's filter table. */
+/** Flag: the subscription is found through the hash table, not through the index's filter table. */
 const HASHED = 16
 /** Keeps the flags character from being NUL. */
 const BASE = 64
@@ -66,7 +66,7 @@ export function hasHashed(record: string, filter: string): boolean {
   return hashedOptionsAt(record, filter) !== -1
 }
 
-/** The record must have a hashed entry for `filter`. */
+/** Decodes the record's hashed entry for `filter`, which must exist. */
 export function subscriptionIn(record: string, filter: string, subscriber: LocalDelivery): LocalSubscription {
   const at = hashedOptionsAt(record, filter)
   const end = record.indexOf('\0', at)
@@ -102,7 +102,7 @@ function hashedOptionsAt(record: string, filter: string): number {
   const prefixLength = record.indexOf('\0')
   if (prefixLength === -1 || !filter.startsWith(record.slice(0, prefixLength))) return -1
   const entry = `\0${filter.slice(prefixLength)}\0`
-  // An unhashed filter may equal the rest of a hashed one.
+  // Check the flag, because an unhashed filter may equal a hashed one without its prefix.
   for (let at = record.indexOf(entry); at !== -1; at = record.indexOf(entry, at + 1))
     if ((record.charCodeAt(at + entry.length + 1) & HASHED) !== 0) return at + entry.length
   return -1

@@ -263,7 +263,7 @@ export class HashedRemoteIndex implements RemoteIndex {
     return probes ?? NO_PROBES
   }
 
-  /** Unknown nodes are in `answer.others`, so whatever their Bloom filters hold has no effect. */
+  /** Sets `answer.nodes` to `answer.others`, which includes the unknown nodes, plus the Bloom filter matches. */
   #findExact(answer: Answer): void {
     answer.exactStamp = this.#stamps.exact
     const { others, probes } = answer
@@ -295,7 +295,7 @@ export class HashedRemoteIndex implements RemoteIndex {
   }
 }
 
-/** Results of zero or one node are shared arrays; a longer one belongs to the match in progress and is extended in place. */
+/** Adds a node to a match result. Results of zero or one node are shared arrays; longer ones grow in place. */
 function plus(nodes: readonly NodeId[], node: RemoteNode): readonly NodeId[] {
   if (nodes.length === 0) return node.alone
   const extended = nodes.length === 1 ? [...nodes] : (nodes as NodeId[])

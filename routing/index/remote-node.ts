@@ -86,7 +86,7 @@ export class RemoteNode implements RemoteNodeInterest {
     return this.#checksum
   }
 
-  /** While false, the node matches every topic. */
+  /** False while the node's interest is unknown here; it then matches every topic. */
   get isKnown(): boolean {
     return !this.#components.unknown.has(this)
   }

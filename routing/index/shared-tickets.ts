@@ -29,7 +29,7 @@ export class SharedTickets {
     return this.strategy === 'hash-topic' ? keyOf(topic) : undefined
   }
 
-  /** Attaches the publisher's key before forwarding, because the receiving node is not sent the client id. */
+  /** Attaches the publisher's key before forwarding, because the receiving node may not be sent the client id. */
   prepare(publication: { readonly publisher: string; publisherKey?: number | undefined }): void {
     if (this.strategy === 'sticky') publication.publisherKey ??= keyOf(publication.publisher)
   }

@@ -22,7 +22,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   readonly #topics: TopicTable
   /** Messages stored as objects, by topic number. */
   readonly #whole = new Map<number, Publication>()
-  /** The first of the metadata columns, which are indexed by topic number. */
+  /** Payload location flag and QoS. This and the following metadata columns are indexed by topic number. */
   #kinds = new Uint8Array(LENGTH_MIN)
   #payloadBytes = new Uint32Array(LENGTH_MIN)
   #times = new Float64Array(LENGTH_MIN)
@@ -164,12 +164,12 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return Buffer.byteLength(topic) + payloadBytes + (whole.properties?.length ?? 0)
   }
 
-  /** Returns the bytes that an entry takes on this node. A payload held only by other nodes counts as 0. */
+  /** Returns the payload bytes of a columnar entry; 0 if only other nodes hold the payload. */
   #heldBytes(node: number): number {
     return ((this.#kinds[node] as number) & IN_JOURNAL) === 0 ? 0 : (this.#payloadBytes[node] as number)
   }
 
-  /** The broker's own messages have no stamp and are not compared between nodes. */
+  /** True if anti-entropy compares the entry between nodes. The broker's own messages have no stamp and are exempt. */
   #isCompared(node: number): boolean {
     return this.#kinds[node] !== 0 || this.#whole.get(node)?.stamp !== undefined
   }

@@ -66,7 +66,7 @@ const FRAME_BYTES = 32 * 1024
 const READ_AHEAD = 256
 /** A pass without progress for this long is abandoned, and the next digest starts another. */
 const PASS_TIMEOUT_MS = 10_000
-/** A clock complaint expires after this many digest intervals. */
+/** A peer's report that this node's clock is ahead expires after this many digest intervals. */
 const COMPLAINT_DIGESTS = 3
 
 export class RetainedSync {
@@ -369,7 +369,7 @@ export class RetainedSync {
     }
   }
 
-  /** `payloadBytes` is the size of the omitted payload of a LARGE frame. */
+  /** Applies an ENTRY or LARGE frame; false if it is invalid. `payloadBytes` is the size of the payload LARGE omits. */
   #onEntry(peer: Peer, publish: Uint8Array, payloadBytes?: number): boolean {
     if (peer.passProgressMs !== undefined) peer.passProgressMs = this.#clock.now()
     const publication = decodePublish(publish, this.#timeline.now())?.publication

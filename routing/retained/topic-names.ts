@@ -22,7 +22,7 @@ export class TopicNames {
     this.#lengths = grown(this.#lengths, new Uint16Array(nodes))
   }
 
-  /** The node must not have a name yet. */
+  /** Names `node`, which must have no name yet, with `bytes` from `start` to `end`. */
   set(node: number, bytes: Buffer, start: number, end: number): void {
     const length = end - start
     if (this.#end + length > this.#text.length) this.#makeRoom(length)

@@ -42,7 +42,7 @@ const STAMP = 0b0100_0000
 const SHARED = 0b1000_0000
 
 const SEQUENCE_OFFSET = 2
-/** Offset of the number of partition changes known to the sender. The remaining expiry time follows. */
+/** Offset of the latest queue resize number known to the sender. The remaining expiry time follows. */
 const GROWTH_OFFSET = 10
 const EXPIRY_OFFSET = 12
 const FIXED_BYTES = 18
@@ -127,7 +127,7 @@ export function encodePublish(
   return frame
 }
 
-/** Separates a group name, which cannot contain it, from the optional publisher key. */
+/** Separates a group name from the optional publisher key. Group names cannot contain this character. */
 const KEY_MARK = '\0'
 /** Precedes the class of eligible members. Older versions stop parsing the key here. */
 const AMONG_MARK = '~'
@@ -195,7 +195,7 @@ export interface ForwardedPublish {
   readonly sequence: number
   /** At QoS 0 its payload and properties are views into the frame; at QoS ≥ 1 copies. */
   readonly publication: Publication
-  /** The shared subscription that it is for; undefined for ordinary subscribers. */
+  /** The shared subscription that the publication is for; undefined for ordinary subscribers. */
   readonly target: SharedTarget | undefined
 }
 

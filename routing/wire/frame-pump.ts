@@ -44,7 +44,7 @@ export class FramePump {
     this.pump()
   }
 
-  /** Call it when the transport has drained. */
+  /** Sends frames until none is ready or the transport refuses one. Call again when the transport has drained. */
   pump(): void {
     for (;;) {
       const frame = this.#refused ?? this.#next()
