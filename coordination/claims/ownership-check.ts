@@ -85,7 +85,7 @@ export class OwnershipCheck {
     const lost = [...(await claims.reclaimAll())]
     if (presence.mayHaveLost) {
       await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))
-      lost.push(...(await this.#compare(owned.list())).superseded)
+      for (const clientId of (await this.#compare(owned.list())).superseded) lost.push(clientId)
     }
     this.#noteClaimed(current)
     logger.info('re-registered and reclaimed sessions in the replaced coordination store', {

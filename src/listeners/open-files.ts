@@ -14,7 +14,7 @@ import { handleOf } from './socket-handle.ts'
 /** An eighth of the descriptors, up to this many, is reserved for the local store, replicas, mesh and admin port. */
 const RESERVED_MAX = 4096
 
-export const RAISE_FILE_LIMIT_HINT = 'allow more with ulimit -n, or LimitNOFILE of systemd'
+export const RAISE_FILE_LIMIT_HINT = 'raise the limit with ulimit -n or LimitNOFILE in the systemd unit'
 
 /** Returns the soft limit on open files, or Infinity if the system does not report it. */
 export function openFilesMax(): number {

@@ -116,7 +116,7 @@ function faultOf(code: string): string {
   return `the client certificate ${FAULTS[code] ?? `is not accepted (${code})`}`
 }
 
-const UNKNOWN_AUTHORITY = 'is of an authority that is not in tls.clientCaFile'
+const UNKNOWN_AUTHORITY = 'was issued by a CA that is not in tls.clientCaFile'
 
 const FAULTS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'has expired, or a CA certificate in its chain has',

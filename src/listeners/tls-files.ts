@@ -43,7 +43,7 @@ export async function readTlsFiles(
   const key = await readPem(files, 'keyFile')
   const certificate = parseCertificate(files, 'certFile', cert)
   if (!certificate.checkPrivateKey(parseKey(files, key))) {
-    const what = `is not the key of the certificate in ${certFile}; give the two that belong together`
+    const what = `is not the key of the certificate in ${certFile}; use a matching certificate and key`
     throw unusable(files, 'keyFile', what)
   }
   const options: LoadedTls = { cert, key, minVersion: 'TLSv1.2' }
@@ -54,7 +54,7 @@ export async function readTlsFiles(
   try {
     createSecureContext(options)
   } catch (error) {
-    throw unusable(files, 'certFile', `is refused by OpenSSL (${errorMessage(error)}); make a new one`, error)
+    throw unusable(files, 'certFile', `was rejected by OpenSSL (${errorMessage(error)}); issue a new certificate`, error)
   }
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))

@@ -80,16 +80,16 @@ export class Webhooks implements NodeEvents {
         return { name: `webhook_${name}_total`, type: 'counter', help, labels: { webhook }, read }
       }
       return [
-        counter('events_sent', 'Events that a webhook has taken.', () => stats.sent),
-        counter('events_dropped', 'Events that a webhook did not get.', () => stats.dropped),
+        counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent),
+        counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped),
         counter(
           'failures',
-          'Requests that a webhook did not take; each is made again.',
+          'Webhook requests that failed or were rejected.',
           () => stats.failures,
         ),
         {
           ...{ name: 'webhook_events_waiting', type: 'gauge', labels: { webhook } },
-          ...{ help: 'Events that wait for a webhook.', read: () => target.queuedCount },
+          ...{ help: 'Events queued for the webhook.', read: () => target.queuedCount },
         },
       ]
     })

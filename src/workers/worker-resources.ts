@@ -18,13 +18,13 @@ export function checkWorkerResources(
   if (count > workersInMemory(machine))
     throw new GrapevineError(
       'CONFIG_INVALID',
-      `node.workers: ${count} need ${mib(count * WORKER_BYTES_MIN)} of memory at least, and there are ${mib(memoryBytes)}; set ${workersInMemory(machine)} or auto, or give the node more memory`,
+      `node.workers: ${count} workers need at least ${mib(count * WORKER_BYTES_MIN)} of memory, but the node has ${mib(memoryBytes)}; set ${workersInMemory(machine)} or auto, or give the node more memory`,
     )
   const files = OWN_FILES + count * FILES_PER_WORKER
   if (files > filesMax)
     throw new GrapevineError(
       'CONFIG_INVALID',
-      `node.workers: each of ${count} needs ${files} open files at least, and may have ${filesMax}; set fewer, or ${RAISE_FILE_LIMIT_HINT}`,
+      `node.workers: each of ${count} workers needs at least ${files} open files, but the limit is ${filesMax}; use fewer workers, or ${RAISE_FILE_LIMIT_HINT}`,
     )
   if (count > cores)
     logger.warn('there are more workers than cores, which makes the node slower; set node.workers to auto', {

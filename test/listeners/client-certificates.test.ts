@@ -88,7 +88,7 @@ describe('Client certificates', () => {
     await visit(new Authority(directory, 'elsewhere').issue('/CN=lamp'))
     assert.equal(shown[0], undefined)
     const faults = shown.slice(1).map(certificate => certificate?.fault ?? '')
-    for (const [index, fault] of [/has expired/, /was revoked/, /of an authority that/].entries())
+    for (const [index, fault] of [/has expired/, /was revoked/, /issued by a CA that/].entries())
       assert.match(faults[index] ?? '', fault)
   })
 

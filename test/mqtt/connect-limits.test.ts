@@ -99,6 +99,14 @@ describe('connection limits', () => {
     assert.equal(harness.broker.ended.count('quota'), 3)
   })
 
+  it('still count a connection after its takeover was refused', async () => {
+    limitTo({ userConnectionsMax: 1 })
+    const first = await connect('a', 'ann')
+    const refused = await harness.connect('a', { username: 'ann', properties: { maximumPacketSize: 2 } }, 5)
+    assert.deepEqual([first.isClosed, refused.isClosed], [false, true])
+    assert.equal(answerTo(await connect('b', 'ann')), 0x97)
+  })
+
   it('limit CONNECTs per second per user', async () => {
     limitTo({ userConnectsPerSecond: 2 })
     const found = []

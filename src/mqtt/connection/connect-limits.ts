@@ -22,8 +22,8 @@ export class ConnectLimits {
   readonly #flapping: FlappingClients | undefined
   /** Number of open connections by address. */
   readonly #addresses = new Map<string, number>()
-  /** Authenticated connections by user and client id. */
-  readonly #users = new Map<string, Map<ClientId, ClientConnection>>()
+  /** Authenticated connections by user and client id. An id has several during a takeover, which may still be refused. */
+  readonly #users = new Map<string, Map<ClientId, Set<ClientConnection>>>()
 
   constructor(clock: Clock, given: ClientLimits | undefined) {
     this.#limits = given
@@ -82,7 +82,9 @@ export class ConnectLimits {
     if (count === 1) this.#addresses.delete(address)
     else if (count !== undefined) this.#addresses.set(address, count - 1)
     const ofUser = this.#users.get(username)
-    if (ofUser?.get(clientId) !== connection) return
+    const ofClient = ofUser?.get(clientId)
+    ofClient?.delete(connection)
+    if (ofUser === undefined || ofClient?.size !== 0) return
     ofUser.delete(clientId)
     if (ofUser.size === 0) this.#users.delete(username)
   }
@@ -91,9 +93,9 @@ export class ConnectLimits {
   #addToUser(username: string, clientId: ClientId, connection: ClientConnection): boolean {
     const max = this.#limits?.userConnectionsMax ?? 0
     if (max === 0) return true
-    const ofUser = this.#users.get(username) ?? new Map<ClientId, ClientConnection>()
+    const ofUser = this.#users.get(username) ?? new Map<ClientId, Set<ClientConnection>>()
     if (ofUser.size >= max && !ofUser.has(clientId)) return false
-    this.#users.set(username, ofUser.set(clientId, connection))
+    this.#users.set(username, ofUser.set(clientId, (ofUser.get(clientId) ?? new Set()).add(connection)))
     return true
   }
 }

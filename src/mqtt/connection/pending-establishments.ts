@@ -49,7 +49,7 @@ export class PendingEstablishments {
     const index = this.#pending.findIndex(({ request }) => request.clientId === clientId)
     if (index === -1) return undefined
     const [cancelled] = this.#pending.splice(index, 1)
-    cancelled?.request.connection.abort('taken-over', 'a later CONNECT with the same client id came')
+    cancelled?.request.connection.abort('taken-over', 'taken over by a later CONNECT with the same client id')
     return cancelled?.session
   }
 }

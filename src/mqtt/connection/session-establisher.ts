@@ -68,7 +68,7 @@ export class SessionEstablisher {
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
       this.#claims.set(clientId, request) // the claim in progress serves the latest CONNECT
-      rival?.connection.abort('taken-over', 'a later CONNECT with the same client id came')
+      rival?.connection.abort('taken-over', 'taken over by a later CONNECT with the same client id')
       return
     }
     const session = this.#held.get(clientId)

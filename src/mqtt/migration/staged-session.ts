@@ -44,13 +44,13 @@ export class StagedSession {
    */
   static restore(stored: StoredSession, origin: StagedOrigin, inflightMax: number): StagedSession {
     const staged = new StagedSession(stored.session, origin)
-    staged.subscriptions.push(...stored.subscriptions)
-    staged.queue.push(...stored.queue)
+    for (const subscription of stored.subscriptions) staged.subscriptions.push(subscription)
+    for (const entry of stored.queue) staged.queue.push(entry)
     const held = heldFrom(stored.session.tails ?? [])
     for (const { position } of stored.queue.slice(0, inflightMax))
       if (position < held) staged.sent.add(position)
-    staged.received.push(...stored.received)
-    staged.known.push(...stored.known)
+    for (const record of stored.received) staged.received.push(record)
+    for (const record of stored.known) staged.known.push(record)
     staged.will = stored.will
     return staged
   }

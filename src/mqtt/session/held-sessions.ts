@@ -119,7 +119,7 @@ export class HeldSessions implements SessionHolder {
 
   /** Closes the session's connection with 0x8E Session taken over, because a later CONNECT replaces it. */
   replaceClient(session: Session): void {
-    this.#dropClient(session, 'a later CONNECT with the same client id came')
+    this.#dropClient(session, 'taken over by a later CONNECT with the same client id')
   }
 
   /** Closes the session's current or pending connection (0x8E Session taken over) for a migration to another node. */

@@ -1,0 +1,15 @@
+import assert from 'node:assert/strict'
+import type { StagedOrigin, StoredSession } from '../../../src/core/ports/storage/session-journal.ts'
+import { StagedSession } from '../../../src/mqtt/migration/staged-session.ts'
+
+describe('A staged session', () => {
+  it('is restored with more queued messages than a call can have arguments', () => {
+    const token = { epoch: 1, revision: 1 }
+    const stored: StoredSession = {
+      session: { clientId: 'a', token, expiryIntervalSeconds: 60, disconnectedAtMs: 0 },
+      queue: Array.from({ length: 500_000 }, (_, position) => ({ position, isReleased: true })),
+      ...{ subscriptions: [], received: [], known: [], will: undefined },
+    }
+    assert.equal(StagedSession.restore(stored, {} as StagedOrigin, 10).queue.length, 500_000)
+  })
+})
