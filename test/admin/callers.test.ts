@@ -96,7 +96,7 @@ describe('admin tokens', () => {
     assert.deepEqual([control.drains, control.modes, control.forgotten], [[], [], []])
   })
 
-  it('are honoured by other members, whatever tokens those have', async () => {
+  it('keep their role and name in requests forwarded to members that have other tokens', async () => {
     await start('node-1', {})
     await start('node-2', { token: 'quite-another-one' })
     for (const node of ['node-0', 'node-1', 'node-2']) {

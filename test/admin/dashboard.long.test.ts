@@ -38,7 +38,7 @@ describe('the dashboard in Chromium', function () {
   before(async function () {
     const executablePath = chromiumOnPath()
     if (executablePath === undefined) this.skip()
-    // Chromium's start-up could starve running nodes.
+    // Launch Chromium before the nodes, because its startup could starve them of CPU.
     browser = await chromium.launch({ executablePath })
     mesh = await RealMesh.start({ config: strictBarrier })
   })
@@ -48,7 +48,7 @@ describe('the dashboard in Chromium', function () {
     await mesh?.close()
   })
 
-  /** Bans reach each node separately, through etcd. */
+  /** Polls until the node accepts (or refuses) the client. Bans reach each node separately, through etcd. */
   async function untilAccepts(index: number, clientId: string, isWanted: boolean): Promise<void> {
     const isAccepted = (): Promise<boolean> =>
       mesh.connect(index, clientId).then(
@@ -90,7 +90,7 @@ describe('the dashboard in Chromium', function () {
 
   for (const [index, { width, colorScheme }] of views.entries()) {
     describe(`${width} pixels wide, ${colorScheme}${index === 0 ? ' @ci' : ''}`, () => {
-      /** CI runs everything in the first view, and the tests with this tag at the narrow width too. */
+      /** CI runs every test in the first view. In the narrow view, it runs only the tests with this tag. */
       const narrowCi = index === 2 ? ' @ci' : ''
       let page: Page
       /** Errors and violations collected from the page. */

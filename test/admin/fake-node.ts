@@ -240,7 +240,7 @@ export class FakeControl implements NodeControl {
     return idle
   }
 
-  /** Forgotten nodes. The node "live" is a member, and "gone" is offline. */
+  /** The offline nodes that were forgotten. In `forgetNode`, "live" is a member and "gone" is offline. */
   readonly forgotten: string[] = []
 
   forgetNode(
@@ -448,7 +448,6 @@ export class FakeMembers {
   }
 }
 
-/** Returns options for an admin server on a free port, with fakes for everything that is not `given`. */
 const emptyQueue: QueueStatus = {
   ...{ name: 'x', nodeId: 'node-0', oldestMs: undefined, messages: 0, bytes: 0, isRouted: true },
   ...{
@@ -479,6 +478,7 @@ const noQueues: QueueControl = {
   redrive: () => Promise.resolve({ redriven: 0, remaining: 0 }),
 }
 
+/** Returns options for an admin server on a free port, with fakes for everything that is not `given`. */
 export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServerOptions {
   return {
     host: '127.0.0.1',

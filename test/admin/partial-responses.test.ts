@@ -36,7 +36,7 @@ describe('admin responses that lack a worker', () => {
     await Promise.all(servers.splice(0).map(server => server.close()))
   })
 
-  it('name a worker that is too slow on every page of the session list', async () => {
+  it('name a slow worker on every page of the session list', async () => {
     members.of('edge.w1').serve(() => new Promise(() => undefined))
     const first = await get<SessionPageView>('/api/v1/sessions')
     assert.deepEqual([first.sessions.length, first.silent], [1, ['edge.w1']])
@@ -59,12 +59,12 @@ describe('admin responses that lack a worker', () => {
       assert.equal((await fetch(`${url}/api/v1/sessions?next=${next}`)).status, 404, next)
   })
 
-  it('name it in a session, a client history, the topic tree, the statistics and the queue list', async () => {
+  it('name the worker in a session, a client history, the topic tree, the statistics and the queue list', async () => {
     for (const path of ['sessions/x', 'story?clientId=x', 'topics', 'stats', 'queues'])
       assert.deepEqual((await get<StatsView>(`/api/v1/${path}`)).silent, ['edge.w1'], path)
   })
 
-  it('name it in the status', async () => {
+  it('name the worker in the cluster and node status', async () => {
     assert.deepEqual((await get<ClusterStatusView>('/cluster/status')).silent, ['edge.w1'])
     const status = await get<NodeStatusView>('/api/v1/status')
     assert.match(renderStatus(status, 0), /these counts are incomplete: edge\.w1 did not respond/)
@@ -72,7 +72,7 @@ describe('admin responses that lack a worker', () => {
     assert.equal((await get<NodeStatusView>('/api/v1/status')).cluster.silent, undefined)
   })
 
-  it('report it as down in the metrics', async () => {
+  it('report the worker as down in the metrics', async () => {
     const samples = async (): Promise<unknown> =>
       (await (await fetch(`${url}/metrics`)).text()).match(/^grapevine_worker_up.*/gm)
     const up = (worker: number, value: number): string => `grapevine_worker_up{worker="${worker}"} ${value}`
