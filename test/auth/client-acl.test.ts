@@ -153,7 +153,7 @@ describe('ClientAcl', () => {
       assert.equal(read(ClientAcl.parse(acl, client), 't/x'), true)
     })
 
-    it('denies that filter, and wider ones unless a rule allows them', () => {
+    it('denies that filter, and wider filters unless a rule allows them', () => {
       const acl = [deny('eq c/+/key'), { ...everything, topic: 'c/+/key' }]
       assert.deepEqual(accepted(acl, ['c/+/key', 'c/#', '#', '+/+/key', 'c/1/key']), ['c/1/key'])
       assert.deepEqual(accepted([deny('eq #'), everything], ['#', 'c/#']), ['c/#'])

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { saslPrepared } from '../../src/auth/scram/saslprep.ts'
 
 describe('saslPrepared', () => {
-  // The examples of RFC 4013 section 3, except the last one, which tests the bidirectional check.
+  // The first six cases are the examples of RFC 4013 section 3, without its example of the bidirectional check.
   for (const [input, output] of [
     ['I\u00adX', 'IX'],
     ['user', 'user'],

@@ -25,7 +25,7 @@ export function challengeOf(exchange: AuthenticationExchange, first: Uint8Array 
   return Buffer.from(outcome.data)
 }
 
-/** Failure reasons appear in the log, so tests may match on them. */
+/** Asserts a refusal with 0x87 Not authorized. `detail` is matched against the reason that would be logged. */
 export function assertFailure(outcome: AuthenticationOutcome, detail?: RegExp): void {
   assert(outcome.type === 'failure', `not refused: ${JSON.stringify(outcome)}`)
   assert.equal(outcome.reasonCode, 0x87)
