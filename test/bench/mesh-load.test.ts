@@ -27,7 +27,7 @@ describe('the load of the mesh scenarios', function () {
   }
 
   it('misses no probe when every broker knows every subscription', async () => {
-    // Three entries for the same broker know every subscription immediately.
+    // All three ports belong to one broker, so every subscription is known immediately.
     const result = await new Spread(spec, { ports: portsOf(0, 0, 0) }, timing).run()
     assert.equal(result.refused, 0)
     assert.ok(result.suback.count > 0)
