@@ -75,7 +75,7 @@ describe('grapevine dev', function () {
       })
       void received.then(() => resolve())
     })
-    // SUBACK confirms the subscription on its own node only; it reaches the others a moment later.
+    // The subscription may reach the other nodes shortly after its SUBACK.
     const publish = () =>
       new Promise(resolve =>
         spawn('mosquitto_pub', [
@@ -233,7 +233,7 @@ describe('grapevine dev', function () {
   })
 
   it('assigns consecutive ports, and reports a port in use with its node and flag', async () => {
-    // Below the ephemeral range, so that no connection of another process gets the port before it.
+    // Use ports below the ephemeral range, so that no outgoing connection of another process takes one.
     let [taken = 0] = await freePorts(1)
     while (!(await isFree(taken - 1))) [taken = 0] = await freePorts(1)
     const blocker = createServer().listen(taken, '127.0.0.1')

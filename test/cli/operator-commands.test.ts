@@ -456,13 +456,13 @@ describe('operator commands', () => {
     assert.equal(first.control.cancelled, 0)
   })
 
-  it('exit with 2 on a usage error', async () => {
+  it('any command: exits with 2 on a usage error', async () => {
     await fault(2, /--rate .*"fast"/, 'drain', '--rate', 'fast')
     await fault(2, /--limit .*"0"/, 'sessions', '--limit', '0')
     await fault(2, /--connected and --disconnected/, 'sessions', '--connected', '--disconnected')
   })
 
-  it('exit with 1 when no node responds', async () => {
+  it('any command: exits with 1 when no node responds', async () => {
     const nobody = await refusingPort()
     const { code, stderr } = await runCli(['leader', '--admin', `http://127.0.0.1:${nobody.port}`])
     nobody.close()
