@@ -86,7 +86,7 @@ describe(`a queue on a new node whose replica host runs cd82b21`, function () {
       )
       return kept.length >= countOnNew
     })
-    // Only a message that was counted before the failover is on its last delivery now.
+    // Only messages whose delivery count survived the failover reach --deliveries-max with this delivery.
     await receive(NEW, '$queue/jobs', COUNT - countOnNew + 1)
     await untilStatus(NEW, 'dead', ({ messages }) => messages === 1)
   })
@@ -106,7 +106,7 @@ describe(`a queue on a new node whose replica host runs cd82b21`, function () {
     await lab.until('the old node has the new limit', async () =>
       (await lab.get(OLD, '/api/v1/queues')).body.includes(`"maxBytes":${2 ** 20}`),
     )
-    // These exceed the old limit of either partition.
+    // Publish more than the old --max-bytes allows in either partition.
     const publisher = new LabClient(NEW, lab.node(NEW).mqtt, { clientId: 'publisher' })
     await publisher.connack
     for (let number = 0; number < 100; number++)

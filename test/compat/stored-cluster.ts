@@ -151,7 +151,7 @@ export function untilQueuesAreWhole(node: NodeProcess): Promise<void> {
 export async function writeStoredCluster(directory: string): Promise<void> {
   const cluster = await StoredCluster.create(directory)
   try {
-    // With this setting, whatever is acknowledged below is on a replica.
+    // With `sessions.copiesMin` 2, every acknowledged write is on a replica.
     const [a, b] = await cluster.startBoth({ 'sessions.copiesMin': '2' })
     await writeSessions(a, storedSessions.a)
     await writeSessions(b, storedSessions.b)
@@ -174,7 +174,7 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     for (const payload of storedQueues['orders@billing'].payloads) await publish('orders/new', payload)
     for (const payload of storedQueues.readings.payloads) await publish(`readings/${payload}`, payload)
     await untilQueuesAreWhole(a)
-    // Last, because these acknowledgements show that every worker has replicated its earlier writes too.
+    // Publish these last: their acknowledgements prove that every worker has also replicated its earlier writes.
     for (const clientId of Object.values(storedSessions).flat())
       await publish(`to/${clientId}`, `for ${clientId}`)
     await publish('to/all', 'for all')

@@ -76,7 +76,7 @@ class Lines {
     this.promises.push(...lines)
   }
 
-  /** Records a member `what` of the surface item `of`. */
+  /** Records `what` (a flag or field, say) under the command or route `of`. `isDemanded` marks a required input. */
   add(of: string, what: string, isDemanded: boolean): void {
     this.promises.push(`${of} ${what}`)
     if (isDemanded) this.demands.push({ of, what })
@@ -137,7 +137,7 @@ async function describeCommands(lines: Lines): Promise<void> {
       // `config <command>` is skipped, as its subcommands are recorded individually.
       if (positional !== '<command>') lines.add(path, `argument ${index + 1}`, positional.startsWith('<'))
     })
-    // Subcommands are appended to the list.
+    // The builder appends its subcommands to `commands`, so that this loop visits them too.
     if (typeof builder === 'function') await builder(recorder(path))
   }
 }
@@ -164,7 +164,7 @@ interface JsonSchema {
   readonly additionalProperties?: JsonSchema | boolean
 }
 
-/** The responses also cover the commands' --json output. */
+/** Records each route with its inputs and response fields. The fields also cover the commands' --json output. */
 function describeRoutes(lines: Lines, { paths }: OpenApi): void {
   for (const [path, operations] of Object.entries(paths)) {
     for (const [method, { parameters = [], requestBody, responses = {} }] of Object.entries(operations)) {
