@@ -3,7 +3,7 @@ import { configSchema } from '../../../src/config/schema.ts'
 import { connectorSchema } from '../../../src/connectors/connector-types.ts'
 import { convertText, nested } from './conversion.ts'
 
-/** `|` separates lines. */
+/** Converts a mosquitto.conf whose lines are separated by `|`. */
 async function convert(lines: string) {
   const { values, notes } = await convertText(lines.replaceAll('|', '\n'))
   configSchema.parse(nested(values))

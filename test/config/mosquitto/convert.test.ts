@@ -12,7 +12,7 @@ import { convertText, nested } from './conversion.ts'
 const OPEN = 'allow_anonymous true|listener 1883'
 const TLS = 'listener 8883|certfile cert|keyfile key'
 
-/** `|` separates lines. Also checks that the result is a valid configuration. */
+/** Converts a mosquitto.conf whose lines are separated by `|`, and checks that the result is a valid configuration. */
 async function convert(lines: string) {
   const { values, notes } = await convertText(lines.replaceAll('|', '\n'))
   const config = configSchema.parse(nested(values))
@@ -230,7 +230,7 @@ describe('config from-mosquitto', () => {
       assert.deepEqual([admin.port, mesh.port], [8082, 7884])
     })
 
-    it('requires a PROXY header on the listeners that did', async () => {
+    it('requires a PROXY header on the listeners where Mosquitto required one', async () => {
       const any = ['0.0.0.0/0', '::/0']
       assert.deepEqual((await convert(`${OPEN}|enable_proxy_protocol 2`)).mqtt.proxyProtocol, any)
       const { mqtt } = await convert(`${OPEN}|enable_proxy_protocol 1|listener 1884`)

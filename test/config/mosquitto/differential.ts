@@ -214,7 +214,7 @@ async function attempt(url: string, options: IClientOptions): Promise<string[] |
   }
 }
 
-/** Returns undefined if Mosquitto rejects the file. */
+/** Runs Mosquitto with the file while `use` runs. Returns undefined if Mosquitto rejects the file. */
 async function withMosquitto<T>(file: string, use: () => Promise<T>): Promise<T | undefined> {
   const broker = spawn('mosquitto', ['-c', file], { env: ENV, stdio: ['ignore', 'ignore', 'pipe'] })
   const closed = new Promise(resolve => broker.once('close', resolve))
