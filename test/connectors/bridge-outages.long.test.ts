@@ -49,7 +49,7 @@ describe('with the remote broker down for a minute and the owner lost with its d
     const dataDir = await mkdtemp(join(tmpdir(), 'grapevine-link-'))
     const [port = 0] = await freePorts(1)
     const link = { type: 'link', urls: [`mqtt://127.0.0.1:${port}`], username: 'link', acceptUser: 'link' }
-    // The reverse link is declared only to accept: no message matches it, and its own cluster refuses it.
+    // The remote cluster declares a link only to accept the incoming one. Its filter matches no message.
     const config = configSchema.parse({
       node: { id: 'remote', cluster: 'outage', dataDir },
       ...{ mqtt: { host: '127.0.0.1', port }, mesh: { host: '127.0.0.1', port: 0 }, admin: { port: 0 } },

@@ -37,7 +37,7 @@ export class ConnectorStage extends Stage {
     return this.run(broker => broker.connectors.apply({ ...out, ...changes }, revision))
   }
 
-  /** Runs an admin operation on the first running node. */
+  /** Runs an admin operation on the first ready node, advancing virtual time until it settles. */
   async run<Result>(task: (broker: BrokerNode) => Promise<Result>): Promise<Result> {
     const progress = { isOver: false }
     const broker = this.world.nodes.find(node => node.isReady)?.broker as BrokerNode
@@ -50,7 +50,7 @@ export class ConnectorStage extends Stage {
   async send(count: number, { at, topic = 't/a' }: { at?: SimNode; topic?: string } = {}): Promise<void> {
     const publisher = await this.publisher(at)
     for (let number = 0; number < count; number++)
-      // The client's own window is small.
+      // `publish` returns false while the client's small in-flight window is full.
       while (!publisher.publish(topic, 1)) await this.pass(0.01)
     await this.pass(0.1)
   }

@@ -83,7 +83,7 @@ describe('a bridge to Mosquitto', function () {
       await until(() => remote.packets.length > 0)
       await remote.client.publishAsync('plant7/b', '1', { qos: 2, retain: true })
       await until(() => local.packets.length > 1)
-      // An echo would arrive before these.
+      // Any echo would arrive before this end marker.
       await local.client.publishAsync('site/end', '', { qos: 1 })
       await until(() => remote.received().includes('plant7/end='))
 
@@ -141,7 +141,7 @@ describe('a bridge to Mosquitto', function () {
     await first.untilConnector('up', /"state":"connected"/)
     await first.node.stop()
     const remote = await observe(`127.0.0.1:${port}`, 'none')
-    // Retained only so that the local subscriber may be late: Mosquitto sends none to an existing subscription.
+    // Retain the message, because the local subscriber may connect after the bridge has imported it.
     await remote.client.publishAsync('in/a', 'buffered', { qos: 1, retain: true })
     const { node } = await startNode([])
     const local = await observe(node.mqttAddress, '#')

@@ -61,7 +61,7 @@ describe('Operating a connector on two real nodes', function () {
     while (!holds(JSON.parse(await call('GET', '/api/v1/connectors/lake')) as ConnectorView)) await delay(50)
   }
 
-  it('creates it, and buffers while its secret is missing', async () => {
+  it('creates the connector, which buffers while its secret is missing', async () => {
     assert.equal((await apply({ ...lake, maxBytes: '1MiB' })).stdout, 'lake: created, revision 0\n')
     await until(({ isRouted }) => isRouted)
     const client = await mesh.connect(0, 'sensor')
@@ -107,7 +107,7 @@ describe('Operating a connector on two real nodes', function () {
     assert.ok(!show.stdout.includes(TOKEN))
   })
 
-  it('deletes it', async () => {
+  it('deletes the connector', async () => {
     assert.equal((await cli('connectors', 'delete', 'lake')).code, 0)
     while (!(await call('GET', '/api/v1/connectors/lake')).includes('CONNECTOR_UNKNOWN')) await delay(50)
     while ((await call('GET', '/metrics')).includes('grapevine_connector_up')) await delay(50)

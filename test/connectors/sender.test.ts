@@ -215,7 +215,7 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.got('$queue'), stage.got('$stream'), stage.status.queue.messages], [[], [], 1])
   })
 
-  it('asks its type and its driver which messages to enqueue, and keeps secrets out of errors', async () => {
+  it('enqueues only messages that its connector type and driver select, and keeps secrets out of errors', async () => {
     stage = new ConnectorStage(1)
     const type = {
       exports: (_: unknown, { topic }: { topic: string }) => topic !== 't/loop',

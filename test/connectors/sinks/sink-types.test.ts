@@ -8,7 +8,7 @@ const http = { type: 'http', url: 'https://example.com/in?source=a@b' }
 const parse = (keys: object) => connectorSchema.safeParse({ name: 'out', filters: ['#'], ...keys })
 
 describe('sink definitions', () => {
-  it('accept their own output', () => {
+  it('are unchanged when they are parsed a second time', () => {
     for (const keys of [kafka, { ...postgres, tls: {} }, http]) {
       const { data } = parse(keys)
       assert.ok(data, keys.type)
@@ -30,7 +30,7 @@ describe('sink definitions', () => {
     }
   })
 
-  it('name the key that is wrong', () => {
+  it('are refused with the name of the invalid key', () => {
     for (const [path, keys] of [
       ['table', { ...postgres, table: 'a"; DROP TABLE b' }],
       ['url', { ...postgres, url: 'postgres://%zz@db/iot' }],
