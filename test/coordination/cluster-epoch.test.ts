@@ -403,7 +403,7 @@ describe('ClusterEpoch', () => {
     it('are reclaimed by the next process if this one stops before reclaiming them', async () => {
       await restart()
       cluster.replaceStore()
-      // It joins in the new epoch and stops before verifying its sessions.
+      // The node joins in the new epoch and stops before verifying its sessions.
       await cluster.settled(a.join())
       assert.equal(disk.mark?.epoch, 2)
       await restart()

@@ -48,7 +48,7 @@ describe('Coordinator: membership and leadership', () => {
     assert.deepEqual(changes, ['a,c'])
     assert.equal(a.coordinator.leadership.leader, 'a')
     assert.equal(a.coordinator.mayAcknowledge(), true)
-    // The loss of its own key within such a gap is noticed too.
+    // A node also notices when its own key is deleted within the compacted history.
     state.revokeLease(leaseOf(a))
     state.transact({ compare: [], success, failure: [] })
     state.compact(state.revision)

@@ -201,7 +201,7 @@ describe('replica records and failover', () => {
     assert.deepEqual(standsInFor, [])
   })
 
-  it('does not fail over for a release without replication, and delists its replicas at the next start', async () => {
+  it('does not fail over a node that last ran a release without replication, and delists its replicas at its next start', async () => {
     const key = '/grapevine/test/incarnations/a'
     const entry = cluster.service.state.get(key)
     assert.ok(entry !== undefined)

@@ -368,7 +368,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.keysWith('/dead/'), [])
     }).timeout(20_000)
 
-    it('deletes relies/ with the death record, but neither while the incarnation may hold peer leases', async () => {
+    it('deletes the relies/ and dead/ keys of an incarnation together, once it can no longer hold peer leases', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const relies = cluster.keys.relies('b', b.incarnation)
       await cluster.write([{ type: 'put', key: relies, value: new TextEncoder().encode('["a/1"]') }])

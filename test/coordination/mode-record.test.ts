@@ -93,7 +93,7 @@ describe('judgePhase', () => {
     assert.equal(judge(begun, { acks: new Map([...acks(5)].slice(1)) }), undefined)
   })
 
-  it('waits for a new member, and for every member to have compared it', () => {
+  it('waits until a new member has acknowledged and every member has compared its feeds', () => {
     const incarnations = [...INCARNATIONS, 'd/9']
     assert.equal(judge(begun, { incarnations, acks: acks(5) }), undefined)
     const comparing = after(1)

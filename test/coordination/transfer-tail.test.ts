@@ -140,7 +140,7 @@ describe('the migration tail', () => {
     assert.deepEqual(askedNodes, ['node-0'])
   })
 
-  it('ends when the owner confirmed by the record refuses it', async () => {
+  it('ends after a second refusal by the node that the ownership record names', async () => {
     refuse('node-0')
     await answer({ outcome: 'moved', to: 'node-0' })
     assert.equal(isForgotten, false) // the refusal may predate the session's arrival

@@ -65,7 +65,7 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     await store.get('/retained/a')
     setFlagsFromString('--expose-gc')
     ;(runInNewContext('gc') as () => void)()
-    // The last one may still be referenced by this function's frame.
+    // The last response may still be referenced by this function's stack frame.
     assert.equal(responses.slice(0, -1).filter(response => response.deref() !== undefined).length, 0)
     await store.close()
   })

@@ -69,7 +69,7 @@ export class SimLeader {
     })
   }
 
-  /** Pass `incarnation` to re-register an earlier one. */
+  /** Registers the node as a member. Pass `incarnation` to re-register an earlier incarnation. */
   async join(incarnation?: Incarnation): Promise<this> {
     const { keys, clock } = this.#cluster
     this.leaseId = (await this.#cluster.settled(this.store.grantLease(LEASE_TTL_MS))).leaseId
