@@ -71,7 +71,7 @@ describe('TopicHasher', () => {
         assert.equal((large[i] as number) & (2 ** 15 - 1), position)
       })
     }
-    assert.ok(Math.abs(deviation(counts, all.length * HASH_POSITIONS)) < 30) // positions of a filter share a block
+    assert.ok(Math.abs(deviation(counts, all.length * HASH_POSITIONS)) < 30) // loose: a topic's positions share a block
     assert.ok(counts.every(times => times > 0))
   }).timeout(20_000)
 })
