@@ -97,7 +97,7 @@ describe('migrate, backup and restore', function () {
       await standalone.stop()
       const config = await configOption('a', 'a', 'etcd')
 
-      // Killed at its first change. Pausing etcd makes it unlikely to finish before the signal arrives.
+      // Kill the first run once it has changed the marker. Pausing etcd makes it unlikely to finish before the signal.
       const first = spawn(process.execPath, [grapevine, 'migrate', ...config], {
         env: cleanEnvironment(),
         stdio: 'ignore',
@@ -148,7 +148,7 @@ describe('migrate, backup and restore', function () {
     })()
     await until(async () => assert(acknowledged > 20))
     const before = acknowledged
-    // A worker that an overloaded machine does not schedule in time fails the backup.
+    // Retry, because the backup fails if an overloaded machine does not schedule a worker in time.
     assert.match(await until(() => run('backup', path('a.backup'), '--admin', node.adminUrl)), /2 workers/)
     isPublishing = false
     await publishing

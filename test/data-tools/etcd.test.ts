@@ -38,7 +38,7 @@ describe('data directories and etcd', function () {
   describe('migrate', () => {
     const options = { ...quiet, discardConflicts: false, isDryRun: false }
 
-    it('is named by the start-up error, refuses a running node, and can be interrupted at any step', async () => {
+    it('is suggested by the startup error, refuses a running node, and can be interrupted at any step', async () => {
       const standalone = await start(configOf('a'))
       await writeSample(standalone, 'sample')
       const config = configOf('a', { etcd })
@@ -100,7 +100,7 @@ describe('data directories and etcd', function () {
     })
 
     it('does not drop new messages of a member as duplicates of those that the node had before the migration', async () => {
-      // An etcd of its own issues the same first incarnation as an embedded store, and so the same message ids.
+      // A fresh etcd issues the same first incarnation as an embedded store, and therefore the same message ids.
       const fresh = await startPrivateEtcd()
       try {
         const standalone = await start(configOf('a'))
