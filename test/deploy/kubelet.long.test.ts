@@ -96,7 +96,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
     await cluster.close(this.currentTest?.state === 'failed')
   })
 
-  /** The lab has no Kubernetes API, so the hook drains as it does on scale-in. */
+  /** Runs the pod's preStop hook. The lab has no Kubernetes API, so the hook drains as it does on scale-in. */
   const preStop = (nodeId: string): Promise<number | null> => {
     const path = [programs, dirname(process.execPath), process.env['PATH']].join(delimiter)
     return cluster.lab.run(nodeId, ['env', `PATH=${path}`, `GRAPEVINE_ADMIN__TOKEN=${TOKEN}`, ...pod.preStop])

@@ -101,7 +101,7 @@ describe('a node under a supervisor', function () {
     })
   })
 
-  it('exports the metric behind GrapevineStandsIn although it is not replicated itself', async () => {
+  it('exports the metric of the GrapevineStandsIn alert even without replication', async () => {
     const mesh = await RealMesh.start({
       nodeIds: ['a'],
       store: 'shared',
