@@ -91,7 +91,7 @@ export class LoadSubscriber {
     this.#socket?.drop()
   }
 
-  /** Calls `PacketSocket.setReading` on the current connection. */
+  /** Pauses or resumes reading on the current connection, to simulate a stalled client. */
   setReading(isReading: boolean): void {
     this.#socket?.setReading(isReading)
   }

@@ -22,7 +22,7 @@ describe('The process of a promoted replica', function () {
       .filter(line => line.includes('"failover.process-started"'))
       .map(line => (JSON.parse(line) as { pid: number }).pid)
 
-  /** A zombie counts as ended, because a container's init may reap it late. */
+  /** True if the process has exited. A zombie counts as exited, because a container's init may reap it late. */
   async function hasEnded(pid: number): Promise<boolean> {
     return /\) Z /.test(await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ') Z '))
   }
@@ -67,7 +67,7 @@ describe('The process of a promoted replica', function () {
     await assertFailoverCompletes()
   })
 
-  it('delays the failover only until it exits if it outlives its host', async () => {
+  it('does not prevent the failover from completing if it outlives its host', async () => {
     const host = await holdFailoverOpen()
     const orphan = childPids(host)[0]!
     process.kill(orphan, 'SIGSTOP')
