@@ -70,7 +70,7 @@ describe('a cluster of three under faults', function () {
     return client as LabClient
   }
 
-  /** Asserts that every node that responds names `owner` as the owner of the session. */
+  /** Asserts that `owner` is the only node that any member reports as the owner of the session. */
   async function see(clientId: string, owner: string): Promise<void> {
     const ask = async (nodeId: string) => {
       const askedAtMs = performance.now()
@@ -146,7 +146,7 @@ describe('a cluster of three under faults', function () {
     checkOwners()
   })
 
-  it('without replication, publishes that will once and keeps the session until its node returns', async () => {
+  it("without replication, publishes the will of a killed node's client once and keeps the session until the node returns", async () => {
     lab = await ClusterLab.start(3, {
       coordination: { leaseTtlMs: LEASE_TTL_MS, renewIntervalMs: 600, leaseMarginMs: 500 },
       storage: { sync: 'always' },

@@ -117,7 +117,7 @@ export class ClusterLab {
     await this.ready(nodeId)
   }
 
-  /** From its next start on the node runs this tree's software. */
+  /** Makes the node run this tree's software from its next start. */
   upgrade(nodeId: string): void {
     this.#running(nodeId).software = here
   }
@@ -206,7 +206,7 @@ export class ClusterLab {
     await rm(this.#etcdData('etcd'), { recursive: true, force: true })
   }
 
-  /** Backs up a single-member etcd, which is paused during the copy. */
+  /** Backs up a single-member etcd by killing it, copying its data directory and restarting it. */
   async backUpEtcd(): Promise<void> {
     await this.killEtcd()
     await cp(this.#etcdData('etcd'), join(this.#directory, 'backup'), { recursive: true })
@@ -234,7 +234,7 @@ export class ClusterLab {
     return leader.host
   }
 
-  /** Fills a small disk almost completely. Returns a function that frees the space. */
+  /** Fills a small disk until a write fails. Returns a function that frees the space. */
   async fillDisk(nodeId: string): Promise<() => Promise<void>> {
     const file = join(this.#directory, nodeId, 'filler')
     const handle = await open(file, 'w')
@@ -248,7 +248,7 @@ export class ClusterLab {
     return () => rm(file)
   }
 
-  /** A request to the node's admin interface; status 0 when it does not answer. */
+  /** Sends a GET request to the node's admin API. The status is 0 if the node does not respond. */
   get(nodeId: string, path: string): Promise<{ status: number; body: string }> {
     return getOver(this.#running(nodeId).admin, path)
   }

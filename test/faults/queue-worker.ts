@@ -10,7 +10,7 @@ export class QueueWorker {
   /** Payloads that it has acknowledged as processed. */
   readonly done = new Set<string>()
 
-  /** `answerTo`: the reason code of PUBACK. */
+  /** `answerTo` returns the PUBACK reason code for a delivery. */
   constructor(clientId: string, queue: string, answerTo: (payload: string, attempt: number) => number) {
     this.#clientId = clientId
     this.#queue = queue
