@@ -36,7 +36,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
     return socket
   }
 
-  /** Subscribes to all topics, runs `act`, and returns the payloads received before a marker message. */
+  /** Runs `act`, and returns the payloads that `watcher` has received by its next PINGRESP. */
   async function payloadsSeen(watcher: RawClient, act: () => Promise<void>): Promise<string[]> {
     await act()
     return watcher.drainPayloads()

@@ -48,9 +48,7 @@ export class FuzzRun {
     await rm(this.#directory, { recursive: true, force: true })
   }
 
-  /**
-   * Runs connections with seeds from `first` while `isGoingOn`. If the broker fails, rejects with the seeds involved.
-   */
+  /** Runs one connection per seed from `first` while `isGoingOn`. Rejects with the seeds if the broker fails. */
   async fuzz(first: number, isGoingOn: (seed: number) => boolean): Promise<number> {
     let next = first
     const worker = async (): Promise<void> => {
