@@ -194,7 +194,7 @@ describe('InterestExchange with members that forge or flood', () => {
     assert.deepEqual(b.seen('node-a'), ['real'])
   })
 
-  it('reverts changes that the peer never made', async () => {
+  it("reverts a forged delta once the peer's digest differs", async () => {
     const [a, b] = await pair(['real'])
     for (const filter of ['forged', 'too']) world.mention(filter)
     b.gossip.forge(delta('node-a', 3, 1, ['forged', 'too']), a.address.peerId)
