@@ -50,7 +50,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
     /** Subscribes and collects the messages. */
     async function listen(client: MqttClient, root: string): Promise<Received> {
       const received = new Received(client, root)
-      // Grapevine delays SUBACK until all nodes know the subscription. Mosquitto is not sent the property.
+      // The property makes Grapevine delay SUBACK until all nodes know the subscription. MQTT 3.1.1 clients omit it.
       const properties = { userProperties: { 'suback-barrier': 'all' } }
       await client.subscribeAsync(`${root}/#`, { qos: 1, properties })
       return received
@@ -134,7 +134,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
       await mosquitto.restart()
       await bridgeIs('1')
       const received = await listen(await connectThere('back'), 'meanwhile')
-      // The bridge connects before it relays, so a client that subscribes first gets the message live.
+      // The message has no retain flag if this client subscribes before the bridge has relayed it.
       await received.until('meanwhile/1 kept retained', 'meanwhile/1 kept')
     })
 
