@@ -47,7 +47,7 @@ describe('Listener streams', () => {
         peer.write(Buffer.alloc(1))
         peer.reset()
         if (failing === 'write') stream.write(Buffer.from('too late'))
-        await delay(20) // lets the error occur while paused; a later error must pass too
+        await delay(20) // lets the error occur while the stream is paused; the test also passes if it occurs later
         stream.resume()
         assert.match((await closed.promise) ?? '', /ECONNRESET|EPIPE|^$/)
         assert.equal(receivedBytes, 10_001)

@@ -147,7 +147,7 @@ describe('listen', () => {
   })
 })
 
-/** Unlike `once`, ignores errors: a listener that is out of descriptors may reset connections. */
+/** Waits for the socket to close. Unlike `once`, ignores errors: a listener that is out of descriptors may reset it. */
 async function closed(socket: Socket): Promise<void> {
   await new Promise<void>(resolve => socket.once('close', () => resolve()))
 }

@@ -12,7 +12,7 @@ import { Certificates } from './support/certificates.ts'
 import { connectPeer } from './support/peers.ts'
 
 const PUBLISHES_PER_SECOND = 100
-/** Exceeds the rate limit by half a second. */
+/** Payloads of a burst that the rate limit delays by half a second. */
 const BURST = Array.from({ length: 150 }, (_, index) => String(index))
 const PROXY_HEADER = Buffer.from('PROXY TCP4 203.0.113.7 10.0.0.1 4711 1883\r\n')
 const DISCONNECT = generate({ cmd: 'disconnect' })
