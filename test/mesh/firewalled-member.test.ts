@@ -11,7 +11,7 @@ describe('A member whose mesh port is firewalled', () => {
   ] as const) {
     it(`links as ${firewalledId} with ${openId}, without waiting for a dial to time out`, async () => {
       const harness = new MeshHarness()
-      // Like a firewall that drops packets, it never answers.
+      // This server never responds, like a firewall that drops packets.
       const sockets: Socket[] = []
       const blackHole = createServer(socket => sockets.push(socket.on('error', () => {})))
       await once(blackHole.listen(0, '127.0.0.1'), 'listening')

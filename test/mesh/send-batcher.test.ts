@@ -99,7 +99,7 @@ describe('batchSends', () => {
     fake.answer = false
     stream.send(Uint8Array.of(0))
     await endOfTurn()
-    fake.answer = true // the stream has drained, but only its other listeners know
+    fake.answer = true // the stream has drained, but the batcher has not been notified
     assert.equal(stream.send(Uint8Array.of(1)), true)
   })
 
