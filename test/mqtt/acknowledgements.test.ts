@@ -107,7 +107,7 @@ describe('PUBACK', () => {
     assert.equal(client.of('disconnect')[0]?.reasonCode, 0x93)
   })
 
-  it('outstanding for more than Receive Maximum publishes pauses a 3.1.1 client until half are acknowledged', async () => {
+  it('is awaited for at most Receive Maximum publishes of a 3.1.1 client, which is then paused until half are acknowledged', async () => {
     const harness = new MqttHarness({ receiveMax: 4 })
     wantRemotely(harness.remote, 'node-1', ['a'])
     const client = await harness.connect('c', {}, 4)
@@ -135,7 +135,7 @@ describe('PUBACK', () => {
     )
   })
 
-  it('back-pressure from a full forward queue pauses only the publishers that use that queue', async () => {
+  it('is delayed by a full forward queue only for the publishers that use that queue', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['a'])
     wantRemotely(harness.remote, 'node-2', ['b'])

@@ -239,7 +239,7 @@ export class Client {
     )
   }
 
-  /** As `topic=payload`. */
+  /** The received messages, each as `topic=payload`. */
   get received(): string[] {
     return this.messages.map(textOf)
   }

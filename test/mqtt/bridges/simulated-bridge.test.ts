@@ -124,7 +124,7 @@ describe('a bridge in a simulated cluster', () => {
     other.stop()
     for (let i = 0; i < 100; i++) remote.publish('fleet/down', i)
     for (let i = 0; i < 1100; i++) publisher.publish('fleet/up', i)
-    // More than one window, so PUBACKs were read. The inbound messages wait a second for the paused node.
+    // The outbound messages exceed one window, so PUBACKs must be read while the inbound messages still wait.
     await regions.pass(0.8)
     assert.equal(plant.statuses[0]?.queue.messages, 0)
     other.continue(false)

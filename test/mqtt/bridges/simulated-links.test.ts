@@ -94,7 +94,7 @@ describe('links between simulated clusters', () => {
 
     it('that is named after a third cluster', () => refusal({ name: 'asia' }, /this cluster is us/))
 
-    it('of another user than acceptUser, also once it is connected', async () => {
+    it('whose user is not acceptUser, even if it is already connected', async () => {
       await us.apply({ ...reverse(), acceptUser: 'eu' })
       await refusal({ username: 'intruder' }, /refused the connection.*acceptUser/)
       await eu.apply({ name: 'us', type: 'link', urls: us.urls, filters: ['#'], username: 'eu' })
@@ -227,7 +227,7 @@ describe('links between simulated clusters', () => {
     })
 
     for (const aheadMs of [2000, 20_000])
-      it(`wait while their timestamp is ${aheadMs} ms ahead, and are not lost`, async () => {
+      it(`are held back but not lost while their timestamp is ${aheadMs} ms in the future`, async () => {
         await start()
         await regions.link()
         eu.world.jumpWallClock('node-0', aheadMs)

@@ -52,8 +52,8 @@ describe('A migrating session with a long queue', function () {
     const client = await letIn(b)
     assert.ok(waitingAt(a) >= COUNT - limits.snapshotMessagesMax)
     assert.ok(waitingAt(b) <= limits.snapshotMessagesMax)
-    b.publish('t/1', `${COUNT}`, 2) // directly
-    c.publish('t/1', `${COUNT + 1}`, 2) // by the old route, and perhaps by both
+    b.publish('t/1', `${COUNT}`, 2) // published on the new owner
+    c.publish('t/1', `${COUNT + 1}`, 2) // routed to the old owner, and perhaps to the new one too
     await cluster.advance(3000)
     const texts = textsOf(client)
     assert.deepEqual(texts.slice(0, COUNT), range(0, COUNT))
@@ -148,7 +148,7 @@ describe('A migrating session with a long queue', function () {
         if (who !== 'old owner') b = await cluster.restart(b)
         const client = who === 'old owner' ? first : await letIn(b)
         await cluster.advance(100)
-        // Both nodes are routed to, so these arrive through the old owner and directly.
+        // c routes to both nodes, so these messages arrive directly and through the old owner.
         const late = range(COUNT, COUNT + 20)
         for (const text of late) c.publish('t/1', text, 2)
         await cluster.advance(20_000)

@@ -1423,7 +1423,7 @@ describe('A session that migrates between nodes', function () {
       await queuedOffline(20)
       const there = b.dial('x')
       await cluster.advance(atMs)
-      // Its record is written, but every response from now on arrives under a different lease.
+      // The claimant's swap is written, but every response from now on arrives under a different lease.
       const renewing = cluster.clock.repeat(1, () => b.presence.generation++)
       await cluster.advance(10_000)
       renewing.cancel()

@@ -131,7 +131,7 @@ describe('an MQTT client', () => {
     assert.deepEqual(harness.ownership.released, [])
   })
 
-  it('wins as the last of several CONNECTs with one id that race for a claim', async () => {
+  it('stays connected if its CONNECT is the last of several with one client id that await a claim', async () => {
     harness.ownership.isHolding = true
     const racers = [await harness.connect('c'), await harness.connect('c'), await harness.connect('c')]
     harness.ownership.answerHeld()

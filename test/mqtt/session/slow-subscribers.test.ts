@@ -75,7 +75,7 @@ describe('a subscriber with a full queue', () => {
     await meet(kept)
     publish(publisher, 1, 15)
     await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
-    let seen = acknowledge(slow, 0) // two of nine
+    let seen = acknowledge(slow, 0) // acknowledges two of the nine queued messages
     await harness.settle()
     publish(publisher, 16, 20)
     await harness.settle()
