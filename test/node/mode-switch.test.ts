@@ -26,7 +26,7 @@ function other(mode: SubscriptionMode): SubscriptionMode {
   return mode === 'gossip' ? 'etcd' : 'gossip'
 }
 
-/** Starts three nodes with subscription churn, and begins a switch away from `from`. */
+/** Starts three nodes in mode `from`, with subscription churn. */
 async function switching(from: SubscriptionMode, seed = 1): Promise<[ModeWorld, readonly ModeNode[]]> {
   const world = new ModeWorld(seed, from)
   const nodes = await world.start(...NODES)

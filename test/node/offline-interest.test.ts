@@ -37,7 +37,7 @@ describe('The interest of an offline node', function () {
     }
   }
 
-  /** The client reconnects automatically whenever its node returns. */
+  /** Connects and subscribes a client that reconnects automatically whenever its node returns. */
   const subscriber = async (home: SimNode, ...filters: string[]): Promise<SimClient> => {
     const subscribed = client(`sub of ${home.nodeId}`, home)
     subscribed.connect()

@@ -36,7 +36,7 @@ describe('A node that is killed and restarted on a real data directory', () => {
     return disk
   }
 
-  /** File I/O takes real time, while the cluster runs in simulated time. */
+  /** Joins a node on that directory, alternating between real file I/O and simulated cluster time. */
   const joined = async (disk: OpenDir): Promise<SimNode> => {
     const node = cluster.create('a', disk)
     let isSettled = false

@@ -10,7 +10,7 @@ const FREE_MIB_MIN = 100
 describe('ResourceMonitor', () => {
   let clock: VirtualClock
   let heapMib: number
-  /** Heap bytes that a collection frees. */
+  /** MiB of heap that a garbage collection frees. */
   let garbageMib: number
   let freeMib: number | undefined
   let collections: number

@@ -433,7 +433,7 @@ describe('Drain', () => {
     node.start()
     node.add(1)
     await node.clock.advance(100)
-    assert.equal(node.state, 'drained') // taken in the same tick
+    assert.equal(node.state, 'drained') // the first session migrated within one tick
     node.answer = () => false
     node.add(1, {}, 'late')
     await node.clock.advance(100)

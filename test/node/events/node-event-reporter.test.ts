@@ -62,7 +62,7 @@ describe('NodeEventReporter', () => {
     assert.deepEqual(events, ['b: node.left a', 'b: node.left c'])
   })
 
-  it('reports the first node when it restarts before its lease has expired', () => {
+  it('reports the usual reporter as having left when it restarts before its lease has expired', () => {
     start(a, b)
     show(member('a', { incarnation: 2, state: 'joining' }), b)
     assert.deepEqual(events, ['b: node.left a'])

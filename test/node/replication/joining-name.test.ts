@@ -75,7 +75,7 @@ describe('A node that starts while it is being failed over', () => {
   it('keeps its name when the coordination store was restored from a backup older than its disk', async () => {
     const title = { epoch: 1, generation: 3 }
     assert.equal(await cluster.settled(join(false, 'a', title)), 'a')
-    // A failover of this node has happened since.
+    // The node has been failed over since the restore.
     await record('a', ['disk of the copy'], { epoch: 2, standIn: 'b' })
     assert.equal(await cluster.settled(join(false, 'a', title)), 'a.2')
   })

@@ -128,7 +128,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'c')
   })
 
-  it('of a promoted replica avoids the machine that it runs on, and waits until all members support it', async () => {
+  it('avoids the host machine if the node is itself a promoted replica, and waits until all members support that', async () => {
     const { clock } = cluster
     copying = new FakeReplication()
     const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
@@ -143,7 +143,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'd')
   })
 
-  it('of a worker is on the same machine as that of the first worker until all members spread theirs', async () => {
+  it('is on the same machine for all workers of the node until all members support placement per worker', async () => {
     const { clock } = cluster
     copying = new FakeReplication()
     const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }

@@ -96,7 +96,7 @@ export class ModeNode {
   readonly promised = new Set<string>()
   isStoreFull = false
   isAlive = true
-  /** The number of the current subscription to each filter. */
+  /** Serial number of the current subscription to each filter, so that the barrier of an earlier one is ignored. */
   readonly #current = new Map<string, number>()
   #subscriptions = 0
   #peers: readonly NodeId[] = []
