@@ -30,7 +30,7 @@ describe('enqueue times', () => {
     assert(times.next() > watermarkUs)
   })
 
-  it('are not read from a client id', () => {
+  it('are not parsed from an older message whose client id looks like queue metadata', () => {
     assert.deepEqual(metadataOf(legacy), { enqueuedUs: 0, deliveries: 0, isRedriven: false })
   })
 

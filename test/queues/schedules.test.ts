@@ -36,7 +36,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([left, got], [0, [['p-1', 1], ['p-2', 1]]]) // prettier-ignore
   })
 
-  it('is dead-lettered once if the owner crashes before recording it', async () => {
+  it('is dead-lettered once if the owner crashes before committing its removal', async () => {
     const { before, after, got } = await play('a dead letter twice')
     assert.deepEqual([before, after], [[0, 1], [0, 1]]) // prettier-ignore
     assert.equal(got.length, 2)
