@@ -20,7 +20,7 @@ function subscriptionOf(subscriber: LocalDelivery, filter: string, options = 1):
   }
 }
 
-/** Retain As Published is left out: among overlapping subscriptions of equal QoS, any one may decide it. */
+/** Formats matches without Retain As Published, which any overlapping subscription of equal QoS may decide. */
 function described(matches: readonly LocalMatch[]): string[] {
   return matches
     .map(({ subscriber, qos, noLocal, subscriptionIdentifiers }) =>
@@ -83,7 +83,7 @@ describe('TrieLocalIndex with packed subscriptions', () => {
     )
   })
 
-  it('distinguishes a filter shared with other sessions from the same text after the common prefix of a session', () => {
+  it('distinguishes the filter all from devices/7/all in a session whose filters share the prefix devices/7/', () => {
     const index = new TrieLocalIndex()
     const [first, second] = [subscriberNamed('first'), subscriberNamed('second')]
     index.add(subscriptionOf(first, 'all'))

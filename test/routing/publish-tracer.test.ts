@@ -25,7 +25,7 @@ class Answer implements Acceptance {
   }
 
   requireCommitted(): void {
-    /* committed at once */
+    /* This fake treats every write as committed. */
   }
 }
 

@@ -54,7 +54,7 @@ describe('client ids of forwarded publications', () => {
     assert.equal(frameCount, 3)
   })
 
-  it('are not sent before they are enabled, and do not outlast it', async () => {
+  it('are sent only while they are enabled', async () => {
     await link()
     forward('before', 1)
     assert.equal(frameCount, 0)

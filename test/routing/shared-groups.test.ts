@@ -446,10 +446,10 @@ describe('a shared subscription across nodes', () => {
     empty.know(a)
     a.sharedElsewhere = [remoteGroup({ d: 1 })]
     await clock.advance(200)
-    const acceptance = publish(a, 1, 2, 1) // one to each: a, and d
+    const acceptance = publish(a, 1, 2, 1) // one message goes to a, the other to d
     await clock.advance(1)
     assert.equal(empty.forwarder.receiverStats.refused, 1)
-    a.transport.disconnect('d') // before its answer arrives
+    a.transport.disconnect('d') // before the REFUSE arrives
     await clock.advance(500)
     assert.deepEqual(all(), [1, 2])
     assert.equal(acceptance.outstanding, 0)
@@ -621,7 +621,7 @@ describe('a shared subscription across nodes', () => {
       const acceptance = publish(fresh, 1, 3, 2)
       await clock.advance(50)
       assert.deepEqual(got.get('b'), ['1', '2', '3'])
-      // The same holds once they have announced it.
+      // Later messages reach b too, although e is still listed as having a member.
       const later = publish(fresh, 4, 5, 2)
       await clock.advance(50)
       assert.deepEqual(got.get('b'), ['1', '2', '3', '4', '5'])

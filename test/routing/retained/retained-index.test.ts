@@ -148,7 +148,7 @@ describe('TopicTreeRetainedIndex', () => {
   it('visits only the branch that the filter selects', () => {
     const index = new TopicTreeRetainedIndex()
     for (let i = 0; i < 100_000; i++) index.set(retained(`devices/${i}/state`, 1))
-    // Walking all of them each time would take minutes.
+    // Scanning all 100,000 topics for each filter would exceed the test's timeout.
     let count = 0
     for (let i = 0; i < 100_000; i++) count += found(index, `devices/${i}/+`).length
     assert.equal(count, 100_000)

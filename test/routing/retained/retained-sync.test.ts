@@ -190,7 +190,7 @@ describe('frames of the retained channel', () => {
     )
   })
 
-  it('round-trip when they concern payloads', () => {
+  it('round-trip for payload fetches, responses and offers', () => {
     const versions = fc.array(fc.record({ topic, stamp }, { noNullPrototype: true }))
     const payload = fc.option(fc.uint8Array(), { nil: undefined })
     fc.assert(
