@@ -568,7 +568,7 @@ describe('Checkers of chaos runs', () => {
       finds(run)
     })
 
-    it('allows the same duplicate once a fault is added to the run', () => {
+    it('allows a message that two members received once a fault is added to the run', () => {
       const { run } = twiceInGroup()
       run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 90_000, toMs: 91_000 }] }
       finds(run)

@@ -10,7 +10,7 @@ const lab: Lab = {
   progress: () => {},
 }
 
-/** Asserts only bounds that hold on any machine. */
+/** Asserts that the reading has one run, between `least` and `most`. Choose bounds that hold on any machine. */
 function assertBetween(
   readings: readonly Reading[],
   name: Reading['name'],
@@ -22,7 +22,6 @@ function assertBetween(
   assert.ok(runs[0]! > least && runs[0]! < most, `${name}: ${runs.join()}`)
 }
 
-// Starts a real process.
 describe('readStructures', function () {
   this.timeout(60_000)
 

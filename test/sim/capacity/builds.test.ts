@@ -30,7 +30,7 @@ describe('buildRemote', () => {
     assert.equal(result.hits, 20_000)
     assert.ok(result.named >= result.hits)
     assert.equal(result.tableBytes, 4 * 2 ** (result.bits - 3))
-    // By now every wildcard and group is on some node, and most are on all.
+    // At this size, each of the 60 wildcards and groups is on some node, and most are on all four.
     assert.equal(result.patterns, 60)
     assert.ok(result.patternsOfNodes > 220 && result.patternsOfNodes <= 240, `${result.patternsOfNodes}`)
   })

@@ -205,7 +205,7 @@ export const stateScenes = {
     stage.client('w', () => done, queue).connect(next.nodeId)
     await stage.pass(15)
     const whileDown = stage.got('w').length
-    // The third node returns when the previous owner can no longer confirm that nothing is pending.
+    // Stop the previous owner before the third node returns, so that it cannot confirm that nothing is pending.
     stop(owner)
     third.shouldRestart = true
     third.boot()

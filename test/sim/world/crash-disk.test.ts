@@ -15,7 +15,7 @@ describe('CrashDisk', () => {
     await clock.advance(1000)
   })
 
-  it('is damaged from a bit flip until it is undone', () => {
+  it('reports damage after a bit flip until the flip is undone', () => {
     const mend = disk.flipBit()
     assert.equal(disk.isDamaged, true)
     assert.notDeepEqual(disk.entries.get('k'), value('as written'))
