@@ -22,7 +22,7 @@ describe('LevelStore.snapshot', () => {
     await rm(dir, { recursive: true })
   })
 
-  it('commits nothing until writes resume, and does not show them', async () => {
+  it('holds back commits until writes resume, and excludes those writes', async () => {
     put('before')
     await store.flush()
     const snapshot = await store.snapshot()

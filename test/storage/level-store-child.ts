@@ -37,7 +37,7 @@ store.onFailed(error => {
 })
 
 function batch(sequence: number): StoreOperation[] {
-  // Incompressible enough to fill files.
+  // Vary the bytes, so that compression does not keep the files small.
   const value = Buffer.from(Array.from({ length: 200 }, (_, i) => (sequence * 31 + i * i) & 0xff))
   return [
     { type: 'put', key: `left/${sequence}`, value },

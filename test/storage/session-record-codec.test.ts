@@ -26,7 +26,7 @@ const qos = fc.constantFrom<QoS>(0, 1, 2)
 const optional = <T>(value: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
   fc.option(value, { nil: undefined })
 
-/** Plain objects, as the decoders make them. */
+/** Generates objects with the normal prototype, like those that the decoders return. */
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> =>
   fc.record<T>(model, { noNullPrototype: true })
 

@@ -176,7 +176,7 @@ export class ReplicationLab {
     void this.#follower.copying.close()
   }
 
-  /** `whileDown` runs between the crash and the start. */
+  /** Crashes and restarts the owner, or its whole machine if `isMachine`. `whileDown` runs in between. */
   async restartOwner({ isMachine = false, whileDown = (): void => undefined } = {}): Promise<void> {
     this.#end(this.#owner, this.ownerDisk)
     if (isMachine) this.#ownerBoot++
@@ -190,7 +190,7 @@ export class ReplicationLab {
     this.#earlier = new Map(this.followerDisk.entries)
   }
 
-  /** If `isMachine`, simulates a power loss, which discards unsynced writes. */
+  /** Restarts the replica host. `isMachine` simulates a power loss, which discards unsynced writes. */
   async restartFollower(isMachine: boolean): Promise<void> {
     this.#end(this.#follower, this.followerDisk)
     if (isMachine) {
