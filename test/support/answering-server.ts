@@ -59,7 +59,7 @@ export class AnsweringServer {
     return server
   }
 
-  /** Also restarts the server after `stop`. */
+  /** Starts listening on the port, also after `stop`. */
   listen(port: number): Promise<void> {
     return new Promise(resolve => this.#server.listen(port, '127.0.0.1', resolve))
   }

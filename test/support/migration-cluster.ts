@@ -333,7 +333,7 @@ export class ForwardGate implements PeerTransport {
     this.#clock = clock
   }
 
-  /** Blocks frames to that node. Frames that the link drops meanwhile stay lost. */
+  /** Buffers frames to that node until `release`. */
   hold(nodeId: NodeId): void {
     this.#held.set(nodeId, [])
   }

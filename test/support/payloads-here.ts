@@ -1,6 +1,6 @@
 import type { RetainedPayloads } from '../../src/core/ports/retained.ts'
 
-/** For a node that stores every retained payload locally, whatever its size. */
+/** Payload placement for a node that stores every retained payload locally, whatever its size. */
 export const payloadsHere: RetainedPayloads = {
   keepsHere: () => true,
   changed() {},

@@ -62,7 +62,7 @@ export async function startLearner({ url }: PrivateEtcd): Promise<PrivateEtcd> {
 export async function startPrivateEtcdCluster(size: number): Promise<PrivateEtcdCluster> {
   const all = await memberPorts(size)
   const initialCluster = all.map((ports, i) => `m${i}=${peerUrlOf(ports)}`).join(',')
-  // Otherwise a single member would start an election whenever a slow machine stalls it for a second.
+  // These are etcd's default timeouts. With shorter ones, a member stalled by a slow machine would start an election.
   const options = { flags: ['--heartbeat-interval', '100', '--election-timeout', '1000'] }
   const starting = all.map((ports, i) => startMember(`m${i}`, ports, initialCluster, options))
   const started = await Promise.allSettled(starting)
@@ -188,7 +188,7 @@ function delay(ms: number): Promise<void> {
   return new Promise(resolve => setTimeout(resolve, ms))
 }
 
-/** As proc(5) says: the state follows the program's name, which is in parentheses. */
+/** True if the process is in state T (stopped). In /proc/PID/stat, the state follows the parenthesized program name. */
 async function isStopped({ pid }: ChildProcess): Promise<boolean> {
   return (await readFile(`/proc/${pid}/stat`, 'utf8')).includes(') T ')
 }

@@ -161,7 +161,7 @@ export class RawClient {
     return this.#unread.splice(0)
   }
 
-  /** Sends DISCONNECT (of v5 with `reasonCode`) and waits for the close. */
+  /** Sends DISCONNECT and waits for the close. `reasonCode` applies to MQTT 5 only. */
   async disconnect(reasonCode = 0): Promise<void> {
     this.send({ cmd: 'disconnect', reasonCode })
     await this.closed()

@@ -43,7 +43,7 @@ export function properties(version: MqttVersion, ...parts: readonly Uint8Array[]
   return Buffer.concat([variableByteInteger(body.length), body])
 }
 
-/** One property of v5: its identifier and its encoded value. */
+/** Builds one MQTT 5 property from its identifier and its encoded value. */
 export function property(identifier: number, value: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([identifier]), value])
 }

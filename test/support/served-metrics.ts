@@ -16,7 +16,7 @@ export async function servedMetrics(): Promise<string> {
   return metrics
 }
 
-/** Returns the responses of such a node for these admin API paths. */
+/** Starts the node that `servedMetrics` describes, and returns its responses for these admin API paths. */
 export async function served(...paths: readonly string[]): Promise<string[]> {
   const directory = await mkdtemp(join(tmpdir(), 'grapevine-metrics-'))
   const { coordinationStore, close } = await openSharedCoordination(join(directory, 'coordination'))
