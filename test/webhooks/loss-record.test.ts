@@ -60,7 +60,7 @@ describe('LossRecord', () => {
     assert.deepEqual(node.received, [{ count: 5, isEstimate: true }])
   })
 
-  it('starts with a damaged record', async () => {
+  it('ignores a corrupt record at startup', async () => {
     for (text of ['{', 'null', '{"crm":null}', '{"crm":{"count":"many"}}']) {
       const node = await start(200)
       await node.run(0)

@@ -114,7 +114,7 @@ describe('WebhookTarget', () => {
     return accepted
   }
 
-  /** Runs until the queue is empty: each request takes several microtasks, of which one step of the clock runs a limited number. */
+  /** Advances the clock until the queue is empty; a single step runs too few microtasks for all requests. */
   const settle = async (): Promise<void> => {
     for (let i = 0; i < 100 && target.undelivered.count > 0; i++) await clock.advance(1000)
   }
