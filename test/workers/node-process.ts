@@ -90,7 +90,7 @@ export class NodeProcess {
     return (await (await fetch(this.adminUrl + path)).json()) as T
   }
 
-  /** Returns the exit code, or the signal that ended the process. */
+  /** Sends the signal and waits for the exit. Returns the exit code, or the signal that ended the process. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | NodeJS.Signals | null> {
     if (!this.#isGone) this.#child.kill(signal)
     return await this.exited
