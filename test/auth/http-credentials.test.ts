@@ -111,8 +111,8 @@ describe('HttpCredentials', () => {
     ],
     ['gives no result', { body: '{"ok":true}' }, /without a result/],
     ['answers null', { body: 'null' }, /without a result/],
-    ['has rules of another form', { body: '{"result":"allow","acl":"all"}' }, /acl is neither/],
-    ['answers without end', { body: ' '.repeat(1024 * 1024 + 1) }, /more than 1048576 bytes/],
+    ['returns a malformed ACL', { body: '{"result":"allow","acl":"all"}' }, /acl is neither/],
+    ['returns a body above 1 MiB', { body: ' '.repeat(1024 * 1024 + 1) }, /more than 1048576 bytes/],
   ] as const) {
     it(`refuses clients with 0x89 when the service ${what}`, async () => {
       server.answer = () => answer

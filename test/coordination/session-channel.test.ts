@@ -45,12 +45,12 @@ describe('SessionChannel', () => {
 
   for (const [what, bytes] of [
     ['of another version', '{"v":2,"type":"greeting","text":"x"}'],
-    ['of no version', '{"type":"greeting","text":"x"}'],
+    ['without a version', '{"type":"greeting","text":"x"}'],
     ['of a type nobody handles', '{"v":1,"type":"unheard"}'],
     ['without a type', '{"v":1}'],
     ['whose type is a property of every object', '{"v":1,"type":"constructor"}'],
     ['its handler refuses', '{"v":1,"type":"greeting","text":7}'],
-    ['that is no JSON', '{"v":1,'],
+    ['that is not JSON', '{"v":1,'],
     ['that is too long', `{"v":1,"type":"greeting","text":"${'x'.repeat(5000)}"}`],
     ['with a first byte nobody handles', '\u0003abc'],
     ['refused by the handler of its first byte', '\u0001'],

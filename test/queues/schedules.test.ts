@@ -10,7 +10,7 @@ describe('a message of a durable queue', function () {
   this.timeout(60_000)
 
   it('is not delivered by a previous owner that resumes after a failover', async () => {
-    const { before, after } = await play('the owner stands still for long')
+    const { before, after } = await play('the owner is paused until after a failover')
     assert.deepEqual(new Map(before), new Map([['p-1', 1], ['p-2', 1]])) // prettier-ignore
     assert.deepEqual(after, before)
   })
@@ -47,13 +47,13 @@ describe('a message of a durable queue', function () {
   })
 
   it('is not counted as done if it was dropped while a consumer held it', async () => {
-    const { messages, dropped, done, got } = await play('the oldest goes while it is worked on')
+    const { messages, dropped, done, got } = await play('the oldest is dropped while in flight')
     assert.deepEqual([messages, dropped, done], [2, 2, 2])
     assert.deepEqual(got.map(([payload]) => payload), ['p-1', 'p-3', 'p-4']) // prettier-ignore
   })
 
   it('is not completed by an acknowledgement for a deleted queue of the same name', async () => {
-    assert.deepEqual(await play('deleted and declared anew'), { left: 1, got: [['p-1', 1], ['p-2', 1]] }) // prettier-ignore
+    assert.deepEqual(await play('deleted and declared again'), { left: 1, got: [['p-1', 1], ['p-2', 1]] }) // prettier-ignore
   })
 
   it('reaches a reader once across a restart of the owner', async () => {
@@ -83,7 +83,7 @@ describe('a message of a durable queue', function () {
   })
 
   it('migrates with its partition to a node that joins', async () => {
-    const { before, after, got } = await play('partitions and a node that comes')
+    const { before, after, got } = await play('partitions and a joining node')
     assert.deepEqual(before, ['node-0', 'node-0'])
     assert.deepEqual([after.toSorted(), got], [['node-0', 'node-1'], 9]) // prettier-ignore
   })

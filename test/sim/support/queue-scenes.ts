@@ -112,7 +112,7 @@ const scenes = {
   },
 
   /** The consumer holds the first message when the queue overflows. */
-  async 'the oldest goes while it is worked on'(stage: Stage) {
+  async 'the oldest is dropped while in flight'(stage: Stage) {
     const queue = await stage.declare({ filters: ['t'], maxBytes: 200, inflightMax: 1 })
     const worker = stage.client('w', () => ({ ...done, delayMs: 1500 }), queue)
     worker.connect()
@@ -127,7 +127,7 @@ const scenes = {
   },
 
   /** The consumer acknowledges a message of the deleted queue while it holds one of the new queue. */
-  async 'deleted and declared anew'(stage: Stage) {
+  async 'deleted and declared again'(stage: Stage) {
     const queue = await stage.declare({ name: 'jobs' })
     const answer: Answer = payload => (payload === 'p-1' ? { ...done, delayMs: 8000 } : held)
     const worker = stage.client('w', answer, queue)
@@ -154,7 +154,7 @@ const scenes = {
   },
 
   /** Both partitions are created while only one node is up. */
-  async 'partitions and a node that comes'(stage: Stage) {
+  async 'partitions and a joining node'(stage: Stage) {
     const [one, other] = stage.world.nodes as [SimNode, SimNode]
     const places = (): readonly string[] =>
       stage.world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? []).map(({ nodeId }) => nodeId)
@@ -264,7 +264,7 @@ const scenes = {
   },
 
   /** The owner is paused until after a failover, then resumes with its stale messages. */
-  async 'the owner stands still for long'(stage: Stage) {
+  async 'the owner is paused until after a failover'(stage: Stage) {
     const queue = await stage.declare()
     const owner = stage.ownerOf(queue)
     await stage.publish(owner, queue, 2)
@@ -299,7 +299,7 @@ export type QueueScene = keyof typeof scenes
 export type SceneResult<Name extends QueueScene> = Awaited<ReturnType<(typeof scenes)[Name]>>
 
 export async function play(scene: QueueScene, disruption: Disruption = 'restart'): Promise<object> {
-  const isReplicated = scene === 'the owner stands still for long' || disruption === 'failover'
+  const isReplicated = scene === 'the owner is paused until after a failover' || disruption === 'failover'
   const stage = new Stage(isReplicated ? 2 : 1, scene in stateScenes || scene in updateScenes ? 3 : 2)
   return isolated(
     async () => {
