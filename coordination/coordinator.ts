@@ -154,7 +154,7 @@ export class Coordinator implements SessionOwnership {
     const modeDriver = new ModeDriver({ ...context, follower: mode, isStoreFull })
     const duties = (this.duties = new LeaderDuties({
       ...context,
-      signs: {
+      liveness: {
         isLive: (life, number) => membership.isLive(life, number),
         liveIncarnation: life => members().find(member => member.nodeId === life)?.incarnation,
         mayTakeFrom,
@@ -247,16 +247,16 @@ export class Coordinator implements SessionOwnership {
     isThere: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
   ): void {
     const { leaseTtlMs, standInAfterMs = leaseTtlMs } = this.#options
-    const signs = {
+    const checks = {
       isMember: (life: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === life),
       mayTakeFrom: (life: NodeId, incarnation: Incarnation): boolean =>
         this.promises.mayTakeFrom(life, incarnation),
       isActive: (): boolean => this.presence.isActive(),
       isThere,
       standInAfterMs,
-      returnMs: Math.max(leaseTtlMs, standInAfterMs),
+      returnGraceMs: Math.max(leaseTtlMs, standInAfterMs),
     }
-    this.copies.standIn(signs, held, onSucceeded)
+    this.copies.standIn(checks, held, onSucceeded)
   }
 
   /** Publishes this node's load to the other members: at most every 15 s, and only after a significant change. */

@@ -8,7 +8,7 @@ import { limits } from '../src/core/limits.ts'
 import type { NodeId } from '../src/core/ids.ts'
 import type { Clock, Timer } from '../src/core/ports/clock.ts'
 import type { AppliedLevel } from '../src/core/ports/routing.ts'
-import { countSpread } from './interest-stats.ts'
+import { recordPropagation } from './interest-stats.ts'
 import type { InterestStats } from './interest-stats.ts'
 
 /** Maximum number of batches whose propagation time is being measured; the oldest are dropped. */
@@ -125,7 +125,7 @@ export class AppliedTracker {
     for (const { sequence, changedAtMs } of this.#batches) {
       if (sequence > byAll) break
       measured++
-      if (this.#applied.size > 0) countSpread(this.#stats, nowMs - changedAtMs)
+      if (this.#applied.size > 0) recordPropagation(this.#stats, nowMs - changedAtMs)
     }
     if (measured > 0) this.#batches = this.#batches.slice(measured)
     this.#endReached(this.#waits.all, byAll)

@@ -63,7 +63,7 @@ export function churnIntervalMs(
   return longMs > 2 * usualMs ? longMs : usualMs
 }
 
-export class DeltaSpreader {
+export class DeltaSender {
   readonly #components: DeltaSpreaderComponents
   /** Exponentially decaying counts: the cluster's deltas, and this node's changes. */
   #recentDeltas = 0

@@ -17,7 +17,7 @@ import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
 import { decodeDelta } from './wire/delta-codec.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
-import { DeltaSpreader } from './delta-spreader.ts'
+import { DeltaSender } from './delta-spreader.ts'
 import { OfflineInterest } from './offline-interest.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 import { InterestFeeds } from './interest-feeds.ts'
@@ -84,7 +84,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   readonly #options: InterestExchangeOptions
   readonly #hasher: TopicHasher
   readonly #local: LocalInterest
-  readonly #spreader: DeltaSpreader
+  readonly #spreader: DeltaSender
   readonly #sender: RepairSender
   readonly #tracker: AppliedTracker
   readonly #reports: AppliedReports
@@ -110,7 +110,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.stats = this.#stats = stats
     this.#tracker = new AppliedTracker(clock, stats)
     this.#sender = new RepairSender(transport, clock, stats)
-    this.#spreader = new DeltaSpreader({ gossip, transport, clock, stats, members: () => this.#members })
+    this.#spreader = new DeltaSender({ gossip, transport, clock, stats, members: () => this.#members })
     // A batch that is large only because churn lengthened it must not delay the acknowledgements that others wait for.
     this.#reports = new AppliedReports(clock, () =>
       this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
@@ -210,7 +210,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#members.delete(nodeId)
       this.#sender.cancel(nodeId)
       this.#tracker.memberLeft(nodeId)
-      if (!isCurrent) remote.doubt()
+      if (!isCurrent) remote.markStale()
       const { summary } = remote
       remote.dispose()
       if (summary !== undefined && !wanted.has(nodeId)) this.gone.left(nodeId, summary, heardInRegistration)
@@ -234,8 +234,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   /** Treats every member's interest as unknown until it has been pulled again. Used when the cluster may have continued without this node. */
-  doubt(): void {
-    for (const { remote } of this.#members.values()) remote.doubt()
+  markStale(): void {
+    for (const { remote } of this.#members.values()) remote.markStale()
   }
 
   /** Number of changes that this node has announced. */

@@ -1,5 +1,5 @@
 /** Upper bounds in ms of the propagation time histogram. One more bucket counts longer times. */
-export const SPREAD_CLASSES_MS = [
+export const PROPAGATION_BUCKETS_MS = [
   ...[1, 2, 5, 10, 15, 20, 30, 40, 50, 60, 70, 80, 90, 100],
   ...[120, 150, 200, 300, 500, 1000, 2000, 5000],
 ] as const
@@ -38,7 +38,7 @@ export interface InterestStats {
   barriersTimedOut: number
   /**
    * Propagation time of this node's batches, from the first change to the last member's acknowledgement: non-cumulative
-   * counts per bucket of `SPREAD_CLASSES_MS`, then the sum and the maximum in ms.
+   * counts per bucket of `PROPAGATION_BUCKETS_MS`, then the sum and the maximum in ms.
    */
   readonly spreadCounts: number[]
   spreadSumMs: number
@@ -66,16 +66,16 @@ export function createInterestStats(): InterestStats {
     ignored: 0,
     barriersReached: 0,
     barriersTimedOut: 0,
-    spreadCounts: new Array<number>(SPREAD_CLASSES_MS.length + 1).fill(0),
+    spreadCounts: new Array<number>(PROPAGATION_BUCKETS_MS.length + 1).fill(0),
     spreadSumMs: 0,
     spreadMaxMs: 0,
   }
 }
 
 /** Records the time that one batch took to be applied by all members. */
-export function countSpread(stats: InterestStats, ms: number): void {
-  const found = SPREAD_CLASSES_MS.findIndex(bound => ms <= bound)
-  const index = found === -1 ? SPREAD_CLASSES_MS.length : found
+export function recordPropagation(stats: InterestStats, ms: number): void {
+  const found = PROPAGATION_BUCKETS_MS.findIndex(bound => ms <= bound)
+  const index = found === -1 ? PROPAGATION_BUCKETS_MS.length : found
   stats.spreadCounts[index] = (stats.spreadCounts[index] ?? 0) + 1
   stats.spreadSumMs += ms
   stats.spreadMaxMs = Math.max(stats.spreadMaxMs, ms)

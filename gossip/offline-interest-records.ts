@@ -53,7 +53,7 @@ export class OfflineInterestRecords {
     return frames
   }
 
-  /** Replaces a node's stored frames. An interest above `limits.goneInterestBytesMax` is not stored. */
+  /** Replaces a node's stored frames. An interest above `limits.offlineInterestBytesMax` is not stored. */
   write(nodeId: NodeId, frames: Iterable<Uint8Array>): void {
     if (this.#store === undefined) return
     const operations: StoreOperation[] = []
@@ -61,7 +61,7 @@ export class OfflineInterestRecords {
     for (const value of frames) {
       bytes += value.length
       operations.push({ type: 'put', key: keyOf(nodeId, operations.length), value })
-      if (bytes <= limits.goneInterestBytesMax) continue
+      if (bytes <= limits.offlineInterestBytesMax) continue
       this.#logger.warn(
         'the interest of an offline node is too large to persist; it is kept in memory only',
         { event: 'interest.too-large', nodeId },

@@ -153,7 +153,7 @@ export class RemoteInterest {
   }
 
   /** Marks the interest as unknown until a pull sent after this call is answered. */
-  doubt(): void {
+  markStale(): void {
     this.#discardInherited()
     this.#setKnown(false)
     if (this.#pullProgressMs === undefined) this.#pull()

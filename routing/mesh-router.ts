@@ -40,7 +40,7 @@ export interface RoutedCounts {
   both: number
 }
 
-const nothingGiven: readonly SharedDispatch[] = []
+const NO_DISPATCHES: readonly SharedDispatch[] = []
 
 export class MeshRouter implements PublishRouter {
   readonly stats: RoutedCounts = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
@@ -137,7 +137,7 @@ export class MeshRouter implements PublishRouter {
     for (let i = 0; i < nodes.length; i++) {
       this.#forwarder.forward(nodes[i] as string, publication, acceptance)
     }
-    this.#routeShared(publication, interested, acceptance, nothingGiven)
+    this.#routeShared(publication, interested, acceptance, NO_DISPATCHES)
   }
 
   /**
@@ -179,7 +179,7 @@ export class MeshRouter implements PublishRouter {
     }
     const nodes = this.#interestedIn(publication)
     for (const nodeId of nodes) this.#forwarder.forward(nodeId, publication, acceptance)
-    const given = (id === undefined ? nothingGiven : this.#local.given.of(id)).filter(share =>
+    const given = (id === undefined ? NO_DISPATCHES : this.#local.given.of(id)).filter(share =>
       this.#mayStillHave(share, publication.topic),
     )
     for (const { target, nodeId } of given) {

@@ -68,7 +68,7 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
     signal,
     port,
     collectsOnSignal: true,
-    isReady: async () => await answersReady(adminPort),
+    isReady: async () => await isNodeReady(adminPort),
   })
   return {
     ...broker,
@@ -78,7 +78,7 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
   }
 }
 
-async function answersReady(adminPort: number): Promise<boolean> {
+async function isNodeReady(adminPort: number): Promise<boolean> {
   try {
     const response = await fetch(`http://127.0.0.1:${adminPort}/ready`, { signal: AbortSignal.timeout(1000) })
     await response.arrayBuffer()

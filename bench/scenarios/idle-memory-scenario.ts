@@ -8,12 +8,12 @@ const clients = 15_000
 const warmupClients = 200
 
 /** Memory counts as stable when it changes by less than this between two samples. */
-const quietKiB = 256
+const stableDeltaKiB = 256
 const sampleIntervalMs = 400
 const samplesMax = 25
 
 /** Time by which a node has released the memory that it needed only at startup. */
-const restMs = 15_000
+const startupSettleMs = 15_000
 
 const metrics: Scenario['metrics'] = [
   { key: 'kibPerClient', title: 'per client', unit: 'KiB', better: 'lower' },
@@ -28,14 +28,14 @@ export const idleMemoryScenarios: readonly Scenario[] = [
   {
     id: 'empty-memory',
     title: 'Memory of a node without clients',
-    description: `a fresh node, ${restMs / 1000} s after its start, including the Node executable, which processes share`,
+    description: `a fresh node, ${startupSettleMs / 1000} s after its start, including the Node executable, which processes share`,
     metrics: [{ key: 'rssMib', title: 'RSS', unit: 'MiB', better: 'lower' }],
     budgets: [{ kind: 'at-most', value: 100 }],
     against: 'own',
     contestant: 'a node',
     measure: context =>
       withWorkers(context, 1, async ({ pid }) => {
-        await new Promise(resolve => setTimeout(resolve, restMs))
+        await new Promise(resolve => setTimeout(resolve, startupSettleMs))
         return { metrics: { rssMib: rssKiB(pid) / 1024 } }
       }),
   },
@@ -82,7 +82,7 @@ export async function stableRss(broker: Pick<RunningBroker, 'pid' | 'collectGarb
     broker.collectGarbage()
     await new Promise(resolve => setTimeout(resolve, sampleIntervalMs))
     const now = rssKiB(broker.pid)
-    if (look >= 3 && Math.abs(now - last) < quietKiB) return now
+    if (look >= 3 && Math.abs(now - last) < stableDeltaKiB) return now
     last = now
   }
   return last

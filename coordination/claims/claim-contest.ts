@@ -238,9 +238,9 @@ export class ClaimContest {
     if (!isStateWanted) return this.#swap('dead')
     if (!this.#observation.isOwnerKnown) return this.#rereadAndRefuse('contended', true)
     const fate = this.#context.fateOf(owner.node)
-    const { deathNote } = this.#observation
+    const { deathRecord } = this.#observation
     const verdict =
-      fate === 'over' ? 'nothing-held' : this.#context.policy.judge(owner, deathNote, fate === 'goes-on')
+      fate === 'over' ? 'nothing-held' : this.#context.policy.judge(owner, deathRecord, fate === 'goes-on')
     if (verdict === 'refuse') {
       if (fate === 'goes-on') this.#awaited = owner.node
       return 'owner-lost'

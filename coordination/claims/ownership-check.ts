@@ -19,7 +19,7 @@ import type { PeerLeases } from '../peer-leases/peer-leases.ts'
 import type { Registration } from '../members/registration.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
 import type { SessionClaims } from './session-claims.ts'
-import { findTaken } from './session-lost.ts'
+import { findTakenSessions } from './session-lost.ts'
 import { readBack, type OwnedSession, type ReadBack } from './session-readback.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 
@@ -74,8 +74,8 @@ export class OwnershipCheck {
     claims.start(incarnation, current)
     if (epoch.claimed === current) {
       this.#publishedWills = await claims.findPublishedWills()
-      const taken = await findTaken(store, keys, { nodeId, incarnation }, owned.list())
-      // `findTaken` misses sessions that this incarnation has not claimed: any `lost/` key names an earlier one.
+      const taken = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list())
+      // `findTakenSessions` misses sessions that this incarnation has not claimed: any `lost/` key names an earlier one.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
       // Sessions that migrated meanwhile stay until their migration tail is complete.
       const left = claims.unclaimed().map(({ clientId }) => clientId)

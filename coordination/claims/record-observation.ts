@@ -20,7 +20,7 @@ export interface RecordObservation {
   readonly isOwnerKnown: boolean
   /** True if the owner's member key existed, regardless of the membership watch. */
   readonly isOwnerRegistered: boolean
-  readonly deathNote: StoredDeath | undefined
+  readonly deathRecord: StoredDeath | undefined
 }
 
 /** Most client ids have no owner, so the first attempt assumes that and saves a read. */
@@ -30,7 +30,7 @@ export const UNSEEN: RecordObservation = {
   wasRead: false,
   isOwnerKnown: false,
   isOwnerRegistered: false,
-  deathNote: undefined,
+  deathRecord: undefined,
 }
 
 /** Returns the reads for a session record and, if `owner` is given, that owner's member key and death record. */
@@ -61,7 +61,7 @@ export function toObservation(
     wasRead: true,
     isOwnerKnown,
     isOwnerRegistered: isOwnerKnown && member !== undefined,
-    deathNote: isOwnerKnown && note !== undefined ? decodeStoredDeath(note.value) : undefined,
+    deathRecord: isOwnerKnown && note !== undefined ? decodeStoredDeath(note.value) : undefined,
   }
 }
 

@@ -76,7 +76,7 @@ export class SessionClaims {
   readonly #owned: OwnedSessions
   readonly #held: SessionHolder
   readonly #failoverWaits: FailoverWaits
-  readonly #admission = new Admission(limits.claimsUnderWayMax, limits.claimsWaitingMax)
+  readonly #admission = new Admission(limits.claimsInFlightMax, limits.claimsWaitingMax)
   /** Writes of refused claims that may still be applied. */
   readonly #unsettled = new Map<ClientId, UnsettledWrites>()
   #self: { readonly incarnation: Incarnation; readonly epoch: number } = { incarnation: 0, epoch: 0 }

@@ -7,7 +7,7 @@ import type { OwnedSession } from './session-readback.ts'
  * Returns the owned sessions that were taken while this incarnation was unregistered, as marked under `lost/` by each
  * claim's transaction. Sessions won back since are excluded. Rejects with COORDINATION_UNAVAILABLE.
  */
-export async function findTaken(
+export async function findTakenSessions(
   store: CoordinationStore,
   keys: CoordinationKeys,
   owner: IncarnationRef,

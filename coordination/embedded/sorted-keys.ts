@@ -50,7 +50,7 @@ export class SortedKeys {
     if (first === undefined) return 0
     let low = 0
     let high = blocks.length - 1
-    const from = alike(lastOf(first), lastOf(blocks[high] as string[]), key)
+    const from = commonPrefixLength(lastOf(first), lastOf(blocks[high] as string[]), key)
     while (low < high) {
       const middle = (low + high) >> 1
       if (compareUtf8(lastOf(blocks[middle] as string[]), key, from) < 0) low = middle + 1
@@ -67,7 +67,7 @@ function lastOf(block: readonly string[]): string {
 function lowerBound(block: readonly string[], key: string): number {
   let low = 0
   let high = block.length
-  const from = alike(block[0] as string, lastOf(block), key)
+  const from = commonPrefixLength(block[0] as string, lastOf(block), key)
   while (low < high) {
     const middle = (low + high) >> 1
     if (compareUtf8(block[middle] as string, key, from) < 0) low = middle + 1
@@ -77,7 +77,7 @@ function lowerBound(block: readonly string[], key: string): number {
 }
 
 /** Length, in UTF-16 units, of the prefix that `key` shares with every string from `first` to `last`. */
-function alike(first: string, last: string, key: string): number {
+function commonPrefixLength(first: string, last: string, key: string): number {
   const length = Math.min(first.length, last.length, key.length)
   for (let i = 0; i < length; i++) {
     const unit = key.charCodeAt(i)

@@ -48,7 +48,7 @@ interface DeathsContext {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
   readonly logger: Logger
   readonly keys: CoordinationKeys
-  readonly signs: Liveness
+  readonly liveness: Liveness
   /** Longest time after a death for which wills and sessions wait for a pending failover. Default: 0. */
   readonly failoverGraceMs?: number
 }
@@ -82,7 +82,7 @@ export class LeaderDeaths {
     const { store, keys } = this.#context
     this.#isKnown = false
     this.#notes = new Map()
-    this.#watch = store.watch(keys.deads, {
+    this.#watch = store.watch(keys.deathRecords, {
       onReset: entries => {
         this.#notes = new Map()
         for (const entry of entries) this.#put(entry)
@@ -111,19 +111,19 @@ export class LeaderDeaths {
   }
 
   /** Returns the death record of an incarnation, unless it has returned. */
-  noteOf(nodeId: NodeId, incarnation: Incarnation): DeathRecord | undefined {
+  deathRecordOf(nodeId: NodeId, incarnation: Incarnation): DeathRecord | undefined {
     const note = this.#notes.get(this.#context.keys.dead(nodeId, incarnation))
-    return note !== undefined && !this.#context.signs.isLive(nodeId, incarnation) ? note : undefined
+    return note !== undefined && !this.#context.liveness.isLive(nodeId, incarnation) ? note : undefined
   }
 
   /** Timeline ms from which the incarnation is not expected back, so its sessions and wills may be processed. */
   graceEndMs({ nodeId, incarnation, sinceMs, isDrained }: DeathRecord): number {
-    const isSucceeded = (this.#context.signs.liveIncarnation(nodeId) ?? 0) > incarnation
+    const isSucceeded = (this.#context.liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isDrained || isSucceeded) return sinceMs
     // Replication shortens the lease, but failover waits for a node that is only paused. Its wills and sessions wait as well.
-    const { signs, timeline, failoverGraceMs = 0 } = this.#context
+    const { liveness, timeline, failoverGraceMs = 0 } = this.#context
     const heldMs = Math.min(sinceMs + failoverGraceMs, timeline.now() + FAILOVER_CHECK_INTERVAL_MS)
-    return Math.max(sinceMs + RETURN_GRACE_MS, signs.isAwaited(nodeId) ? heldMs : -Infinity)
+    return Math.max(sinceMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
   }
 
   /** Called when a member key disappears. */
@@ -144,14 +144,14 @@ export class LeaderDeaths {
     if (!this.#isKnown) return
     for (const [key, ref] of [...this.#missed]) {
       const { nodeId, incarnation } = ref
-      const isSettled = this.#notes.has(key) || this.#context.signs.isLive(nodeId, incarnation)
-      if (!isSettled && !this.#context.signs.mayTakeFrom(nodeId, incarnation)) continue
+      const isSettled = this.#notes.has(key) || this.#context.liveness.isLive(nodeId, incarnation)
+      if (!isSettled && !this.#context.liveness.mayTakeFrom(nodeId, incarnation)) continue
       if (!isSettled) await this.#note(term, key, ref)
       this.#missed.delete(key)
     }
     for (const note of [...this.#notes.values()]) {
       // A drained node writes its own death record while it is still a member.
-      const isBack = !note.isDrained && this.#context.signs.isLive(note.nodeId, note.incarnation)
+      const isBack = !note.isDrained && this.#context.liveness.isLive(note.nodeId, note.incarnation)
       if (isBack) await this.#takeBack(term, note)
     }
   }

@@ -29,7 +29,7 @@ interface DutiesContext {
   readonly random: Random
   readonly logger: Logger
   readonly keys: CoordinationKeys
-  readonly signs: Liveness
+  readonly liveness: Liveness
   readonly publish: PublishWill
   readonly failoverGraceMs?: number
 }
@@ -87,7 +87,7 @@ export class LeaderDuties {
   /** Takes the current members. Every node tracks disappearances, because it may become leader. */
   onMembersChanged(lives: readonly IncarnationRef[]): void {
     for (const ref of this.#members) {
-      if (!this.#context.signs.isLive(ref.nodeId, ref.incarnation)) this.#deaths.vanished(ref)
+      if (!this.#context.liveness.isLive(ref.nodeId, ref.incarnation)) this.#deaths.vanished(ref)
     }
     this.#members = lives.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
   }

@@ -19,7 +19,7 @@ import { isAtRevision } from '../store/store-calls.ts'
 interface HousekeepingContext {
   readonly store: CoordinationStore
   readonly keys: CoordinationKeys
-  readonly signs: Liveness
+  readonly liveness: Liveness
   readonly deaths: LeaderDeaths
   readonly leftovers: LeaderLeftovers
 }
@@ -53,9 +53,9 @@ export class LeaderHousekeeping {
   }
 
   async #tidy(term: LeaderTerm, note: DeathRecord, sessions: number): Promise<void> {
-    const { keys, signs } = this.#context
+    const { keys, liveness } = this.#context
     const { nodeId, incarnation, isDrained } = note
-    const isSucceeded = (signs.liveIncarnation(nodeId) ?? 0) > incarnation
+    const isSucceeded = (liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isSucceeded) await this.#deleteAll(term, keys.lostOf(nodeId, incarnation))
     if (sessions > 0) return
     if ((await this.#context.leftovers.run(term, note)) > 0) return
@@ -79,7 +79,7 @@ export class LeaderHousekeeping {
   /** Polls, because `mayTakeFrom` is false until its asynchronous check completes. */
   async #mayTakeFrom(term: LeaderTerm, { nodeId, incarnation }: IncarnationRef): Promise<boolean> {
     for (let look = 0; look < CHECK_ATTEMPTS; look++) {
-      if (this.#context.signs.mayTakeFrom(nodeId, incarnation)) return true
+      if (this.#context.liveness.mayTakeFrom(nodeId, incarnation)) return true
       await term.pause(PAUSE_MS)
     }
     return false

@@ -27,7 +27,7 @@ interface SweepContext {
   readonly timeline: Pick<Timeline, 'now'>
   readonly random: Random
   readonly keys: CoordinationKeys
-  readonly signs: Liveness
+  readonly liveness: Liveness
   readonly deaths: LeaderDeaths
   readonly wills: LeaderWills
 }
@@ -134,10 +134,10 @@ export class LeaderSweep {
     const name = `${note.key}@${note.modRevision}`
     if (this.#noted.has(name)) return
     this.#noted.add(name)
-    const { deaths, signs } = this.#context
+    const { deaths, liveness } = this.#context
     if (this.#needsNoScan(note)) return
     const atMs = deaths.graceEndMs(note)
-    if (signs.isAwaited(note.nodeId)) this.#postponed.set(note, atMs + RECOVERY_MS)
+    if (liveness.isAwaited(note.nodeId)) this.#postponed.set(note, atMs + RECOVERY_MS)
     else this.#wakeAll(atMs)
   }
 
@@ -175,8 +175,8 @@ export class LeaderSweep {
 
   /** True if the node is live again, or if this incarnation or a later one left holding nothing. */
   #needsNoScan({ nodeId, incarnation }: DeathRecord): boolean {
-    const { deaths, signs } = this.#context
-    if (signs.liveIncarnation(nodeId) !== undefined) return true
+    const { deaths, liveness } = this.#context
+    if (liveness.liveIncarnation(nodeId) !== undefined) return true
     return [...deaths.notes].some(
       note => note.nodeId === nodeId && note.incarnation >= incarnation && note.isDrained,
     )
@@ -258,14 +258,14 @@ export class LeaderSweep {
 
   /** Returns sessions of dead incarnations past their grace period. Schedules the rest, and reports unrecorded deaths. */
   #deadSessionsOf(bucket: number, entries: readonly CoordinationEntry[]): DeadSession[] {
-    const { keys, signs, deaths, timeline } = this.#context
+    const { keys, liveness, deaths, timeline } = this.#context
     const prefix = keys.sessionsBucket(bucket)
     const nowMs = timeline.now()
     const cases: DeadSession[] = []
     for (const entry of entries) {
       const record = decodeOwnership(entry)
-      if (record === undefined || signs.isLive(record.node, record.incarnation)) continue
-      const note = deaths.noteOf(record.node, record.incarnation)
+      if (record === undefined || liveness.isLive(record.node, record.incarnation)) continue
+      const note = deaths.deathRecordOf(record.node, record.incarnation)
       if (note === undefined) deaths.miss({ nodeId: record.node, incarnation: record.incarnation })
       else if (deaths.graceEndMs(note) > nowMs) this.#wake(bucket, deaths.graceEndMs(note))
       else cases.push({ clientId: entry.key.slice(prefix.length), record, note })
@@ -321,7 +321,7 @@ export class LeaderSweep {
   #endsAtMs(found: DeadSession): number {
     const { record, note } = found
     if (record.expiry === 0) return note.sinceMs
-    const isBack = this.#context.signs.liveIncarnation(record.node) !== undefined
+    const isBack = this.#context.liveness.liveIncarnation(record.node) !== undefined
     if (isBack || record.expiry === EXPIRES_NEVER) return Infinity
     return Math.max(note.sinceMs + record.expiry * 1000, this.#heldUntilMs(found))
   }
@@ -336,7 +336,7 @@ export class LeaderSweep {
   }
 
   #heldUntilMs({ record, note }: DeadSession): number {
-    if (!this.#context.signs.isAwaited(record.node)) return -Infinity
+    if (!this.#context.liveness.isAwaited(record.node)) return -Infinity
     return Math.min(note.sinceMs + FAILOVER_GRACE_MS, this.#context.timeline.now() + FAILOVER_RECHECK_MS)
   }
 

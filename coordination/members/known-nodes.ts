@@ -144,7 +144,7 @@ export class KnownNodes {
   /** Returns a write that invalidates the node's disks, which a restored store still lists as current. */
   async #invalidateDisks(nodeId: NodeId): Promise<StartWrites> {
     const { store, keys, random } = this.#context
-    const key = keys.copiesOf(nodeId)
+    const key = keys.replicaRecord(nodeId)
     const { entry } = await store.get(key)
     const record = entry && decodeReplicaRecord(entry)
     const compare = [isAtRevision(key, entry?.modRevision ?? 0)]

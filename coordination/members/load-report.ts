@@ -37,14 +37,14 @@ export class LoadReport {
     const { connections, sessions, subscriptions } = this.#latest ?? {}
     if (connections === undefined || sessions === undefined || subscriptions === undefined) return
     const load = { connections, sessions, subscriptions }
-    if (this.#written !== undefined && !isNoticeable(this.#written, load)) return
+    if (this.#written !== undefined && !isSignificantChange(this.#written, load)) return
     this.#written = load
     this.#write({ load })
     this.#timer = this.#clock.schedule(LOAD_REPORT_INTERVAL_MS, () => this.#report())
   }
 }
 
-function isNoticeable(before: MemberLoad, now: MemberLoad): boolean {
+function isSignificantChange(before: MemberLoad, now: MemberLoad): boolean {
   return (['connections', 'sessions', 'subscriptions'] as const).some(count => {
     const change = Math.abs(now[count] - before[count])
     const isToOrFromZero = (now[count] === 0) !== (before[count] === 0)

@@ -317,7 +317,7 @@ export class Registration {
   /** Builds the NODE_ID_TAKEN error: the id was taken by another process, or by a failover. */
   async #taken(): Promise<GrapevineError> {
     const { store, keys, nodeId } = this.#context
-    const { entry } = await store.get(keys.copiesOf(nodeId))
+    const { entry } = await store.get(keys.replicaRecord(nodeId))
     const standIn = entry && decodeReplicaRecord(entry)?.standIn
     if (standIn === undefined) return nodeIdTaken(nodeId)
     return new GrapevineError(

@@ -30,7 +30,7 @@ interface UnseenIncarnationsContext {
 }
 
 /** Placeholder entry of `list` until the first read, before which any incarnation may be unseen. */
-const ANYBODY = '?'
+const UNKNOWN_INCARNATIONS = '?'
 const POLL_FIRST_MS = 50
 /** Longest poll interval. It must be below `OBSERVATION_TTL_MS` in `absent-incarnations.ts`. */
 const POLL_MAX_MS = 250
@@ -62,7 +62,7 @@ export class UnseenIncarnations {
   }
 
   start(): void {
-    this.#set(new Set([ANYBODY]))
+    this.#set(new Set([UNKNOWN_INCARNATIONS]))
     this.#pollSoon()
   }
 
@@ -97,12 +97,12 @@ export class UnseenIncarnations {
     if (this.#isStopped) return
     this.#timer?.cancel()
     this.#isPolling = true
-    const found = await store.range(keys.reliances).catch(() => undefined)
+    const found = await store.range(keys.witnessLists).catch(() => undefined)
     this.#isPolling = false
     if (found !== undefined && !this.#isAgainDue) {
       const relied = new Map(
         found.entries.flatMap(({ key, value }) => {
-          const ref = keys.parseReliance(key)
+          const ref = keys.parseWitnessList(key)
           return ref === undefined
             ? []
             : [[incarnationName(ref), { life: ref, witnesses: decodeWitnesses(value) }] as const]

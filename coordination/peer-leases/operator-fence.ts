@@ -15,8 +15,8 @@ export async function fenceEarlierIncarnations(
 ): Promise<IncarnationRef[]> {
   const members = (await store.range(keys.members)).entries.flatMap(({ key }) => keys.parseMember(key) ?? [])
   const fenced: IncarnationRef[] = []
-  for (const { key } of (await store.range(keys.reliances)).entries) {
-    const earlier = keys.parseReliance(key)
+  for (const { key } of (await store.range(keys.witnessLists)).entries) {
+    const earlier = keys.parseWitnessList(key)
     const successor = members.find(({ nodeId }) => nodeId === earlier?.nodeId)
     if (earlier === undefined || successor === undefined || successor.incarnation <= earlier.incarnation)
       continue

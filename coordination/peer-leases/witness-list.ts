@@ -79,7 +79,7 @@ export class WitnessList {
    */
   async #clear(nodeId: NodeId, isProvenDead: (earlier: IncarnationRef) => boolean): Promise<void> {
     const { store, keys } = this.#context
-    const prefix = keys.reliesOf(nodeId)
+    const prefix = keys.witnessListsOf(nodeId)
     const found = await store.range(prefix).catch(() => ({ entries: [] }))
     const ended = found.entries
       .filter(({ key }) => isProvenDead({ nodeId, incarnation: Number(key.slice(prefix.length)) }))

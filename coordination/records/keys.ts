@@ -19,7 +19,7 @@ export class CoordinationKeys {
   /** Prefix of the wills of all nodes. */
   readonly wills: string
   /** Prefix of the death records of incarnations: JSON {"atMs": wall time, "drained": boolean}. */
-  readonly deads: string
+  readonly deathRecords: string
   /** Prefix of the wills a leader is publishing. */
   readonly firings: string
   /** Prefix of the session records of all buckets. */
@@ -46,7 +46,7 @@ export class CoordinationKeys {
     this.leader = `${this.#root}leader`
     this.epoch = `${this.#root}settings/epoch`
     this.wills = `${this.#root}wills/`
-    this.deads = `${this.#root}dead/`
+    this.deathRecords = `${this.#root}dead/`
     this.firings = `${this.#root}firing/`
     this.sessions = `${this.#root}sessions/`
     this.mode = `${this.#root}settings/mode`
@@ -93,7 +93,7 @@ export class CoordinationKeys {
     return isNodeId(nodeId) ? nodeId : undefined
   }
 
-  copiesOf(nodeId: NodeId): string {
+  replicaRecord(nodeId: NodeId): string {
     return this.copies + nodeId
   }
 
@@ -142,22 +142,22 @@ export class CoordinationKeys {
 
   /** Lists the witnesses whose peer leases that incarnation relies on (see `witness-list.ts`). Not leased. */
   relies(nodeId: NodeId, incarnation: Incarnation): string {
-    return this.reliesOf(nodeId) + String(incarnation)
+    return this.witnessListsOf(nodeId) + String(incarnation)
   }
 
   /** Prefix of the witness lists of all incarnations. */
-  get reliances(): string {
+  get witnessLists(): string {
     return `${this.#root}relies/`
   }
 
   /** Returns undefined if `key` is not a witness list key. */
-  parseReliance(key: string): IncarnationRef | undefined {
-    return parseIncarnationRef(this.reliances, key)
+  parseWitnessList(key: string): IncarnationRef | undefined {
+    return parseIncarnationRef(this.witnessLists, key)
   }
 
   /** Prefix of the witness lists of one node's incarnations. */
-  reliesOf(nodeId: NodeId): string {
-    return `${this.reliances}${nodeId}/`
+  witnessListsOf(nodeId: NodeId): string {
+    return `${this.witnessLists}${nodeId}/`
   }
 
   /** The will of a client connected to that incarnation. */
@@ -180,12 +180,12 @@ export class CoordinationKeys {
 
   /** Death record: exists when the incarnation is known to be dead, or left with nothing on its disk. */
   dead(nodeId: NodeId, incarnation: Incarnation): string {
-    return `${this.deads}${nodeId}/${incarnation}`
+    return `${this.deathRecords}${nodeId}/${incarnation}`
   }
 
   /** Returns undefined if `key` is not the key of a death record. */
   parseDead(key: string): IncarnationRef | undefined {
-    return parseIncarnationRef(this.deads, key)
+    return parseIncarnationRef(this.deathRecords, key)
   }
 
   /** A will being published, keyed by the incarnation and number of its message id. */

@@ -40,7 +40,7 @@ export function decodeMember(
     ...(typeof access === 'string' ? { access } : {}),
     ...(typeof machine === 'string' && isNodeId(machine) ? { machine } : {}),
     ...(typeof zone === 'string' && isNodeId(zone) ? { zone } : {}),
-    ...(isCopy(copy) ? { copy } : {}),
+    ...(isMemberReplica(copy) ? { copy } : {}),
     ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
     ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
   }
@@ -52,7 +52,7 @@ function isLoad(value: unknown): value is MemberLoad {
   return [connections, sessions, subscriptions].every(count => Number.isSafeInteger(count))
 }
 
-function isCopy(value: unknown): value is MemberReplica {
+function isMemberReplica(value: unknown): value is MemberReplica {
   if (typeof value !== 'object' || value === null) return false
   const { at, behindSinceMs } = value as Readonly<Record<string, unknown>>
   return (

@@ -32,7 +32,7 @@ export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>)
   if (typeof nonce !== 'string' || !Array.isArray(disks) || !disks.every(disk => typeof disk === 'string'))
     return undefined
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(generation)) return undefined
-  if (!Array.isArray(copies) || !copies.every(isNamedCopy)) return undefined
+  if (!Array.isArray(copies) || !copies.every(isNamedReplica)) return undefined
   return {
     ...{ nonce, epoch: epoch as number, generation: generation as number, disks, copies },
     ...(typeof standIn === 'string' ? { standIn } : {}),
@@ -41,7 +41,7 @@ export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>)
 }
 
 /** True if the record is older than `title`, the mark saved on this disk: the store was restored from a backup. */
-export function predatesTitle(
+export function predatesDiskMark(
   { epoch, generation }: ReplicaRecord,
   title: PrimaryDiskMark | undefined,
 ): title is PrimaryDiskMark {
@@ -56,7 +56,7 @@ export function withDisk(disks: readonly string[], disk: string): readonly strin
   return [...disks.filter(other => other !== disk), disk].slice(-DISKS_MAX)
 }
 
-function isNamedCopy(value: unknown): value is NamedReplica {
+function isNamedReplica(value: unknown): value is NamedReplica {
   if (typeof value !== 'object' || value === null) return false
   const { nodeId, name } = value as Readonly<Record<string, unknown>>
   return typeof nodeId === 'string' && isNodeId(nodeId) && typeof name === 'string'

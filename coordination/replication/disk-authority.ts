@@ -17,7 +17,7 @@ import {
   type ReplicaRecord,
   decodeReplicaRecord,
   encodeReplicaRecord,
-  predatesTitle,
+  predatesDiskMark,
   withDisk,
 } from '../records/replica-record.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
@@ -44,7 +44,7 @@ export interface StartWrites {
 
 export class DiskAuthority {
   readonly #context: DiskAuthorityContext
-  /** True once `isVoid` has told the caller to delete the stale data. */
+  /** True once `isDiskStale` has told the caller to delete the stale data. */
   #isCleared = false
 
   constructor(context: DiskAuthorityContext) {
@@ -52,18 +52,18 @@ export class DiskAuthority {
   }
 
   /** True if the data on disk is stale and must be deleted before joining. Rejects with COORDINATION_UNAVAILABLE. */
-  async isVoid(): Promise<boolean> {
+  async isDiskStale(): Promise<boolean> {
     const { store, keys, nodeId } = this.#context
-    const { entry } = await store.get(keys.copiesOf(nodeId))
+    const { entry } = await store.get(keys.replicaRecord(nodeId))
     const record = entry && decodeReplicaRecord(entry)
-    this.#isCleared = this.#isElsewhere(record) && (await this.#titleAfter(record)) === undefined
+    this.#isCleared = this.#isElsewhere(record) && (await this.#newerDiskMark(record)) === undefined
     return this.#isCleared
   }
 
   /** Returns the replica record writes for a start. Throws NODE_ID_TAKEN while a replica is, or may be, promoted. */
   async begin(epoch: number): Promise<StartWrites> {
     const { store, random, keys, nodeId, disk, isRenamed } = this.#context
-    const key = keys.copiesOf(nodeId)
+    const key = keys.replicaRecord(nodeId)
     const { entry } = await store.get(key)
     const record = entry && decodeReplicaRecord(entry)
     const compare = [isAtRevision(key, entry?.modRevision ?? 0)]
@@ -74,13 +74,13 @@ export class DiskAuthority {
       const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), copies: [] })
       return { compare, operations: [{ type: 'put', key, value }] }
     }
-    const title = await this.#titleAfter(record)
+    const title = await this.#newerDiskMark(record)
     if (title !== undefined) {
       const generation = title.generation + 1
       const next = { nonce: newNonce(random), epoch, generation, disks: [disk], copies: [] }
       return { compare, operations: [{ type: 'put', key, value: encodeReplicaRecord(next) }] }
     }
-    // A failover happened after `isVoid` was called.
+    // A failover happened after `isDiskStale` was called.
     if (this.#isElsewhere(record) && !this.#isCleared) throw elsewhere(nodeId, record?.standIn)
     const { generation = 1, disks = [], standIn, copies = [] } = record ?? {}
     const [other = standIn] = copies.map(copy => copy.nodeId)
@@ -99,10 +99,10 @@ export class DiskAuthority {
    * Returns the epoch and generation saved on this disk if the record is older (a restored backup). The disk is then
    * authoritative.
    */
-  async #titleAfter(record: ReplicaRecord | undefined): Promise<PrimaryDiskMark | undefined> {
+  async #newerDiskMark(record: ReplicaRecord | undefined): Promise<PrimaryDiskMark | undefined> {
     const { isRenamed, epochMemory } = this.#context
     const title = isRenamed ? undefined : (await epochMemory?.load())?.title
-    return record !== undefined && predatesTitle(record, title) ? title : undefined
+    return record !== undefined && predatesDiskMark(record, title) ? title : undefined
   }
 
   /** True if the node's current data is not on this disk: after a failover, or a rename that no record lists yet. */

@@ -21,15 +21,11 @@ const STORE_RETRY_MS = 10_000
 
 /**
  * Asks the replica host to fail over immediately, because this disk may lack the latest acknowledged writes. Resolves
- * after the failover, if no replica is eligible, or after `patienceMs`. Rejects with COORDINATION_UNAVAILABLE.
+ * after the failover, if no replica is eligible, or after `waitMaxMs`. Rejects with COORDINATION_UNAVAILABLE.
  */
 export async function requestFailover(
   context: FailoverRequestContext,
-  {
-    nodeId,
-    disk,
-    patienceMs,
-  }: { readonly nodeId: NodeId; readonly disk: string; readonly patienceMs: number },
+  { nodeId, disk, waitMaxMs }: { readonly nodeId: NodeId; readonly disk: string; readonly waitMaxMs: number },
 ): Promise<void> {
   const { clock, logger } = context
   const ask = (): Promise<NodeId | undefined> =>
@@ -40,7 +36,7 @@ export async function requestFailover(
     'this machine went down while the node was running; waiting for failover to its replica, which may have newer data',
     { event: 'failover.requested', keeper: replicaHost },
   )
-  const endMs = clock.now() + patienceMs
+  const endMs = clock.now() + waitMaxMs
   while (clock.now() < endMs) {
     await pause(clock, POLL_MS)
     if ((await ask()) === undefined) return
@@ -57,7 +53,7 @@ async function askReplicaHost(
   nodeId: NodeId,
   disk: string,
 ): Promise<NodeId | undefined> {
-  const { entry } = await store.get(keys.copiesOf(nodeId))
+  const { entry } = await store.get(keys.replicaRecord(nodeId))
   const { entry: life } = await store.get(keys.incarnation(nodeId))
   const record = entry && decodeReplicaRecord(entry)
   if (entry === undefined || life === undefined || record?.disks.at(-1) !== disk) return undefined

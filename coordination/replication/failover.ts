@@ -32,7 +32,7 @@ export interface FailoverContext {
   /** Silence required before failover; a node heard from more recently may be alive. */
   readonly standInAfterMs: number
   /** Time allowed for a cleanly stopped or paused node to return before failover begins. */
-  readonly returnMs: number
+  readonly returnGraceMs: number
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   isActive(): boolean
   isThere: PromotedReplicas['isOwnerRunning']
@@ -95,14 +95,14 @@ export class Failover {
   }
 
   async #tryPromote(copy: HostedReplica, silentMs: number): Promise<boolean> {
-    const { store, keys, epoch, standInAfterMs, returnMs } = this.#context
+    const { store, keys, epoch, standInAfterMs, returnGraceMs } = this.#context
     const { nodeId } = copy
-    const isAsked = silentMs >= standInAfterMs && silentMs < returnMs
+    const isAsked = silentMs >= standInAfterMs && silentMs < returnGraceMs
     const isThere = isAsked ? this.#context.isThere(copy) : Promise.resolve(false)
     // Check the epoch first: a restored store may list replicas that have since fallen out of sync.
     await epoch.settle()
     const [{ entry }, { entry: last }, { entry: notice }] = await Promise.all([
-      store.get(keys.copiesOf(nodeId)),
+      store.get(keys.replicaRecord(nodeId)),
       store.get(keys.incarnation(nodeId)),
       store.get(keys.restarting(nodeId)),
     ])
@@ -113,7 +113,7 @@ export class Failover {
     if (record.disks.includes(copy.disk)) {
       // This disk may have lost writes while its machine was down, so an in-sync replica of it gets time to be promoted instead.
       const isReplicated = record.epoch === epoch.current && record.copies.length > 0
-      return life?.isRetired !== true && (!isReplicated || silentMs >= 2 * returnMs)
+      return life?.isRetired !== true && (!isReplicated || silentMs >= 2 * returnGraceMs)
     }
     const awayMs = last !== undefined && record.leftAt === last.modRevision ? Infinity : silentMs
     // Match by replica name only: the host's node id may have changed.
@@ -126,7 +126,7 @@ export class Failover {
     this.#context.mayTakeFrom(nodeId, life.incarnation)
     // A node that stopped cleanly has deleted its witness list.
     const { entry: relied } = await store.get(keys.relies(nodeId, life.incarnation))
-    if (awayMs < returnMs && (relied === undefined || (await isThere))) return false
+    if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, life.incarnation)) return false
     return this.#write(copy, { entry, record }, { entry: last, life }, notice?.modRevision ?? 0)
   }

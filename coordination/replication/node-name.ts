@@ -4,7 +4,7 @@ import type { Clock } from '../../src/core/ports/clock.ts'
 import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../src/core/ports/storage/epoch-memory.ts'
 import type { Random } from '../../src/core/ports/random.ts'
-import { decodeReplicaRecord, predatesTitle } from '../records/replica-record.ts'
+import { decodeReplicaRecord, predatesDiskMark } from '../records/replica-record.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeMember } from '../records/member-record.ts'
@@ -79,7 +79,7 @@ async function findAvailableName(
   // No record lists this disk. If the record is missing or older than the mark saved on the disk, the last id still
   // applies.
   const last = records.get(lastName)
-  if (!records.has(lastName) || (last !== undefined && predatesTitle(last, title)))
+  if (!records.has(lastName) || (last !== undefined && predatesDiskMark(last, title)))
     return { name: lastName, isOnDisk: true }
   for (let number = 1; ; number++) {
     const name = number === 1 ? nodeId : `${nodeId}.${number}`

@@ -7,7 +7,7 @@ import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 interface ReplicaRecordWatcherContext {
   readonly store: CoordinationStore
   readonly keys: CoordinationKeys
-  readonly epoch: Pick<ClusterEpoch, 'current' | 'noteTitle'>
+  readonly epoch: Pick<ClusterEpoch, 'current' | 'saveDiskMark'>
   readonly nodeId: NodeId
 }
 
@@ -69,7 +69,7 @@ export class ReplicaRecordWatcher {
   #noteOwn(): void {
     const { nodeId, epoch } = this.#context
     const own = this.#records.get(nodeId)
-    if (this.#disk !== undefined && own?.disks.includes(this.#disk) === true) epoch.noteTitle(own)
+    if (this.#disk !== undefined && own?.disks.includes(this.#disk) === true) epoch.saveDiskMark(own)
   }
 
   close(): void {

@@ -119,7 +119,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
 
   async #tryWrite(): Promise<boolean> {
     const { store, random, keys, nodeId, standIn, epoch, registered } = this.#context
-    const key = keys.copiesOf(nodeId)
+    const key = keys.replicaRecord(nodeId)
     const copies = this.#wanted === undefined ? [] : [this.#wanted]
     const record = { nonce: newNonce(random), epoch: epoch.current, ...this.#authority(), standIn, copies }
     const unsettled = this.#unsettled
@@ -151,7 +151,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
 
   async #read(): Promise<void> {
     const { store, keys, nodeId } = this.#context
-    const { entry } = await store.get(keys.copiesOf(nodeId))
+    const { entry } = await store.get(keys.replicaRecord(nodeId))
     this.#record = entry && decodeReplicaRecord(entry)
     const revision = entry?.modRevision ?? 0
     // Writes that compare another revision can no longer be applied.

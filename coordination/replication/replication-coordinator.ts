@@ -31,7 +31,7 @@ interface ReplicationContext {
 /** Liveness checks and timeouts for failover. */
 type FailoverChecks = Pick<
   FailoverContext,
-  'isMember' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnMs'
+  'isMember' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnGraceMs'
 >
 
 /** How long a starting node retries an unresponsive coordination store. */
@@ -54,8 +54,8 @@ export class ReplicationCoordinator {
   }
 
   /** True if the node's data now lives elsewhere, so this disk is stale. Rejects with COORDINATION_UNAVAILABLE. */
-  isVoid(): Promise<boolean> {
-    return withRetries(this.#context, READ_TIMEOUT_MS, () => this.title.isVoid())
+  isDiskStale(): Promise<boolean> {
+    return withRetries(this.#context, READ_TIMEOUT_MS, () => this.title.isDiskStale())
   }
 
   /** Opens this node's replica record, if it has a disk, once registered. Rejects with COORDINATION_UNAVAILABLE. */
@@ -71,11 +71,11 @@ export class ReplicationCoordinator {
 
   /** Starts failover monitoring; see `Failover`. */
   standIn(
-    signs: FailoverChecks,
+    checks: FailoverChecks,
     held: () => readonly HostedReplica[],
     onSucceeded: (copy: HostedReplica) => void,
   ): void {
-    this.#failover = new Failover({ ...this.#context, ...signs }, held, onSucceeded)
+    this.#failover = new Failover({ ...this.#context, ...checks }, held, onSucceeded)
     this.#failover.start()
   }
 

@@ -57,7 +57,7 @@ export class RestartNotice {
     await this.#attempt(async () => {
       const key = keys.restarting(nodeId)
       const [{ entry }, { entry: earlier }] = await Promise.all([
-        store.get(keys.copiesOf(nodeId)),
+        store.get(keys.replicaRecord(nodeId)),
         store.get(key),
       ])
       const record = entry && decodeReplicaRecord(entry)

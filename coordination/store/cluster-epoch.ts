@@ -104,7 +104,7 @@ export class ClusterEpoch {
   }
 
   /** Persists the epoch and generation of a replica record that lists this node's disk. */
-  noteTitle({ epoch, generation }: PrimaryDiskMark): void {
+  saveDiskMark({ epoch, generation }: PrimaryDiskMark): void {
     this.#title = { epoch, generation }
     if (this.#current > 0) this.#save()
   }

@@ -14,7 +14,7 @@ const LONGEST_PAUSE_MS = 5000
  * Meanwhile it probes every few seconds, because an unready node gets no clients whose requests would reveal the
  * recovery. Invariant: the refusal ends only when the store would accept a write, which implies that reads work too.
  */
-export class StandingRefusal {
+export class PersistentRefusal {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #backoff: Backoff

@@ -12,7 +12,7 @@ import type {
 } from '../../src/core/ports/coordination-store.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Random } from '../../src/core/ports/random.ts'
-import { StandingRefusal } from './standing-refusal.ts'
+import { PersistentRefusal } from './standing-refusal.ts'
 import { StoreBreaker } from './store-breaker.ts'
 import { StoreRefusal } from './store-refusal.ts'
 import { StoreStats, type StoreCall } from './store-stats.ts'
@@ -34,7 +34,7 @@ export class StoreGuard implements CoordinationStore {
   readonly stats: StoreStats
   readonly breaker: StoreBreaker
   /** Closed by `close`. Close it separately if the wrapped store belongs to someone else. */
-  readonly refusal: StandingRefusal
+  readonly refusal: PersistentRefusal
   readonly #store: CoordinationStore
   readonly #clock: Clock
 
@@ -44,7 +44,7 @@ export class StoreGuard implements CoordinationStore {
     this.#clock = ports.clock
     this.stats = new StoreStats(sessionsPrefix)
     this.breaker = new StoreBreaker(ports)
-    this.refusal = new StandingRefusal(ports, () => this.transact(writeThatNeverHappens(sessionsPrefix)))
+    this.refusal = new PersistentRefusal(ports, () => this.transact(writeThatNeverHappens(sessionsPrefix)))
   }
 
   get(key: string): ReturnType<CoordinationStore['get']> {

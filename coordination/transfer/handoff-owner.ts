@@ -106,7 +106,7 @@ export class HandoffOwner {
     if (!cleanStart && this.#transfer.isStaged(clientId)) return 'retry'
     const expirySeconds = this.#held.expiryOf(clientId) ?? 0
     if (cleanStart || expirySeconds === 0) return this.#transfer.consentClean(clientId, token, claimant)
-    if (this.#inProgress.size > limits.handoffsUnderWayMax) return 'refused'
+    if (this.#inProgress.size > limits.handoffsInFlightMax) return 'refused'
     for (const nodeId of this.#between(clientId, reaches, claimant)) {
       if (await this.#transfer.offer(clientId, nodeId, expirySeconds)) return 'moved'
     }

@@ -122,7 +122,7 @@ export class SessionHandoff {
   ): Promise<ConsentAnswer> {
     const { keys, nodeId, clock, transport } = this.#context
     const leaseId = this.#context.leaseId()
-    if (leaseId === undefined || this.#requests.size >= limits.handoffsUnderWayMax) {
+    if (leaseId === undefined || this.#requests.size >= limits.handoffsInFlightMax) {
       return Promise.resolve('unreachable')
     }
     this.stats.asked++

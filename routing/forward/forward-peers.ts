@@ -3,7 +3,7 @@
  *
  * It creates their queues and decides what happens to them when membership changes. Peers are never removed, so that
  * sequences continue if one returns. Invariant: everything at QoS ≥ 1 is kept for a former member unless it left
- * holding no sessions or was forgotten; beyond `limits.awayNodesMax` offline nodes, only one with an empty outbox is
+ * holding no sessions or was forgotten; beyond `limits.offlineNodesMax` offline nodes, only one with an empty outbox is
  * forgotten.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
@@ -188,7 +188,7 @@ export class ForwardPeers {
   #setOffline(nodeId: NodeId, peer: ForwardPeer): void {
     peer.markOffline()
     this.#offline.add(nodeId)
-    if (this.#offline.size <= limits.awayNodesMax) return
+    if (this.#offline.size <= limits.offlineNodesMax) return
     const evicted = [...this.#offline].find(other => this.#byId.get(other)?.queue.count === 0)
     if (evicted === undefined) return
     this.forget(evicted)

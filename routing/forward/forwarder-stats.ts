@@ -15,9 +15,9 @@ export interface ForwarderStats extends OutboxStats {
   /** Publications added to a full queue, which paused reading from their publishers. */
   heldBack: number
   /** Pending forwards adopted from a migrating publisher's old node, to be sent before its new publications. */
-  debtsTaken: number
+  pendingForwardsAdopted: number
   /** Publishers that migrated without their pending forwards because there were too many. These may arrive out of order. */
-  debtsLeft: number
+  pendingForwardsSkipped: number
 }
 
 export function newForwarderStats(): ForwarderStats {
@@ -28,8 +28,8 @@ export function newForwarderStats(): ForwarderStats {
     rejected: 0,
     lateness: 0,
     heldBack: 0,
-    debtsTaken: 0,
-    debtsLeft: 0,
+    pendingForwardsAdopted: 0,
+    pendingForwardsSkipped: 0,
     stored: 0,
     outboxDropped: 0,
     outboxExpired: 0,

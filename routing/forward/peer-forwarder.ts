@@ -144,7 +144,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   /** True if all peers have accepted everything. */
-  get owesNothing(): boolean {
+  get areQueuesEmpty(): boolean {
     return [...this.#byId.values()].every(({ queue }) => queue.count === 0)
   }
 

@@ -18,7 +18,7 @@ import type { ForwarderStats } from './forwarder-stats.ts'
 
 interface PendingForwardsComponents {
   readonly receiver: Pick<ForwardReceiver, 'takePendingForward'>
-  readonly stats: Pick<ForwarderStats, 'debtsTaken' | 'debtsLeft' | 'rejected'>
+  readonly stats: Pick<ForwarderStats, 'pendingForwardsAdopted' | 'pendingForwardsSkipped' | 'rejected'>
   readonly logger: Logger
 }
 
@@ -58,8 +58,8 @@ export class PendingForwards {
       for (const [nodeId, { queue }] of destinations) {
         for await (const { expiresAtMs, frame } of queue.pendingForwardsOf(publisher)) {
           byteCount += frame.length
-          if (forwards.length >= limits.debtsMax || byteCount > limits.debtBytesMax) {
-            stats.debtsLeft++
+          if (forwards.length >= limits.pendingForwardsMax || byteCount > limits.pendingForwardBytesMax) {
+            stats.pendingForwardsSkipped++
             return []
           }
           forwards.push({ nodeId, expiresAtMs, frame })
@@ -114,7 +114,7 @@ export class PendingForwards {
     })
     for (const { frame, expiresAtMs } of ofNode.slice(known + 1)) {
       peer.queue.add(frame, expiresAtMs, acceptance, 0, publisher)
-      this.#components.stats.debtsTaken++
+      this.#components.stats.pendingForwardsAdopted++
     }
     this.#onAdded(nodeId, peer)
   }

@@ -153,7 +153,7 @@ export class RetainedFetches {
       if (this.#transport.send(next, 'retained', frame)) {
         fetch.asked = next
         fetch.everAsked.add(next)
-        fetch.timer = this.#clock.schedule(limits.retainedAnswerMs, () => this.#unanswered(fetch))
+        fetch.timer = this.#clock.schedule(limits.retainedFetchHedgeMs, () => this.#unanswered(fetch))
         return
       }
       fetch.isUncertain = true

@@ -200,7 +200,7 @@ export class RetainedSync {
     } else if (frame === undefined || !this.#handle(from.nodeId, peer, frame, bytes.length)) {
       this.stats.rejected++
       this.#transport.disconnect(from.nodeId, 'malformed retained frame')
-    } else if (peer.pump.heldBytes > limits.retainedAskedBytesMax) {
+    } else if (peer.pump.heldBytes > limits.retainedRequestedBytesMax) {
       this.#flooded(from.nodeId, 'peer did not read the retained messages that it requested')
     }
   }

@@ -111,7 +111,9 @@ async function withoutUnrunnable({ skipped, failed }: Results): Promise<TestFile
     return isRoot || !needsNamespaces
   })
   const missing = new Set<Program>(providePrograms([...new Set(candidates.flatMap(file => file.programs))]))
-  const noNamespaces = candidates.some(file => file.needsNamespaces) ? await NetworkLab.whyNot() : undefined
+  const noNamespaces = candidates.some(file => file.needsNamespaces)
+    ? await NetworkLab.unavailableReason()
+    : undefined
   return candidates.filter(({ path, programs, needsNamespaces }) => {
     const lacking = programs.filter(program => missing.has(program))
     if (lacking.length > 0) {

@@ -13,7 +13,7 @@ import { settledRss } from './settled-rss.ts'
 /** Clients at the measured node and at the validating node. `Lab.size` does not apply: the heap grows in steps. */
 const CLIENTS = [8000, 6000] as const
 /** Clients connected to each node before measuring. */
-const EARLY = 2500
+const WARM_UP_CLIENTS = 2500
 const IDLE_MS = 4000
 const MEMORY: Tolerance = { better: 0.25, worse: 0.6 }
 
@@ -37,7 +37,10 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
           subscribeOnce(`${crowd}-${at}`),
         )
       // These clients use up the heap left free at startup. They stay connected, because an empty node releases memory.
-      const early = [...(await connect(0, 'early', EARLY)), ...(await connect(1, 'early', EARLY))]
+      const early = [
+        ...(await connect(0, 'early', WARM_UP_CLIENTS)),
+        ...(await connect(1, 'early', WARM_UP_CLIENTS)),
+      ]
       const before = await settledRss(nodes)
       const cpuUsIdlePerSecond = await idleCost(nodes)
       const cpuSeconds = cpuSecondsOf(nodes[0].pid)
@@ -70,12 +73,12 @@ export function readIdleClients(runs: IdleClients): Reading[] {
     {
       name: 'node.cpuUsPerConnect',
       runs: runs.map(({ cpuUsPerConnect }) => cpuUsPerConnect),
-      how: `${CLIENTS[0]} clients after ${EARLY} others, through etcd`,
+      how: `${CLIENTS[0]} clients after ${WARM_UP_CLIENTS} others, through etcd`,
     },
     {
       name: 'node.bytesPerIdleClient',
       runs: runs.map(({ grown }) => grown[0] / CLIENTS[0]),
-      how: `growth of a process with ${EARLY} clients after ${CLIENTS[0]} more, once garbage is collected and released`,
+      how: `growth of a process with ${WARM_UP_CLIENTS} clients after ${CLIENTS[0]} more, once garbage is collected and released`,
     },
   ]
 }

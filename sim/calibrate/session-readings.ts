@@ -80,19 +80,19 @@ export async function readSessions(lab: Lab): Promise<Reading[]> {
 
 async function bytesOnDisk(lab: Lab, node: StartedNode) {
   const client = clientsOf(node, { cleanSession: false })
-  const sessions: [count: number, bytes: number][] = [[0, await quietDirectory(node)]]
+  const sessions: [count: number, bytes: number][] = [[0, await settledDirectoryBytes(node)]]
   const connections: LoadConnection[] = []
   for (let crowd = 0; crowd < GROUPS; crowd++) {
     connections.push(
       ...(await connectMany(sized(lab, GROUP_SIZE), client(`kept-${crowd}`), subscribeOnce(`kept-${crowd}`))),
     )
-    sessions.push([connections.length, await quietDirectory(node)])
+    sessions.push([connections.length, await settledDirectoryBytes(node)])
   }
   const [, before] = sessions.at(-1) ?? [0, Number.NaN]
   await subscribeMore(connections)
-  const after = await quietDirectory(node)
+  const after = await settledDirectoryBytes(node)
   await Promise.all(connections.map(connection => connection.close(disconnectPacket)))
-  const withoutQueues = await quietDirectory(node)
+  const withoutQueues = await settledDirectoryBytes(node)
   const [memoryBefore = Number.NaN] = await settledRss([node])
   const queued = await fillQueues(lab, node)
   const [memoryAfter = Number.NaN] = await settledRss([node])
@@ -100,7 +100,7 @@ async function bytesOnDisk(lab: Lab, node: StartedNode) {
     perSession: lineThrough(sessions).slope,
     perSubscription: (after - before) / (connections.length * MORE_SUBSCRIPTIONS),
     memoryPerQueued: (memoryAfter - memoryBefore) / queued - QUEUED_BYTES,
-    perQueued: ((await quietDirectory(node)) - withoutQueues) / queued,
+    perQueued: ((await settledDirectoryBytes(node)) - withoutQueues) / queued,
   }
 }
 
@@ -197,7 +197,7 @@ export function clientsOf({ port }: StartedNode, { cleanSession }: { cleanSessio
 }
 
 /** Returns the size of a node's data directory once it stops changing. */
-async function quietDirectory({ dataDir }: StartedNode): Promise<number> {
+async function settledDirectoryBytes({ dataDir }: StartedNode): Promise<number> {
   let last = -1
   for (let look = 0; look < 20; look++) {
     const now = directoryBytes(dataDir)

@@ -163,17 +163,19 @@ async function bytesPerRecord(lab: Lab, running: RunningBroker) {
 
 async function recordCount(running: RunningBroker): Promise<number> {
   const everything = { key: base64('\0'), range_end: base64('\0'), count_only: true }
-  const { count } = (await ask(running, 'kv/range', everything)) as { count?: string }
+  const { count } = (await callEtcdGateway(running, 'kv/range', everything)) as { count?: string }
   return Number(count ?? 0)
 }
 
 async function databaseBytes(running: RunningBroker): Promise<number> {
-  const { dbSizeInUse } = (await ask(running, 'maintenance/status', {})) as { dbSizeInUse?: string }
+  const { dbSizeInUse } = (await callEtcdGateway(running, 'maintenance/status', {})) as {
+    dbSizeInUse?: string
+  }
   return Number(dbSizeInUse ?? Number.NaN)
 }
 
 /** Calls etcd's JSON gateway. */
-async function ask({ port }: RunningBroker, path: string, body: object): Promise<unknown> {
+async function callEtcdGateway({ port }: RunningBroker, path: string, body: object): Promise<unknown> {
   const response = await fetch(`http://127.0.0.1:${port}/v3/${path}`, {
     method: 'POST',
     body: JSON.stringify(body),

@@ -9,7 +9,7 @@ const POLLS_MAX = 120
  */
 export async function waitForCensus({ signal }: Lab, adminUrls: readonly string[]): Promise<void> {
   for (let look = 0; look < POLLS_MAX; look++) {
-    const counted = await Promise.all(adminUrls.map(adminUrl => hasCounted(adminUrl, signal)))
+    const counted = await Promise.all(adminUrls.map(adminUrl => hasFinishedCensus(adminUrl, signal)))
     if (counted.includes(true)) return
     await pause(POLL_INTERVAL_MS)
     signal.throwIfAborted()
@@ -19,7 +19,7 @@ export async function waitForCensus({ signal }: Lab, adminUrls: readonly string[
   )
 }
 
-async function hasCounted(adminUrl: string, signal: AbortSignal): Promise<boolean> {
+async function hasFinishedCensus(adminUrl: string, signal: AbortSignal): Promise<boolean> {
   const response = await fetch(`${adminUrl}/api/v1/leader`, { signal })
   if (!response.ok)
     throw new Error(`the node at ${adminUrl} returned status ${response.status} for the leader query`)

@@ -224,13 +224,13 @@ export function nodeSubscriptions(workload: Workload): NodeSubscriptions {
   const verbatimMax = limits.verbatimWildcardsPerShapeMax
   const summarized =
     Math.max(0, device - deviceShapes * verbatimMax) +
-    Math.max(0, Math.round(expectedHeld(workload.wildcardFilters, wildcard)) - verbatimMax)
+    Math.max(0, Math.round(expectedDistinctCount(workload.wildcardFilters, wildcard)) - verbatimMax)
   const hashedFilters = exactFilters + summarized
   return { clients, all, wildcard, shared, device, deviceShapes, exact, exactFilters, hashedFilters }
 }
 
 /** Returns the expected number of distinct filters when each of `subscriptions` picks one of `different` at random. */
-export function expectedHeld(different: number, subscriptions: number): number {
+export function expectedDistinctCount(different: number, subscriptions: number): number {
   return different === 0
     ? 0
     : different * -Math.expm1(subscriptions * Math.log1p(-1 / Math.max(2, different)))

@@ -104,7 +104,7 @@ export function buildLocal(task: LocalTask, meter: Meter, onProgress: OnProgress
 }
 
 /** Returns the target number of distinct non-wildcard filters. */
-function differentOf({
+function distinctFilterCount({
   clients,
   subscriptionsPerClient,
   distinctShare,
@@ -141,7 +141,7 @@ function draw(
   }
   if (kind < task.wildcardShare + task.sharedShare)
     return { ...options, ...sharedFilter(Math.floor(random.fraction() * task.sharedGroups)) }
-  const filter = deviceFilters.pop() ?? exactFilter(exact % differentOf(task), task.wildcardFilters)
+  const filter = deviceFilters.pop() ?? exactFilter(exact % distinctFilterCount(task), task.wildcardFilters)
   return { ...options, filter, group: undefined }
 }
 

@@ -8,7 +8,12 @@ import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
 import { expectedFalsePositiveRate } from './bloom-error.ts'
-import { expectedHeld, nodeSubscriptions, type CapacityPlan, type Workload } from './capacity-plan.ts'
+import {
+  expectedDistinctCount,
+  nodeSubscriptions,
+  type CapacityPlan,
+  type Workload,
+} from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
 import { replicationCores, storedPerSecond } from './replication-load.ts'
 import { settledChunks } from './forward-chunks.ts'
@@ -37,12 +42,12 @@ export function expectedStructures(workload: Workload): Structures {
   const others = workload.nodes - 1
   // Each node announces only its first few wildcards of a shape verbatim (PROTOCOL 8.5).
   const verbatimMax = limits.verbatimWildcardsPerShapeMax
-  const common = Math.min(verbatimMax, expectedHeld(wildcardFilters, wildcard))
+  const common = Math.min(verbatimMax, expectedDistinctCount(wildcardFilters, wildcard))
   const own = Math.min(device, deviceShapes * verbatimMax)
   const patterns =
-    expectedHeld(wildcardFilters, common * others) +
+    expectedDistinctCount(wildcardFilters, common * others) +
     own * others +
-    expectedHeld(sharedGroups, shared * others)
+    expectedDistinctCount(sharedGroups, shared * others)
   const bits = bloomBitsFor(hashedFilters)
   return {
     basis: 'extrapolated',
@@ -51,7 +56,7 @@ export function expectedStructures(workload: Workload): Structures {
     tableBytes: bloomTableBytes(bits, others),
     ownBloomBytes: (2 ** bits * 5) / 8,
     patterns: Math.round(patterns),
-    patternsOfNodes: Math.round(others * (common + own + expectedHeld(sharedGroups, shared))),
+    patternsOfNodes: Math.round(others * (common + own + expectedDistinctCount(sharedGroups, shared))),
     wastedPerMessage: probesPerMessage(workload) * expectedFalsePositiveRate(hashedFilters),
   }
 }

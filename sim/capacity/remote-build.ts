@@ -82,7 +82,7 @@ export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgre
     exactFilters: task.exactFilters,
     bits,
     tableBytes: index.tableBytes,
-    patterns: differentPatterns(index),
+    patterns: distinctPatternCount(index),
     patternsOfNodes,
     digestsEqual,
     strays: strays.length,
@@ -200,7 +200,7 @@ function groupsOf(task: RemoteTask, random: SeededRandom): Pattern[] {
   return Array.from(members, ([number, count]) => ({ ...sharedFilter(number), members: count }))
 }
 
-function differentPatterns(index: HashedRemoteIndex): number {
+function distinctPatternCount(index: HashedRemoteIndex): number {
   const seen = new Set<string>()
   for (const node of index.nodes.values())
     for (const { group, filter } of node.subscriptions()) seen.add(`${group}/${filter}`)

@@ -29,7 +29,7 @@ export const MAP_ENTRIES_MAX = 2 ** 24
 const WARN_UTILIZATION = 0.7
 
 /** Units whose use is summed over a node's worker processes. */
-const ADDED: ReadonlySet<Unit> = new Set(['bytes', 'cores', 'bits/s'])
+const PER_WORKER_UNITS: ReadonlySet<Unit> = new Set(['bytes', 'cores', 'bits/s'])
 
 export type Unit = 'bytes' | 'cores' | 'bits/s' | 'per second' | 'filters' | 'per 100'
 
@@ -135,7 +135,7 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
     note: string,
   ): void => {
     // Estimates are per member, so multiply them by the node's worker count.
-    const whole = scope === 'node' && ADDED.has(unit) ? use * workload.workers : use
+    const whole = scope === 'node' && PER_WORKER_UNITS.has(unit) ? use * workload.workers : use
     const verdict = whole <= limit * WARN_UTILIZATION ? 'good' : whole <= limit ? 'warn' : 'bad'
     found.push({ name, scope, unit, use: whole, limit, verdict, note })
   }

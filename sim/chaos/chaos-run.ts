@@ -63,7 +63,7 @@ const QUIET_MS = 6000
 /** Time for links to recover and queues to drain after a fault ends. */
 const RECOVERY_MS = 8000
 /** Typical maximum of the backlog that a clogged link accumulates, in seconds of delay per second clogged. */
-const BACKLOG = 3
+const CLOG_BACKLOG_FACTOR = 3
 /** Event budget per node and virtual minute, 20 times normal use. Each run gets one extra minute to settle. */
 const EVENTS_PER_NODE_MINUTE_MAX = 300_000
 const MEAN_GAPS_MS = [4000, 10_000, 25_000] as const
@@ -146,7 +146,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     faultPeriods: [
       ...faults.map(({ kind, atMs, durationMs }) => ({
         fromMs: atMs,
-        toMs: atMs + durationMs * (kind === 'clogged-link' ? 1 + BACKLOG : 1) + RECOVERY_MS,
+        toMs: atMs + durationMs * (kind === 'clogged-link' ? 1 + CLOG_BACKLOG_FACTOR : 1) + RECOVERY_MS,
       })),
       // Use the measured congestion periods, because a burst of traffic follows a partition.
       ...world.conditions.congestionPeriods.map(({ fromMs, toMs }) => ({ fromMs, toMs: toMs + RECOVERY_MS })),

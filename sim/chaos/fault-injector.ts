@@ -245,7 +245,7 @@ export class FaultInjector {
   }
 
   #recordOf(name: NodeId): ReplicaRecord | undefined {
-    const entry = this.#world.service.state.get(keys.copiesOf(name))
+    const entry = this.#world.service.state.get(keys.replicaRecord(name))
     return entry && decodeReplicaRecord(entry)
   }
 

@@ -13,11 +13,11 @@ import type { World } from '../world/world.ts'
 
 const LONG_SECONDS = 40 * 86_400
 const WORK_MS = 300
-const ANSWER_MS = 4000
+const CONSUMER_ACK_TIMEOUT_MS = 4000
 /** One in this many messages is a poison message that every consumer rejects. */
 const POISON_ONE_IN = 23
 
-const common = { maxBytes: 2 ** 40, inflightMax: 3, answerMs: ANSWER_MS, attemptsMax: 3 }
+const common = { maxBytes: 2 ** 40, inflightMax: 3, answerMs: CONSUMER_ACK_TIMEOUT_MS, attemptsMax: 3 }
 /** The queues declared in every node's configuration. */
 export const simulatedQueues: readonly QueueOptions[] = [
   { ...common, name: 'jobs', filters: ['work/+'], deadLetters: 'dead' },
@@ -41,7 +41,7 @@ const picky: ConsumerBehaviour = random => ({
 })
 const late: ConsumerBehaviour = random => ({
   reasonCode: 0,
-  delayMs: random.fraction() < 0.1 ? 2 * ANSWER_MS * random.fraction() : soon(random),
+  delayMs: random.fraction() < 0.1 ? 2 * CONSUMER_ACK_TIMEOUT_MS * random.fraction() : soon(random),
 })
 const slow: ConsumerBehaviour = () => ({ reasonCode: 0, delayMs: 4 * WORK_MS })
 const silent: ConsumerBehaviour = random => (random.fraction() < 0.05 ? undefined : steady(random))

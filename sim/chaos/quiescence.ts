@@ -4,7 +4,7 @@ import type { World } from '../world/world.ts'
 import { unfinishedQueues } from './queue-watch.ts'
 
 export const SETTLE_STEP_MS = 5000
-interface Lasting {
+interface SettlingWorkload {
   /** The clients that must be connected at the end. */
   readonly lasting: readonly SimClient[]
 }
@@ -17,7 +17,7 @@ const SILENCE_MS = 15_000
 /** Waits for the cluster to become quiescent. Returns a description of each thing that did not settle in time. */
 export async function waitForQuiescence(
   world: World,
-  workloads: readonly (Lasting | undefined)[],
+  workloads: readonly (SettlingWorkload | undefined)[],
   histories: readonly (History | undefined)[],
 ): Promise<readonly string[]> {
   let quietSinceMs = world.clock.now()
@@ -34,7 +34,7 @@ export async function waitForQuiescence(
   return unsettled.length > 0 ? unsettled : ['messages were still being delivered at the end']
 }
 
-function unsettledOf(world: World, workloads: readonly (Lasting | undefined)[]): readonly string[] {
+function unsettledOf(world: World, workloads: readonly (SettlingWorkload | undefined)[]): readonly string[] {
   const what: string[] = []
   if (world.conditions.congestionPeriods.some(({ toMs }) => toMs > world.clock.now()))
     what.push('data sent over a clogged link is still in flight')

@@ -13,8 +13,8 @@ const TOPICS = 4
 /** Message expiry intervals: clients are sometimes offline for longer than the first, but never as long as the second. */
 const EXPIRY_SOON_SECONDS = 3
 const EXPIRY_LATE_SECONDS = 600
-const LIFE_MIN_MS = 5000
-const LIFE_MORE_MS = 20_000
+const LEAVE_AFTER_MIN_MS = 5000
+const LEAVE_AFTER_JITTER_MS = 20_000
 /** Session expiry interval shorter than some offline periods, so that those sessions expire. */
 const BRIEF_EXPIRY_SECONDS = 3
 /** One in this many seeds has a shared subscription group whose members' sessions keep ending. */
@@ -81,7 +81,7 @@ export class Workload {
     for (const client of this.#reconnecting) this.#scheduleDisconnect(client)
     for (const client of this.#readers) this.#stallNext(client)
     for (const brief of this.#brief) this.#leaveNext(brief)
-    clock.schedule(LIFE_MIN_MS + this.#random.fraction() * LIFE_MORE_MS, () =>
+    clock.schedule(LEAVE_AFTER_MIN_MS + this.#random.fraction() * LEAVE_AFTER_JITTER_MS, () =>
       this.#permanentlyLeaving?.dropConnection(false),
     )
   }

@@ -23,7 +23,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
       // A CONNECT that waits for a session without an owner may be answered after a later CONNECT.
       return other === before || (other.number < number && other.number >= (before?.number ?? 0))
     })
-    if (!sessionPresent && since.some(other => mayBeOver(other, connackWrittenMs ?? 0))) continue
+    if (!sessionPresent && since.some(other => sessionMayHaveEnded(other, connackWrittenMs ?? 0))) continue
     const expected = had && !cleanStart
     // A CONNECT whose CONNACK was lost may have created the session.
     const mayExist =
@@ -47,7 +47,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
 /** Tolerance for early session expiry: the broker may see a disconnect first, and its clock may be ahead. */
 const EARLY_MS = 2000
 
-function mayBeOver(
+function sessionMayHaveEnded(
   { endsSession, expirySeconds, abandonedMs, disconnectSentMs, closedMs }: ConnectionRecord,
   nowMs: number,
 ): boolean {

@@ -74,7 +74,7 @@ function isFromRestoredBackup(
 function reasonForbidden(outcome: Outcome, connection: ConnectionRecord, gotMs: number): string | undefined {
   const { number, closedMs, disconnectReadMs } = connection
   if (closedMs === undefined) return `while connection ${number} was open`
-  if (disconnectReadMs !== undefined && wasKnown(outcome, disconnectReadMs, gotMs))
+  if (disconnectReadMs !== undefined && wasDisconnectKnown(outcome, disconnectReadMs, gotMs))
     return `though the broker read the DISCONNECT of connection ${number} at ${seconds(disconnectReadMs)}`
   // Without a delay, a takeover by a later connection also publishes the will.
   if (connection.will?.delaySeconds === 0) return undefined
@@ -105,7 +105,7 @@ function reasonMistimed(outcome: Outcome, connection: ConnectionRecord, gotMs: n
  * True if any node publishing the will by `gotMs` must have known of the DISCONNECT read at `readMs`. False if the
  * broker was already considered dead, or a fault kept it from updating the store until it was declared dead.
  */
-function wasKnown({ faultPeriods }: Outcome, readMs: number, gotMs: number): boolean {
+function wasDisconnectKnown({ faultPeriods }: Outcome, readMs: number, gotMs: number): boolean {
   if (gotMs <= readMs) return false
   return !faultPeriods.some(
     ({ fromMs, toMs }) =>

@@ -16,9 +16,9 @@ export interface Demand {
 }
 
 /** A matrix cell: a number in the property's unit, or a text, each with its origin. In JSON, `null` means unbounded. */
-export type PropertyValue = Figure | Words
+export type PropertyValue = Figure | TextCell
 
-export interface Words {
+export interface TextCell {
   readonly text: string
   readonly verdict: 'good' | 'warn' | 'bad'
   readonly origin: Origin
@@ -57,9 +57,9 @@ export function isFigure(value: PropertyValue): value is Figure {
 
 export function words(
   text: string,
-  verdict: Words['verdict'],
+  verdict: TextCell['verdict'],
   origin: Origin,
   ...reasons: readonly [string, ...string[]]
-): Words {
+): TextCell {
   return { text, verdict, origin, reasons }
 }

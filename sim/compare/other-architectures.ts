@@ -9,7 +9,7 @@ import {
   type Demand,
   type PropertyName,
   type PropertyValue,
-  type Words,
+  type TextCell,
 } from './architecture.ts'
 import { assumed, computed, constant, type Figure } from './figure.ts'
 import { clientsUntilFull, type SharedCosts } from './shared-costs.ts'
@@ -44,8 +44,11 @@ function model(
   return { name, design, needed, cells: { ...cells, clientsMax } }
 }
 
-const assumedWords = (text: string, verdict: Words['verdict'], ...reasons: [string, ...string[]]): Words =>
-  words(text, verdict, 'assumed', ...reasons)
+const assumedText = (
+  text: string,
+  verdict: TextCell['verdict'],
+  ...reasons: [string, ...string[]]
+): TextCell => words(text, verdict, 'assumed', ...reasons)
 
 function everythingInEtcd(shared: SharedCosts): Architecture {
   const {
@@ -91,15 +94,15 @@ function everythingInEtcd(shared: SharedCosts): Architecture {
         1000 * replicas,
         `${replicas} members fsync each write, although etcd batches concurrent writes`,
       ),
-      owners: assumedWords('never', 'good', 'etcd compares and swaps; fencing is up to the nodes'),
-      death: assumedWords('its queued messages', 'bad', 'queues are only on the node’s disk'),
-      partition: assumedWords(
+      owners: assumedText('never', 'good', 'etcd compares and swaps; fencing is up to the nodes'),
+      death: assumedText('its queued messages', 'bad', 'queues are only on the node’s disk'),
+      partition: assumedText(
         'the minority stops',
         'warn',
         'a node without etcd can neither claim nor subscribe',
       ),
-      wildcards: assumedWords('all', 'good', 'every node has a tree of all filters'),
-      parts: assumedWords('brokers', 'good', 'etcd is embedded in the first brokers'),
+      wildcards: assumedText('all', 'good', 'every node has a tree of all filters'),
+      parts: assumedText('brokers', 'good', 'etcd is embedded in the first brokers'),
       effort: assumed(0, 'the baseline for the other estimates'),
     },
   )
@@ -139,19 +142,19 @@ function customRaft(shared: SharedCosts): Architecture {
         `${replicas} members fsync every ${intervalMs} ms regardless of load (an fsync takes ${syncMs} ms); up ` +
           `to ${intervalMs} ms of claims can be lost`,
       ),
-      owners: assumedWords(
+      owners: assumedText(
         'only if members lose power together',
         'warn',
         'a majority decides, but entries not yet on disk are lost',
       ),
-      death: assumedWords(
+      death: assumedText(
         'its queued messages',
         'bad',
         'sessions’ owners are replicated, their queues are not',
       ),
-      partition: assumedWords('the minority stops', 'warn', 'claims need a majority'),
-      wildcards: assumedWords('all', 'good', 'every node has a tree of all filters'),
-      parts: assumedWords('brokers', 'good', 'consensus is inside the brokers'),
+      partition: assumedText('the minority stops', 'warn', 'claims need a majority'),
+      wildcards: assumedText('all', 'good', 'every node has a tree of all filters'),
+      parts: assumedText('brokers', 'good', 'consensus is inside the brokers'),
       effort: assumed(20, 'design estimate, with an existing Raft library'),
     },
   )
@@ -182,19 +185,19 @@ function consistentHashing(shared: SharedCosts): Architecture {
       storeBytes: assumed(0, 'nothing central'),
       nodeBytes: plainIndex,
       syncs: assumed(2_000, 'two of three replicas fsync each claim before it commits'),
-      owners: assumedWords(
+      owners: assumedText(
         'whenever nodes see different rings',
         'bad',
         'the ring follows each node’s view of membership, and these views can differ',
       ),
-      death: assumedWords('little: two replicas are left', 'good', 'state is written to two of three nodes'),
-      partition: assumedWords(
+      death: assumedText('little: two replicas are left', 'good', 'state is written to two of three nodes'),
+      partition: assumedText(
         'both sides serve every client',
         'bad',
         'each side’s ring assigns its own owner',
       ),
-      wildcards: assumedWords('all', 'good', 'every node has a tree of all filters'),
-      parts: assumedWords('brokers', 'good', 'nothing else'),
+      wildcards: assumedText('all', 'good', 'every node has a tree of all filters'),
+      parts: assumedText('brokers', 'good', 'nothing else'),
       effort: assumed(16, 'design estimate: 3 to 4 months'),
     },
     shared.neededAtHome,
@@ -234,15 +237,15 @@ function kafka(shared: SharedCosts): Architecture {
       ),
       nodeBytes: plainIndex,
       syncs: assumed(0, 'Kafka leaves flushing to the operating system and relies on replication'),
-      owners: assumedWords(
+      owners: assumedText(
         'while a group rebalances',
         'warn',
         'a paused consumer assumes it still owns its partitions until its next poll',
       ),
-      death: assumedWords('nothing that is in the log', 'good', 'all state is in Kafka'),
-      partition: assumedWords('nodes cut off from Kafka stop', 'warn', 'no state without the log'),
-      wildcards: assumedWords('all', 'good', 'every node has a tree of all filters'),
-      parts: assumedWords('brokers, Kafka and its controllers', 'bad', 'two clusters, each with its tuning'),
+      death: assumedText('nothing that is in the log', 'good', 'all state is in Kafka'),
+      partition: assumedText('nodes cut off from Kafka stop', 'warn', 'no state without the log'),
+      wildcards: assumedText('all', 'good', 'every node has a tree of all filters'),
+      parts: assumedText('brokers, Kafka and its controllers', 'bad', 'two clusters, each with its tuning'),
       effort: assumed(24, 'design estimate: 4 to 6 months'),
     },
   )
@@ -286,23 +289,23 @@ function redis(shared: SharedCosts): Architecture {
         (1000 / Math.max(1, shared.needed.claims)) * shards * 2,
         'each shard and its replica fsync once per second',
       ),
-      owners: assumedWords(
+      owners: assumedText(
         'after a failover',
         'bad',
         'replication is asynchronous, so an acknowledged claim can be lost',
       ),
-      death: assumedWords('its queued messages', 'bad', 'queues are only on the node’s disk'),
-      partition: assumedWords(
+      death: assumedText('its queued messages', 'bad', 'queues are only on the node’s disk'),
+      partition: assumedText(
         'writes are lost',
         'bad',
         'masters on the minority side accept writes until they detect the partition',
       ),
-      wildcards: assumedWords(
+      wildcards: assumedText(
         'no: exact channels only',
         'bad',
         'Redis tests patterns one by one and has no topic levels',
       ),
-      parts: assumedWords('brokers, 6 Redis', 'warn', '3 masters with a replica each at least'),
+      parts: assumedText('brokers, 6 Redis', 'warn', '3 masters with a replica each at least'),
       effort: assumed(12, 'design estimate: 2 to 3 months'),
     },
   )
@@ -330,19 +333,19 @@ function pureGossip(shared: SharedCosts): Architecture {
         product,
       ),
       syncs: assumed(1_000, 'each node writes its own claims'),
-      owners: assumedWords(
+      owners: assumedText(
         'until gossip converges',
         'bad',
         'the last write wins once it has reached every node',
       ),
-      death: assumedWords('its queued messages', 'bad', 'queues are only on the node’s disk'),
-      partition: assumedWords(
+      death: assumedText('its queued messages', 'bad', 'queues are only on the node’s disk'),
+      partition: assumedText(
         'both sides serve every client',
         'bad',
         'nothing prevents it; merging drops one side’s sessions',
       ),
-      wildcards: assumedWords('all', 'good', 'every node has a tree of all filters'),
-      parts: assumedWords('brokers', 'good', 'nothing else'),
+      wildcards: assumedText('all', 'good', 'every node has a tree of all filters'),
+      parts: assumedText('brokers', 'good', 'nothing else'),
       effort: assumed(32, 'design estimate: 6 to 8 months'),
     },
   )

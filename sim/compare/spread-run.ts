@@ -2,7 +2,7 @@
  * Measures subscription propagation in virtual time. Clients subscribe at random times on complete production nodes,
  * and the nodes' own statistics record when the last node applied each change.
  */
-import { SPREAD_CLASSES_MS } from '../../gossip/interest-stats.ts'
+import { PROPAGATION_BUCKETS_MS } from '../../gossip/interest-stats.ts'
 import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'
@@ -94,7 +94,7 @@ interface Spread {
 
 function spreadOf(world: World): Spread {
   const all = world.nodes.flatMap(({ broker }) => (broker === undefined ? [] : [broker.interest.stats]))
-  const counts = Array.from({ length: SPREAD_CLASSES_MS.length + 1 }, (_, i) =>
+  const counts = Array.from({ length: PROPAGATION_BUCKETS_MS.length + 1 }, (_, i) =>
     all.reduce((sum, { spreadCounts }) => sum + (spreadCounts[i] ?? 0), 0),
   )
   const sumMs = all.reduce((sum, { spreadSumMs }) => sum + spreadSumMs, 0)
@@ -112,7 +112,7 @@ function resultOf(before: Spread, after: Spread): SpreadResult {
     let seen = 0
     for (const [i, count] of counts.entries()) {
       seen += count
-      if (seen >= spread * share) return SPREAD_CLASSES_MS[i] ?? null
+      if (seen >= spread * share) return PROPAGATION_BUCKETS_MS[i] ?? null
     }
     return null
   }

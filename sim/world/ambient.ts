@@ -24,7 +24,7 @@ const realSetImmediate = setImmediate
  * Microtask drains between two full event loop turns. A turn costs more than most events, but Node reports unhandled
  * rejections only between turns.
  */
-const SETTLINGS_PER_TURN = 64
+const DRAINS_PER_TURN = 64
 
 /**
  * Returns a function that resolves once all pending microtasks have run. From a microtask, `nextTick` fires when the
@@ -34,7 +34,7 @@ export function microtaskDrainer(): () => Promise<void> {
   let count = 0
   return () =>
     new Promise(resolve => {
-      if (count++ % SETTLINGS_PER_TURN === 0) realSetImmediate(resolve)
+      if (count++ % DRAINS_PER_TURN === 0) realSetImmediate(resolve)
       else process.nextTick(resolve)
     })
 }

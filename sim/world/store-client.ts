@@ -48,7 +48,7 @@ export interface StoreClientContext {
   onRenewed?(site: Site): void
 }
 
-interface Watched {
+interface ActiveWatch {
   readonly prefix: string
   readonly watcher: CoordinationWatcher
   /** Discards events still pending from the previous connection. */
@@ -60,7 +60,7 @@ export class StoreClient implements CoordinationStore {
   readonly #context: StoreClientContext
   readonly #site: Site
   readonly #process: ProcessClock
-  readonly #watched = new Set<Watched>()
+  readonly #watched = new Set<ActiveWatch>()
   /** Callbacks that reject the pending calls when the client closes. */
   readonly #pendingCalls = new Set<() => void>()
   #requests: Pipe
@@ -126,7 +126,7 @@ export class StoreClient implements CoordinationStore {
   }
 
   watch(prefix: string, watcher: CoordinationWatcher): CoordinationWatch {
-    const watched: Watched = { prefix, watcher, detach: undefined, isClosed: this.#isClosed }
+    const watched: ActiveWatch = { prefix, watcher, detach: undefined, isClosed: this.#isClosed }
     this.#watched.add(watched)
     this.#attach(watched)
     return {
@@ -195,7 +195,7 @@ export class StoreClient implements CoordinationStore {
     })
   }
 
-  #attach(watched: Watched): void {
+  #attach(watched: ActiveWatch): void {
     if (!this.#isWatching) return
     const connection = this.#connection
     let isOver = false

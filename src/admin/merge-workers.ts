@@ -14,7 +14,7 @@ import type { ConnectorsHereView } from './routes/connector-views.ts'
 import type { QueuesHereView } from './routes/queue-routes.ts'
 import type { AskMember, ForwardedResponse } from './member-proxy.ts'
 import type { ClusterStatusView, NodeStatusView } from './routes/status-schemas.ts'
-import type { StoryView } from './routes/history-routes.ts'
+import type { ClientHistoryView } from './routes/history-routes.ts'
 import { mergeStats } from './routes/stats-routes.ts'
 import { mergeTopics, topicsUrl } from './routes/topic-routes.ts'
 import { mergedMetrics } from './merged-metrics.ts'
@@ -32,7 +32,7 @@ const merges: Readonly<Record<string, Merge>> = {
   'POST /api/v1/drain': mergeDrain,
   'DELETE /api/v1/drain': mergeDrain,
   'POST /api/v1/reload': mergeReload,
-  'GET /api/v1/story/here': mergeStory,
+  'GET /api/v1/story/here': mergeClientHistory,
   'GET /api/v1/queues/here': mergeQueues,
   'GET /api/v1/connector-partitions': mergeConnectors,
   'GET /api/v1/stats/here': mergeStats,
@@ -214,7 +214,7 @@ function mergeQueues(answers: readonly QueuesHereView[]): QueuesHereView {
   return { ...own, queues: answers.flatMap(({ queues }) => queues) }
 }
 
-function mergeStory(answers: readonly StoryView[]): StoryView {
-  const [own] = answers as [StoryView]
+function mergeClientHistory(answers: readonly ClientHistoryView[]): ClientHistoryView {
+  const [own] = answers as [ClientHistoryView]
   return { ...own, events: answers.flatMap(({ events }) => events).sort((a, b) => a.atMs - b.atMs) }
 }

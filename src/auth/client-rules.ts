@@ -89,10 +89,10 @@ class DecisionCache {
   }
 
   set(topic: string, decision: boolean): boolean {
-    if (topic.length > limits.judgedTopicLengthMax) return decision
+    if (topic.length > limits.aclCacheTopicLengthMax) return decision
     if (this.#topic !== undefined) {
       this.#others ??= new Map()
-      if (this.#others.size >= limits.judgedTopicsMax) this.#others.clear()
+      if (this.#others.size >= limits.aclCacheEntriesMax) this.#others.clear()
       this.#others.set(this.#topic, this.#decision)
     }
     this.#topic = topic

@@ -4,7 +4,7 @@ export interface ProgressBar {
   /** Shows the completed fraction, from 0 to 1. */
   show(share: number): void
   /** Shows a text instead of the bar, for work of unknown size. */
-  tell(text: string): void
+  showText(text: string): void
   /** Erases the bar. */
   close(): void
 }
@@ -38,7 +38,7 @@ export function progressBar(what: string, stream: NodeJS.WriteStream = process.s
       const left = share > 0.02 ? `, ${leftText(((performance.now() - startMs) / share) * (1 - share))}` : ''
       draw(percent, `${'█'.repeat(full)}${'░'.repeat(WIDTH - full)} ${percent}${left}`)
     },
-    tell: text => draw(text, text),
+    showText: text => draw(text, text),
     close() {
       if (isDrawn) stream.write('\r\u001b[K')
       isDrawn = false

@@ -27,8 +27,8 @@ export async function runWorkers(
     return await node.failed
   }
   try {
-    const { fault, forced: insisted } = await Promise.race([stopRequest, run(), node.failed])
-    void insisted.then(() => node.abandonDrain())
+    const { fault, forced: forcedStop } = await Promise.race([stopRequest, run(), node.failed])
+    void forcedStop.then(() => node.abandonDrain())
     const deadlineMs = STOP_DEADLINE_MS + config.sessions.drainTimeoutMs
     return (await stopInTime(what, node.stop(), deadlineMs)) || (fault === undefined ? 0 : 1)
   } catch (error) {

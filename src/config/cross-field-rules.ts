@@ -14,7 +14,7 @@ export interface ConfigFault {
  * Checks the rules that involve several keys. The fault that no client could connect is reported only when there is no
  * other, because it would otherwise accompany every error in a first configuration.
  */
-export function crossFieldFaults(config: NodeConfig, isElseRight = true): ConfigFault[] {
+export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): ConfigFault[] {
   const faults = [
     ...workerFaults(config),
     ...leaseFaults(config),
@@ -30,7 +30,7 @@ export function crossFieldFaults(config: NodeConfig, isElseRight = true): Config
     ...connectorFaults(config),
     ...tokenFaults(config),
   ]
-  return faults.length === 0 && isElseRight ? entryFaults(config) : faults
+  return faults.length === 0 && hasNoOtherFaults ? entryFaults(config) : faults
 }
 
 /**

@@ -40,6 +40,6 @@ export const limitsSchema = z.strictObject({
     .max(86_400_000)
     .default(60_000)
     .describe(
-      `how long a flapping client id is refused with 0x9F Connection rate exceeded after exceeding clientConnectsPerMinute, or ${limits.restlessConnectsPerMinuteMax} connects per minute without a pause or DISCONNECT; 0 disables the ban`,
+      `how long a flapping client id is refused with 0x9F Connection rate exceeded after exceeding clientConnectsPerMinute, or ${limits.flappingConnectsPerMinuteMax} connects per minute without a pause or DISCONNECT; 0 disables the ban`,
     ),
 })

@@ -53,7 +53,7 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
   const faults: string[] = []
   const values = new Map<string, unknown>()
   const origins = new Map<string, string>()
-  const spoiled = new Set<string>()
+  const invalidPaths = new Set<string>()
 
   const fromFile = await fileValues(sources.file, keys, faults)
   for (const key of keys) {
@@ -72,17 +72,17 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
       const found = valueFaults(key, value)
       if (found.length === 0) continue
       faults.push(...found.map(fault => `${key.path} (${origin}): ${fault}`))
-      spoiled.add(key.path)
+      invalidPaths.add(key.path)
     }
     const winner = candidates[0] ?? { value: key.defaultValue, origin: 'default' }
-    values.set(key.path, spoiled.has(key.path) ? key.defaultValue : winner.value)
+    values.set(key.path, invalidPaths.has(key.path) ? key.defaultValue : winner.value)
     origins.set(key.path, winner.origin)
   }
   faults.push(...unknownVariables(sources.env, keys))
 
   const config = configSchema.parse(nest(values))
   const crossFaults = crossFieldFaults(config, faults.length === 0)
-    .filter(({ path }) => !spoiled.has(path))
+    .filter(({ path }) => !invalidPaths.has(path))
     .map(fault => describeCross(fault, origins))
   if (faults.length > 0) throw invalidConfig([...faults, ...crossFaults])
   return { config, origins, crossFaults }

@@ -31,7 +31,7 @@ export const limits = {
   /** Client ids, users and addresses whose recent connect rate is tracked; up to twice as many are kept. */
   recentClientsMin: 10_000,
   /** Reconnects of one client id without a pause or DISCONNECT; beyond it the id is banned for `limits.clientHoldMs`. */
-  restlessConnectsPerMinuteMax: 300,
+  flappingConnectsPerMinuteMax: 300,
   /** Clients, users and addresses that may be banned at one time. */
   bansMax: 10_000,
   /** Durable queues of a cluster. */
@@ -43,8 +43,8 @@ export const limits = {
   queueFiltersMax: 1000,
   queueFilterLevelsMax: 128,
   /** Authorization results cached per client; the cache is cleared when full. Longer topics are never cached. */
-  judgedTopicsMax: 128,
-  judgedTopicLengthMax: 512,
+  aclCacheEntriesMax: 128,
+  aclCacheTopicLengthMax: 512,
   /** Filters per SUBSCRIBE, equal to the default limit per session; each excess filter gets 0x97. */
   filtersPerSubscribeMax: 10_000,
   /** Output buffered for one client; beyond it QoS 0 is dropped (counted) and QoS ≥ 1 stays in the session. */
@@ -85,7 +85,7 @@ export const limits = {
   /** Size of a frame between brokers; a longer announced length closes the peer stream. */
   peerFrameBytesMax: 17 * 1024 * 1024,
   /** Timeout for an admin request that one node relays to another. */
-  questionTimeoutMs: 8000,
+  memberRequestTimeoutMs: 8000,
   /** Bytes queued for one peer on one channel; beyond it `PeerTransport.send` returns false. */
   peerQueueBytesMax: 32 * 1024 * 1024,
   /** QoS ≥ 1 publications that one peer has not yet accepted; beyond it the node stops reading from their publishers. */
@@ -98,7 +98,7 @@ export const limits = {
    * Offline nodes for which messages are spooled. Beyond it, the node that has been offline longest among those with an empty
    * outbox is forgotten. An outbox that holds messages is never evicted.
    */
-  awayNodesMax: 1024,
+  offlineNodesMax: 1024,
   /** Refused shared-subscription publications remembered per peer, so that a resend after a link loss is refused too. */
   refusalsMax: 1024,
   /**
@@ -119,9 +119,9 @@ export const limits = {
   outboxWindowMessagesMax: 1024,
   outboxWindowBytesMax: 2 * 1024 * 1024,
   /** Largest difference that is sent to a replica in one batch; during a larger repair the replica is not eligible for failover. */
-  copyChangesBytesMax: 64 * 1024 * 1024,
+  replicaChangesBytesMax: 64 * 1024 * 1024,
   /** Bytes of changes buffered for a lagging replica; beyond it the whole store is compared. */
-  copyBacklogBytesMax: 64 * 1024 * 1024,
+  replicaBacklogBytesMax: 64 * 1024 * 1024,
   /** Operations and bytes that the local store accepts between two commits. The rest of a burst waits. */
   writeOperationsMax: 8192,
   writeBytesMax: 8 * 1024 * 1024,
@@ -144,13 +144,13 @@ export const limits = {
   retainedFetchesMax: 64,
   retainedFetchBytesMax: 32 * 1024 * 1024,
   /** If a node has not answered a payload fetch within this time, another node is asked as well. */
-  retainedAnswerMs: 2000,
+  retainedFetchHedgeMs: 2000,
   /** No new round of fetching starts after this time; the message is then not delivered (counted). */
   retainedFetchMs: 5000,
   /** Large retained payloads are rebalanced this long after the last membership change, which outlasts a restart. */
   retainedSettleMs: 10_000,
   /** Unread bytes that one peer has requested in retained-message comparisons; beyond it its link is closed. */
-  retainedAskedBytesMax: 64 * 1024 * 1024,
+  retainedRequestedBytesMax: 64 * 1024 * 1024,
   /** Rate and burst of retained-message comparisons that one peer may request; beyond it its link is closed. */
   retainedPassesPerSecondMax: 20,
   retainedPassesBurstMax: 200,
@@ -173,7 +173,7 @@ export const limits = {
   /** Wildcard filters and shared subscriptions of one node; a larger interest is rejected and the node stays match-all. */
   interestPatternsMax: 2_000_000,
   /** Size on disk of an offline node's last interest; a larger one is kept only in memory. */
-  goneInterestBytesMax: 32 * 1024 * 1024,
+  offlineInterestBytesMax: 32 * 1024 * 1024,
   /** Subscriptions waiting for their barrier on one node; later ones fail at once. */
   barrierWaitsMax: 250_000,
   /** How long a SUBACK waits at the `settled` barrier before it is sent without every node's confirmation. */
@@ -196,7 +196,7 @@ export const limits = {
   /** Past events an embedded coordination store keeps for watchers that start from an older revision. */
   coordinationHistoryEventsMax: 100_000,
   /** Claims in flight to the coordination store (several full batches); later ones wait. */
-  claimsUnderWayMax: 1024,
+  claimsInFlightMax: 1024,
   /** Claims waiting for their turn; later ones are refused as unavailable. */
   claimsWaitingMax: 250_000,
   /** Queued ownership releases; a release beyond it leaves its record, which the next claim takes over. */
@@ -230,15 +230,15 @@ export const limits = {
    * Pending forwards (its client's publications still in outboxes) that migrate with a session. Beyond either limit none migrate, and the
    * client's next publications may overtake them (counted).
    */
-  debtsMax: 10_000,
-  debtBytesMax: 8 * 1024 * 1024,
+  pendingForwardsMax: 10_000,
+  pendingForwardBytesMax: 8 * 1024 * 1024,
   /**
    * Deduplication watermarks of a migrated session, one per incarnation. Beyond it, those of incarnations that the old owner has
    * not heard from are dropped first, and a late duplicate from one of them may be delivered.
    */
-  floorsMax: 256,
+  watermarksMax: 256,
   /** Message ids that a migrated session remembers above its watermarks; beyond it a duplicate is possible. */
-  floorsBeyondMax: 256,
+  idsAboveWatermarksMax: 256,
   /**
    * Ranges of message numbers that a migrated session may be missing; beyond it, retransmissions from the oldest incarnations do not
    * reach it. The wire format counts them in one byte.
@@ -248,14 +248,14 @@ export const limits = {
    * Orphaned shared-subscription messages handed to other group members: per event-loop turn, and per ended session before waiting for
    * acceptance.
    */
-  estateMessagesPerTurnMax: 256,
-  estatePageMessagesMax: 64,
+  orphanedMessagesPerTurnMax: 256,
+  orphanedPageMessagesMax: 64,
   /** Will ids that a session keeps for deduplication (two leader transactions); an older will may be delivered twice. */
-  hadWillsMax: 128,
+  recentWillIdsMax: 128,
   /** Concurrent session requests made through the coordination store to unlinked owners; later ones fail at once. */
-  handoffsUnderWayMax: 64,
+  handoffsInFlightMax: 64,
   /** Sessions that a draining node offers at once, and consecutively to one member. */
-  drainOffersUnderWayMax: 256,
+  drainOffersInFlightMax: 256,
   /** Sessions that one rebalance request migrates, or clients that it disconnects. */
   rebalanceStepMax: 500,
   /** Sessions or retained messages scanned for one page of a listing; the page may then be short, and the next one continues. */
@@ -286,8 +286,8 @@ export const limits = {
   shownMessagesMax: 50,
   shownPayloadBytesMax: 4096,
   /** Events kept in the client history, per client and in total. */
-  storyEventsPerClientMax: 20,
-  storyEventsMax: 20_000,
+  clientHistoryEventsPerClientMax: 20,
+  clientHistoryEventsMax: 20_000,
   /** Events queued for one webhook, and their approximate bytes; later ones are dropped (counted). */
   webhookEventsMax: 10_000,
   webhookBytesMax: 16 * 1024 * 1024,

@@ -100,7 +100,8 @@ async function registerWorker(
   context.checkMember(state, worker)
   const hasPeers = (await context.store.range(context.keys.members)).entries.length > 0
   // Keep the retained messages unless running members that knew this node can tell which were deleted since.
-  if (context.isStandalone || state.last === undefined || !hasPeers) await keepRetained(context, worker)
+  if (context.isStandalone || state.last === undefined || !hasPeers)
+    await preserveRetainedMessages(context, worker)
   return registerDirectory(context, state, { dataDirId: await dataDirId(worker.dir), epoch })
 }
 
@@ -164,7 +165,10 @@ async function settleEpoch(
 }
 
 /** Moves the downtime into the node's timeline, so that the node does not discard its retained messages as outdated (PROTOCOL 10.2). */
-async function keepRetained({ clock, logger }: ImportContext, { store }: WorkerStore): Promise<void> {
+async function preserveRetainedMessages(
+  { clock, logger }: ImportContext,
+  { store }: WorkerStore,
+): Promise<void> {
   const { timelineMemory } = storeJournals(store, logger)
   const mark = await timelineMemory.load()
   if (mark === undefined) return

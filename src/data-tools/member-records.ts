@@ -35,7 +35,7 @@ export interface MemberState {
 export async function readMember({ store, keys }: ClusterContext, member: NodeId): Promise<MemberState> {
   const [{ entry, revision }, { entry: copies }, { entries: registered }] = await Promise.all([
     store.get(keys.incarnation(member)),
-    store.get(keys.copiesOf(member)),
+    store.get(keys.replicaRecord(member)),
     store.range(keys.membersOf(member)),
   ])
   const last = entry && decodeIncarnation(entry, 1)
@@ -45,7 +45,7 @@ export async function readMember({ store, keys }: ClusterContext, member: NodeId
     replicaHost: last?.isRetired === true ? undefined : (replicas?.standIn ?? replicas?.copies[0]?.nodeId),
     unchanged: [
       isAtRevision(keys.incarnation(member), entry?.modRevision ?? 0),
-      isAtRevision(keys.copiesOf(member), copies?.modRevision ?? 0),
+      isAtRevision(keys.replicaRecord(member), copies?.modRevision ?? 0),
       isAbsent(keys.member(member, last?.incarnation ?? 0)),
     ],
   }
@@ -77,7 +77,7 @@ export async function registerDirectory(
       { type: 'put', key: keys.incarnation(member), value },
       {
         type: 'put',
-        key: keys.copiesOf(member),
+        key: keys.replicaRecord(member),
         value: encodeReplicaRecord({ nonce, epoch, ...title, copies: [] }),
       },
     ],

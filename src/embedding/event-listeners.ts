@@ -64,8 +64,8 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     return this
   }
 
-  tell(event: ClientEvent): void {
-    this.#ports.webhooks.tell(event)
+  record(event: ClientEvent): void {
+    this.#ports.webhooks.record(event)
     const view = this.#byName.size === 0 ? undefined : clientEventView(event)
     if (view !== undefined) this.#emit(...view)
   }

@@ -20,7 +20,7 @@ import type { Listener, ListenerComponents, ListenerOptions, TlsOptions } from '
 import { ReadBuffers } from './read-buffers.ts'
 import { SocketStream } from './socket-stream.ts'
 import { tlsFailure } from './tls-failure.ts'
-import { certificateEnd, readTlsFiles, type LoadedTls } from './tls-files.ts'
+import { certificateExpiryMs, readTlsFiles, type LoadedTls } from './tls-files.ts'
 
 /** Configuration key of the port, by protocol. */
 const PORT_KEYS = {
@@ -202,7 +202,7 @@ async function bindTls(
     components.ended.note(cause, connection)
     socket.destroy() // Node reports a handshake timeout but leaves the socket open
   })
-  let endsMs = certificateEnd(loaded)
+  let endsMs = certificateExpiryMs(loaded)
   return {
     ...listener,
     get certificateEndsMs() {
@@ -212,7 +212,7 @@ async function bindTls(
       const context = await readTlsFiles(options.tls, components)
       return () => {
         server.setSecureContext(context)
-        endsMs = certificateEnd(context)
+        endsMs = certificateExpiryMs(context)
         revocations = context.revocations
       }
     },

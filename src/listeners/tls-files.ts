@@ -54,7 +54,12 @@ export async function readTlsFiles(
   try {
     createSecureContext(options)
   } catch (error) {
-    throw unusable(files, 'certFile', `was rejected by OpenSSL (${errorMessage(error)}); issue a new certificate`, error)
+    throw unusable(
+      files,
+      'certFile',
+      `was rejected by OpenSSL (${errorMessage(error)}); issue a new certificate`,
+      error,
+    )
   }
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
@@ -68,7 +73,7 @@ export async function readTlsFiles(
 }
 
 /** Returns the server certificate's expiry time, in ms since the epoch. */
-export function certificateEnd({ cert }: SecureContextOptions): number {
+export function certificateExpiryMs({ cert }: SecureContextOptions): number {
   return new X509Certificate(String(cert)).validToDate.getTime()
 }
 

@@ -42,7 +42,7 @@ export class MeshRequests implements MemberRequests {
   async ask(nodeId: NodeId, question: Uint8Array): Promise<Uint8Array> {
     const peer = this.#members.peer(nodeId)
     if (peer === undefined) throw noResponseError(nodeId, 'no link to that node')
-    const signal = AbortSignal.timeout(limits.questionTimeoutMs)
+    const signal = AbortSignal.timeout(limits.memberRequestTimeoutMs)
     try {
       const connection = await this.#host.connect(peer, signal)
       return await exchange(await connection.newStream(PROTOCOL, { signal }), question, signal)

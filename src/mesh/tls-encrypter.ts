@@ -27,7 +27,7 @@ const LABEL = 'EXPORTER-Channel-Binding'
 const BINDING_BYTES = 32
 const KEY_BYTES = 32
 const SIGNATURE_BYTES = 64
-const GO = Uint8Array.of(1)
+const CONFIRMATION_BYTE = Uint8Array.of(1)
 
 type End = 'caller' | 'called'
 
@@ -96,9 +96,9 @@ async function identify(
   if (end === 'called') {
     if (refuses(peerId)) throw new Error('the peer is not a cluster member')
     await prove()
-    await read(tls, GO.length, options)
+    await read(tls, CONFIRMATION_BYTE.length, options)
   } else {
-    tls.write(GO)
+    tls.write(CONFIRMATION_BYTE)
   }
   return peerId
 }

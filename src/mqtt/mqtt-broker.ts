@@ -135,7 +135,7 @@ export class MqttBroker {
       this.presence = new PresenceEvents({
         ...ports,
         publications: this.publications,
-        saveSession: clientId => this.sessions.sessions.get(clientId)?.keepRecord(),
+        saveSession: clientId => this.sessions.sessions.get(clientId)?.saveRecord(),
       })
     this.sessions = new SessionRegistry({
       ...shared,

@@ -45,9 +45,9 @@ export class PresenceEvents {
   }
 
   /** Called for each session that is loaded at startup. */
-  restored({ session, estate, staged }: Pick<StoredSession, 'session' | 'estate' | 'staged'>): void {
+  restored({ session, orphanSet, staged }: Pick<StoredSession, 'session' | 'orphanSet' | 'staged'>): void {
     const { clientId, disconnectedAtMs, username } = session
-    const isClientSession = (estate ?? staged ?? queueNameOf(clientId)) === undefined
+    const isClientSession = (orphanSet ?? staged ?? queueNameOf(clientId)) === undefined
     if (isClientSession && disconnectedAtMs === undefined) this.#unreported.set(clientId, username)
   }
 

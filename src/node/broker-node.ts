@@ -141,7 +141,7 @@ export class BrokerNode implements NodeStatusSource {
     const { transport, clock, access } = this.#ports
     this.#phase = 'joining'
     await this.#timeline.resume(this.#ports.timelineMemory)
-    if (await this.coordinator.copies.isVoid()) await this.#discardStaleData()
+    if (await this.coordinator.copies.isDiskStale()) await this.#discardStaleData()
     const delivered = await this.mqtt.restore()
     this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
     await this.forwarder.peers.restore()
@@ -281,11 +281,11 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedSync.stop()
     this.retainedPlacement.stop()
     // If sessions remain on disk, peers must spool messages for them; if outboxes remain, peers wait for their contents.
-    const holdsNothing = this.mqtt.sessions.isEmpty && this.forwarder.owesNothing
+    const holdsNothing = this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty
     if (hadJoined && holdsNothing) this.forwarder.farewell()
     this.forwarder.stop()
     this.#replicaManager?.stop()
-    if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMoved)
+    if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMigrated)
   }
 
   /** Clears a node's data after its failover. A promoted replica throws instead, or it would retire the node empty. */
@@ -316,7 +316,7 @@ export class BrokerNode implements NodeStatusSource {
       },
       onResumed: (lost, wasAway) => {
         // Subscriptions may have taken effect without this node, so distrust the known interest before routing resumes.
-        if (wasAway) this.interest.doubt()
+        if (wasAway) this.interest.markStale()
         this.#events.add('resumed', nodeId, `${lost.length} sessions were taken over during the suspension`)
         this.mqtt.sessions.setSuspended(false)
         this.#nodeEvents.resumed(wasAway)

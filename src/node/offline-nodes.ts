@@ -2,7 +2,7 @@
  * Tracks offline nodes that may return, for which QoS ≥ 1 messages are spooled (PROTOCOL 7).
  *
  * Keeps the outboxes and the routing index consistent with the nodes known to the cluster. Invariant: every former member that is not
- * retired (up to `limits.awayNodesMax`) has an outbox and an index entry, with its last interest if that is known here, and
+ * retired (up to `limits.offlineNodesMax`) has an outbox and an index entry, with its last interest if that is known here, and
  * match-all otherwise.
  */
 import type { Coordinator } from '../../coordination/coordinator.ts'

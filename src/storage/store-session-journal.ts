@@ -2,7 +2,7 @@ import { PositionSet } from '../core/collections/position-set.ts'
 import type { MessageId } from '../core/publication.ts'
 import type { ClientId } from '../core/ids.ts'
 import type {
-  EstateId,
+  OrphanSetId,
   FilterSource,
   KnownRecord,
   ReceivedRecord,
@@ -46,7 +46,7 @@ import {
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
 import { SessionRows } from './session-rows.ts'
 
-interface Estate {
+interface OrphanSet {
   readonly clientId: ClientId
   readonly rows: SessionRows
   readonly positions: PositionSet
@@ -66,10 +66,10 @@ export class StoreSessionJournal implements SessionJournal {
   readonly #writer: JournalWriter
   readonly #rows = new Map<ClientId, SessionRows>()
   readonly #staged = new Map<ClientId, SessionRows>()
-  readonly #estates = new Map<EstateId, Estate>()
+  readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
   /** The slots that hold orphaned messages, by client id. */
-  readonly #estateSlots = new Map<ClientId, Set<Slot>>()
-  #lastEstate: EstateId = 0
+  readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
+  #lastOrphanSet: OrphanSetId = 0
 
   constructor(writer: JournalWriter) {
     this.#writer = writer
@@ -114,7 +114,7 @@ export class StoreSessionJournal implements SessionJournal {
     this.#rows.get(clientId)?.unshareFilters(source)
   }
 
-  endWithOrphans(record: SessionRecord, positions: readonly number[]): EstateId {
+  endWithOrphans(record: SessionRecord, positions: readonly number[]): OrphanSetId {
     const { clientId } = record
     const rows = this.#existing(clientId)
     const kept = new PositionSet(positions)
@@ -126,41 +126,41 @@ export class StoreSessionJournal implements SessionJournal {
     this.#writer.write([put, ...others])
     const left = new SessionRows(clientId, rows.slot)
     left.positions = kept
-    return this.#addEstate(clientId, left)
+    return this.#addOrphanSet(clientId, left)
   }
 
-  leave(record: SessionRecord, messages: readonly QueuedRecord[]): EstateId {
+  leave(record: SessionRecord, messages: readonly QueuedRecord[]): OrphanSetId {
     const { clientId } = record
     const rows = new SessionRows(clientId, this.#freeSlot(clientId))
     const key = sessionKey(rows.prefix)
     this.#writer.put(key, encodeSession(key, record, { isOver: true }))
     for (const message of messages) this.#enqueue(rows, message)
-    return this.#addEstate(clientId, rows)
+    return this.#addOrphanSet(clientId, rows)
   }
 
-  dequeueOrphans(id: EstateId, positions: readonly number[]): number {
-    const estate = this.#estates.get(id)
-    if (estate === undefined) throw new Error(`no estate ${id} is in the journal`)
-    const { clientId, rows } = estate
+  dequeueOrphans(id: OrphanSetId, positions: readonly number[]): number {
+    const orphanSet = this.#orphanSets.get(id)
+    if (orphanSet === undefined) throw new Error(`no orphan set ${id} is in the journal`)
+    const { clientId, rows } = orphanSet
     const { slot, prefix } = rows
     const batch: StoreOperation[] = []
     for (const position of positions) {
-      estate.positions.delete(position)
+      orphanSet.positions.delete(position)
       batch.push({ type: 'del', key: queuedKey(prefix, position) })
     }
-    if (estate.positions.size === 0) {
+    if (orphanSet.positions.size === 0) {
       batch.push({ type: 'del', key: sessionKey(prefix) })
-      this.#estates.delete(id)
-      const slots = this.#estateSlots.get(clientId)
-      if (slots?.delete(slot) === true && slots.size === 0) this.#estateSlots.delete(clientId)
+      this.#orphanSets.delete(id)
+      const slots = this.#orphanSlots.get(clientId)
+      if (slots?.delete(slot) === true && slots.size === 0) this.#orphanSlots.delete(clientId)
     }
     return this.#writer.write(batch)
   }
 
-  #addEstate(clientId: ClientId, rows: SessionRows): EstateId {
-    const id = ++this.#lastEstate
-    this.#estates.set(id, { clientId, rows, positions: (rows.positions ??= new PositionSet()) })
-    this.#estateSlots.set(clientId, (this.#estateSlots.get(clientId) ?? new Set()).add(rows.slot))
+  #addOrphanSet(clientId: ClientId, rows: SessionRows): OrphanSetId {
+    const id = ++this.#lastOrphanSet
+    this.#orphanSets.set(id, { clientId, rows, positions: (rows.positions ??= new PositionSet()) })
+    this.#orphanSlots.set(clientId, (this.#orphanSlots.get(clientId) ?? new Set()).add(rows.slot))
     return id
   }
 
@@ -337,7 +337,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {
     const { clientId } = stored.session
-    if (isOver) return { ...stored, estate: this.#addEstate(clientId, rows) }
+    if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(clientId, rows) }
     const place = stored.staged === undefined ? this.#rows : this.#staged
     if (place.has(clientId)) throw corrupt(sessionKey(rows.prefix), 'the session is stored twice')
     place.set(clientId, rows)
@@ -354,11 +354,11 @@ export class StoreSessionJournal implements SessionJournal {
 
   /** Returns the client's first slot that holds no active session, staged session or orphaned messages. */
   #freeSlot(clientId: ClientId): Slot {
-    const estates = this.#estateSlots.get(clientId)
+    const orphans = this.#orphanSlots.get(clientId)
     const session = this.#rows.get(clientId)?.slot
     const staged = this.#staged.get(clientId)?.slot
     let slot: Slot = ''
-    while (slot === session || slot === staged || estates?.has(slot) === true) slot += '~'
+    while (slot === session || slot === staged || orphans?.has(slot) === true) slot += '~'
     return slot
   }
 

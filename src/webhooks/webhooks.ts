@@ -82,11 +82,7 @@ export class Webhooks implements NodeEvents {
       return [
         counter('events_sent', 'Events delivered to the webhook receiver.', () => stats.sent),
         counter('events_dropped', 'Events dropped without being delivered.', () => stats.dropped),
-        counter(
-          'failures',
-          'Webhook requests that failed or were rejected.',
-          () => stats.failures,
-        ),
+        counter('failures', 'Webhook requests that failed or were rejected.', () => stats.failures),
         {
           ...{ name: 'webhook_events_waiting', type: 'gauge', labels: { webhook } },
           ...{ help: 'Events queued for the webhook.', read: () => target.queuedCount },
@@ -95,7 +91,7 @@ export class Webhooks implements NodeEvents {
     })
   }
 
-  tell(event: ClientEvent): void {
+  record(event: ClientEvent): void {
     if (this.#targets.length === 0) return
     const view = clientEventView(event)
     if (view !== undefined) this.#send(...view)

@@ -4,19 +4,19 @@ import type { HandedClient } from './node-protocol.ts'
 
 /** Receives the client sockets that the primary process sends to this worker over IPC. */
 export class ParentSockets implements HandedSockets {
-  readonly #takers = new Map<string, (socket: Socket) => void>()
+  readonly #handlers = new Map<string, (socket: Socket) => void>()
 
   constructor() {
     process.on('message', (message: HandedClient, socket: unknown) => {
       if (!(socket instanceof Socket)) return
       if (message.read.length > 0) socket.unshift(message.read)
-      const take = this.#takers.get(message.listener)
+      const take = this.#handlers.get(message.listener)
       if (take === undefined) socket.destroy()
       else take(socket)
     })
   }
 
   onSocket(listener: string, take: (socket: Socket) => void): void {
-    this.#takers.set(listener, take)
+    this.#handlers.set(listener, take)
   }
 }

@@ -135,7 +135,7 @@ describe('HttpCredentials', () => {
     const source = await open({ timeoutMs: 3000 })
     server.answer = () => undefined
     const waiting = verdictOn(source, device)
-    await server.asked(1)
+    await server.untilRequests(1)
     await clock.advance(3000)
     assertDown(await waiting, /did not answer within 3000 ms/)
     await server.stop()
@@ -278,7 +278,7 @@ describe('HttpCredentials', () => {
     server.answer = () => undefined
     const first = verdictOn(source, device)
     assertDown(await verdictOn(source, device), /circuit breaker open/)
-    await server.asked(6)
+    await server.untilRequests(6)
     await clock.advance(5000)
     assertDown(await first, /did not answer/)
 

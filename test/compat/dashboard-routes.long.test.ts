@@ -16,7 +16,7 @@ describe("the dashboard's routes in a cluster with a cd82b21 node", function () 
   let lab: ClusterLab
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing !== undefined) {
       console.warn(`      ${missing}`)
       this.skip()

@@ -18,7 +18,7 @@ describe(`a queue on a new node whose replica host runs cd82b21`, function () {
   const sockets: PacketSocket[] = []
 
   beforeEach(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing !== undefined) {
       console.warn(`      ${missing}`)
       this.skip()

@@ -26,7 +26,7 @@ describe('a rolling upgrade under load', function () {
   let cluster: LoadedCluster
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing === undefined) return
     console.warn(`      ${missing}`)
     this.skip()
@@ -66,7 +66,7 @@ describe('a rolling upgrade under load', function () {
     cluster.formGroup()
     await cluster.connectAll()
     await cluster.progress()
-    await retainedReachEverybody('before')
+    await assertRetainedOnAllNodes('before')
     for (const [index, nodeId] of nodeIds.entries()) {
       if (nodeId === 'n1') await crashN1()
       else {
@@ -78,10 +78,10 @@ describe('a rolling upgrade under load', function () {
       await lab.startNode(nodeId)
       await cluster.connectAll()
       await cluster.progress()
-      await retainedReachEverybody(`with ${nodeId} upgraded`)
+      await assertRetainedOnAllNodes(`with ${nodeId} upgraded`)
       await statusShowsVersions(index + 1)
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
     await cluster.routesAgree()
   }
 
@@ -108,7 +108,7 @@ describe('a rolling upgrade under load', function () {
   }
 
   /** A message retained at any node reaches a new subscriber at every node. */
-  async function retainedReachEverybody(payload: string): Promise<void> {
+  async function assertRetainedOnAllNodes(payload: string): Promise<void> {
     const { lab, nodeIds } = cluster
     const connect = async (nodeId: string, clientId: string): Promise<LabClient> => {
       const client = new LabClient(nodeId, lab.node(nodeId).mqtt, { clientId })

@@ -95,7 +95,7 @@ describe('a cluster of the last release behind HAProxy, under load', function ()
 
   before(async function () {
     const missing =
-      (await NetworkLab.whyNot()) ??
+      (await NetworkLab.unavailableReason()) ??
       (spawnSync('haproxy', ['-v'], { env }).status === 0 ? undefined : 'this needs HAProxy')
     if (missing === undefined) return
     console.warn(`      ${missing}`)
@@ -122,7 +122,7 @@ describe('a cluster of the last release behind HAProxy, under load', function ()
         await lab.startNode(nodeId)
         await cluster.progress()
       }
-      await cluster.judge({ isOrderKept: false })
+      await cluster.assertDeliveries({ isOrderKept: false })
       const gapsMs = await Promise.all(kept.map(client => client.stop()))
       console.log(`      longest time without a connection: ${(Math.max(...gapsMs) / 1000).toFixed(1)} s`)
       isFailed = false

@@ -16,7 +16,7 @@ describe('summarized wildcard filters in a cluster with a cd82b21 node', functio
   let lab: ClusterLab
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing !== undefined) {
       console.warn(`      ${missing}`)
       this.skip()

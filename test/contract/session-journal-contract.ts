@@ -480,17 +480,17 @@ export function sessionJournalContract(
       journal.putReceived('c', 7, undefined)
       journal.putWill('c', will())
       journal.endWithOrphans(session('c'), [1, 3])
-      const [estate, ...others] = await restored()
+      const [orphanSet, ...others] = await restored()
       assert.deepEqual(others, [])
-      assert.equal(typeof estate?.estate, 'number')
+      assert.equal(typeof orphanSet?.orphanSet, 'number')
       assert.deepEqual(
-        messages(estate).map(({ position, target }) => [position, target]),
+        messages(orphanSet).map(({ position, target }) => [position, target]),
         [
           [1, shared],
           [3, shared],
         ],
       )
-      assert.deepEqual([estate?.subscriptions, estate?.received, estate?.will], [[], [], undefined])
+      assert.deepEqual([orphanSet?.subscriptions, orphanSet?.received, orphanSet?.will], [[], [], undefined])
     })
 
     it('keeps orphaned messages until they are dequeued, next to later or staged sessions with the same client id', async () => {
@@ -507,14 +507,16 @@ export function sessionJournalContract(
       const found = await restored()
       const positionsOf = (stored: StoredSession): number[] =>
         messages(stored).map(({ position }) => position)
-      const estates = found.filter(({ estate }) => estate !== undefined)
-      assert.deepEqual(byName(estates.map(positionsOf), String), [[1], [2, 9]])
+      const orphans = found.filter(({ orphanSet }) => orphanSet !== undefined)
+      assert.deepEqual(byName(orphans.map(positionsOf), String), [[1], [2, 9]])
       assert.deepEqual(found.filter(({ staged }) => staged !== undefined).map(positionsOf), [[6]])
       assert.deepEqual(
-        found.filter(({ staged, estate }) => staged === undefined && estate === undefined).map(positionsOf),
+        found
+          .filter(({ staged, orphanSet }) => staged === undefined && orphanSet === undefined)
+          .map(positionsOf),
         [[5]],
       )
-      for (const stored of estates) journal.dequeueOrphans(stored.estate ?? 0, positionsOf(stored))
+      for (const stored of orphans) journal.dequeueOrphans(stored.orphanSet ?? 0, positionsOf(stored))
       journal.activateStaged(session('c'))
       assert.deepEqual((await restored()).map(positionsOf), [[6]])
     })
@@ -522,8 +524,8 @@ export function sessionJournalContract(
     it('stores orphaned messages that were never in the queue of a continuing session', async () => {
       journal.putSession(session('c'))
       journal.enqueue('c', message(1))
-      const estate = journal.leave(session('c'), [message(4), message(5)])
-      journal.dequeueOrphans(estate, [4])
+      const orphanSet = journal.leave(session('c'), [message(4), message(5)])
+      journal.dequeueOrphans(orphanSet, [4])
       const found = await restored()
       assert.deepEqual(
         byName(
@@ -532,7 +534,7 @@ export function sessionJournalContract(
         ),
         [[1], [5]],
       )
-      assert.equal(found.filter(stored => stored.estate !== undefined).length, 1)
+      assert.equal(found.filter(stored => stored.orphanSet !== undefined).length, 1)
     })
 
     it('ignores the deletion of data that does not exist', async () => {

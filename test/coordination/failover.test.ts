@@ -11,7 +11,7 @@ import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from './support/sim-c
 const COPY = { nodeId: 'b', name: 'copy-1' }
 const HELD: HostedReplica = { nodeId: 'a', name: 'copy-1', disk: 'disk of the copy' }
 /** Time for a dead node's lease to expire and its replica host to notice. */
-const GONE_MS = 2 * LEASE_TTL_MS
+const FAILURE_DETECTED_MS = 2 * LEASE_TTL_MS
 
 describe('replica records and failover', () => {
   let cluster: SimCluster
@@ -22,7 +22,7 @@ describe('replica records and failover', () => {
   /** Replicas hosted at `b`. */
   let held: readonly HostedReplica[]
   /** Nodes whose replicas `b` has promoted. */
-  let standsInFor: string[]
+  let promotedNodes: string[]
 
   beforeEach(async () => {
     cluster = new SimCluster(1, 'wait', true)
@@ -35,13 +35,13 @@ describe('replica records and failover', () => {
     const opened = await cluster.settled(a.coordinator.openReplicaLedger())
     assert.ok(opened !== undefined)
     ledger = opened
-    standsInFor = []
+    promotedNodes = []
     held = [HELD]
     b.coordinator.standIn(
       () => held,
       ({ nodeId }) => {
         held = []
-        standsInFor.push(nodeId)
+        promotedNodes.push(nodeId)
       },
     )
     ledger.want(COPY)
@@ -77,10 +77,10 @@ describe('replica records and failover', () => {
 
   it('promotes the replica once when the node dies, and refuses a restart on the old disk', async () => {
     await a.kill()
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, ['a'])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'])
     const again = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), true)
+    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
     await assert.rejects(cluster.settled(again.join()), { code: 'NODE_ID_TAKEN' })
   })
 
@@ -88,35 +88,35 @@ describe('replica records and failover', () => {
     held = [{ ...HELD, heardMs: cluster.clock.now() }]
     await a.kill()
     await cluster.advance(4000)
-    assert.deepEqual(standsInFor, ['a'])
+    assert.deepEqual(promotedNodes, ['a'])
   })
 
   it('does not fail over while the node is still heard from, even without its lease', async () => {
     const heard = cluster.clock.repeat(500, () => (held = [{ ...HELD, heardMs: cluster.clock.now() }]))
     a.store.setContact('cut')
     await cluster.settled(cluster.revokeLeaseOf(a))
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, [])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, [])
     heard.cancel()
     await a.kill()
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, ['a'])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'])
   })
 
   it('gives a cleanly stopped node time to restart', async () => {
     held = [{ ...HELD, heardMs: cluster.clock.now() }]
     await cluster.settled(a.coordinator.leave())
     await cluster.advance(LEASE_TTL_MS - 1000)
-    assert.deepEqual(standsInFor, [])
+    assert.deepEqual(promotedNodes, [])
     const again = cluster.create('a', diskOfA)
     await cluster.settled(again.join())
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, [])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, [])
   })
 
   describe('when a node restarts after a power loss', () => {
     /** Restarts the node and requests failover. Resolves with the new process. */
-    async function comeBack(): Promise<SimNode> {
+    async function restartAndRequestFailover(): Promise<SimNode> {
       await a.kill()
       const again = cluster.create('a', diskOfA)
       const { store, clock, logger } = again
@@ -127,34 +127,36 @@ describe('replica records and failover', () => {
         random: new SeededRandom(1),
         keys: new CoordinationKeys('test'),
       }
-      await cluster.settled(requestFailover(context, { nodeId: 'a', disk: 'disk of a', patienceMs: GONE_MS }))
+      await cluster.settled(
+        requestFailover(context, { nodeId: 'a', disk: 'disk of a', waitMaxMs: FAILURE_DETECTED_MS }),
+      )
       return again
     }
 
     it('fails over immediately, without the usual wait for the node', async () => {
       held = [{ ...HELD, heardMs: Infinity }]
-      const again = await comeBack()
-      assert.deepEqual(standsInFor, ['a'])
-      assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), true)
+      const again = await restartAndRequestFailover()
+      assert.deepEqual(promotedNodes, ['a'])
+      assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
     })
 
     it('keeps its own disk if the replica host lost power too, and the failover request then lapses', async () => {
       held = [{ ...HELD, name: 'copy-1 after a power cut' }]
-      const again = await comeBack()
+      const again = await restartAndRequestFailover()
       assert.match(again.logger.lines.join('\n'), /may lack the latest writes/)
-      assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), false)
+      assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), false)
       await cluster.settled(again.join())
       held = [{ ...HELD, heardMs: Infinity }]
       await again.kill()
-      await cluster.advance(GONE_MS)
-      assert.deepEqual(standsInFor, [])
+      await cluster.advance(FAILURE_DETECTED_MS)
+      assert.deepEqual(promotedNodes, [])
     })
   })
 
   it('fences an incarnation that was paused during the failover', async () => {
     a.clock.pause()
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, ['a'])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'])
     a.clock.resume()
     await cluster.advance(1000)
     assert.equal(a.coordinator.mayAcknowledge(), false)
@@ -168,13 +170,13 @@ describe('replica records and failover', () => {
   it('postpones failover for a node that left after migrating all its sessions, so that it can restart', async () => {
     await cluster.settled(a.coordinator.leave(false, true))
     await cluster.advance(60_000)
-    assert.deepEqual(standsInFor, [])
+    assert.deepEqual(promotedNodes, [])
     const again = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), false)
+    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), false)
     await cluster.settled(again.join())
     await again.kill()
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, ['a'], 'the next life is like any other')
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'], 'the next life is like any other')
   })
 
   it('postpones failover for a node that is restarting, unless it stalls', async () => {
@@ -188,17 +190,17 @@ describe('replica records and failover', () => {
     while (begunAt() === before) await cluster.advance(1)
     again.store.setContact('cut')
     await cluster.advance(1000)
-    assert.deepEqual(standsInFor, [])
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, ['a'])
+    assert.deepEqual(promotedNodes, [])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'])
   })
 
   it('does not promote a replica that was removed from the record', async () => {
     ledger.want(undefined)
     await cluster.advance(200)
     await a.kill()
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, [])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, [])
   })
 
   it('does not fail over a node that last ran a release without replication, and delists its replicas at its next start', async () => {
@@ -216,8 +218,8 @@ describe('replica records and failover', () => {
     )
     const success = [{ type: 'put', key, value }] as const
     await cluster.settled(b.store.transact({ compare: [], success, failure: [] }))
-    await cluster.advance(2 * GONE_MS)
-    assert.deepEqual([standsInFor, recorded()], [[], ['copy-1']])
+    await cluster.advance(2 * FAILURE_DETECTED_MS)
+    assert.deepEqual([promotedNodes, recorded()], [[], ['copy-1']])
     const again = cluster.create('a', diskOfA)
     await cluster.settled(again.join())
     assert.deepEqual(recorded(), [])
@@ -227,54 +229,54 @@ describe('replica records and failover', () => {
     const { incarnation: first } = a.coordinator
     held = []
     await a.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     const backup = cluster.backUp()
     held = [HELD]
-    await cluster.advance(GONE_MS)
-    assert.deepEqual(standsInFor, ['a'])
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'])
     const standIn = cluster.create('a', new SimDisk(HELD.disk))
     await cluster.settled(standIn.join())
     const { incarnation: last } = standIn.coordinator
     await standIn.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a', last)), 'retired')
     await cluster.advance(200)
     cluster.replaceStore(backup)
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     assert.ok(b.coordinator.knownNodes.isOver('a', first))
     const again = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), true)
+    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
   })
 
   it('keeps the replacement of a lost disk authoritative, even if an earlier backup is restored', async () => {
     held = []
     await a.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     const backup = cluster.backUp()
     held = [HELD]
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     const standIn = cluster.create('a', new SimDisk(HELD.disk))
     await cluster.settled(standIn.join())
     const { incarnation: last } = standIn.coordinator
     await standIn.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a', last)), 'retired')
     const newDisk = new SimDisk('new disk')
     const replaced = cluster.create('a', newDisk)
-    assert.equal(await cluster.settled(replaced.coordinator.copies.isVoid()), true)
+    assert.equal(await cluster.settled(replaced.coordinator.copies.isDiskStale()), true)
     await cluster.settled(replaced.join())
     await replaced.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     cluster.replaceStore(backup)
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     const again = cluster.create('a', newDisk)
-    assert.equal(await cluster.settled(again.coordinator.copies.isVoid()), false)
+    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), false)
     await cluster.settled(again.join())
     const entry = cluster.service.state.get('/grapevine/test/copies/a')
     assert.deepEqual((entry && decodeReplicaRecord(entry))?.disks, ['new disk'])
     // If the lost disk turns up again, its data is stale.
     const onLostDisk = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(onLostDisk.coordinator.copies.isVoid()), true)
+    assert.equal(await cluster.settled(onLostDisk.coordinator.copies.isDiskStale()), true)
   })
 
   it('does not promote a replica listed in a restored store, which may have fallen out of sync', async () => {
@@ -283,9 +285,9 @@ describe('replica records and failover', () => {
     await cluster.advance(200)
     await a.kill()
     cluster.replaceStore(backup)
-    await cluster.advance(2 * GONE_MS)
+    await cluster.advance(2 * FAILURE_DETECTED_MS)
     assert.deepEqual(recorded(), ['copy-1'])
-    assert.deepEqual(standsInFor, [])
+    assert.deepEqual(promotedNodes, [])
   })
 })
 
@@ -312,7 +314,7 @@ describe('a session whose node is down', () => {
     ledger?.want(COPY)
     await cluster.advance(200)
     await a.kill()
-    await cluster.advance(2 * GONE_MS)
+    await cluster.advance(2 * FAILURE_DETECTED_MS)
     const answer = await cluster.settled(b.claim('c', kept))
     assert.deepEqual(answer, { status: 'refused', reason: 'owner-lost' })
   })
@@ -323,10 +325,10 @@ describe('a session whose node is down', () => {
     ledger?.want(COPY)
     await cluster.advance(200)
     await a.kill()
-    await cluster.advance(GONE_MS / 2)
+    await cluster.advance(FAILURE_DETECTED_MS / 2)
     let answer: string | undefined
     void b.claim('c', kept).then(({ status }) => (answer = status))
-    await cluster.advance(GONE_MS / 2)
+    await cluster.advance(FAILURE_DETECTED_MS / 2)
     assert.equal(answer, undefined)
     const again = cluster.create('a', diskOfA)
     await cluster.settled(again.join())
@@ -338,10 +340,10 @@ describe('a session whose node is down', () => {
     await begin('wait')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
     ledger?.want(COPY)
-    const names = Array.from({ length: limits.claimsUnderWayMax + 1 }, (_, i) => `waits-${i}`)
+    const names = Array.from({ length: limits.claimsInFlightMax + 1 }, (_, i) => `waits-${i}`)
     await cluster.settled(Promise.all(names.map(name => a.claim(name, kept))))
     await a.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     let answered = 0
     for (const name of names) void b.claim(name, kept).then(() => answered++)
     await cluster.advance(1000)
@@ -355,7 +357,7 @@ describe('a session whose node is down', () => {
     ledger?.want(COPY)
     await cluster.advance(200)
     await a.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     let answer: string | undefined
     void b.claim('c', kept).then(({ status }) => (answer = status))
     const again = cluster.create('a', diskOfA)
@@ -379,7 +381,7 @@ describe('a session whose node is down', () => {
     const again = cluster.create('a', diskOfA)
     await cluster.settled(again.join())
     await again.kill()
-    await cluster.advance(GONE_MS)
+    await cluster.advance(FAILURE_DETECTED_MS)
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a', incarnation)), 'over')
     assert.deepEqual(b.coordinator.absentNodes, ['a'])
   })
@@ -387,7 +389,7 @@ describe('a session whose node is down', () => {
   it('can be claimed afresh once the node is retired', async () => {
     await begin('wait')
     await a.kill()
-    await cluster.advance(GONE_MS / 2 + 3000)
+    await cluster.advance(FAILURE_DETECTED_MS / 2 + 3000)
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a')), 'retired')
     await cluster.advance(100)
     assert.equal((await cluster.settled(b.claim('c', kept))).status, 'claimed')

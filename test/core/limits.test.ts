@@ -9,17 +9,17 @@ const FILTERS_PER_MEMBER = 10 * SESSIONS_PER_MEMBER
 
 const required: Partial<Record<keyof typeof limits, number>> = {
   clusterNodesMax: MEMBERS,
-  awayNodesMax: MEMBERS,
+  offlineNodesMax: MEMBERS,
   // A rolling restart gives every member a second incarnation.
   seenIncarnationsMax: 2 * MEMBERS,
-  floorsMax: 2 * MEMBERS,
+  watermarksMax: 2 * MEMBERS,
   gapsMax: 2 * MEMBERS,
   // Every session of a member may reconnect, subscribe or expire at the same moment.
   claimsWaitingMax: SESSIONS_PER_MEMBER,
   barrierWaitsMax: SESSIONS_PER_MEMBER,
   releasesWaitingMax: SESSIONS_PER_MEMBER,
   interestPatternsMax: FILTERS_PER_MEMBER,
-  goneInterestBytesMax: 2 ** BLOOM_BITS_MAX / 8,
+  offlineInterestBytesMax: 2 ** BLOOM_BITS_MAX / 8,
   interestBytesBurstMax: 2 ** BLOOM_BITS_MAX / 8,
 }
 

@@ -72,7 +72,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
   let cluster: LoadedCluster
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     const rendered = missing === undefined ? await renderedPod() : undefined
     if (rendered === undefined) {
       console.warn(`      ${missing ?? 'this needs Helm, or Go to build it'}`)
@@ -115,7 +115,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
       await cluster.connectAll()
       await cluster.progress(100)
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('drain one at a time within their grace period, without losing messages', async () => {
@@ -130,7 +130,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
       await cluster.connectAll()
       await cluster.progress(100)
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('lose nothing when the grace period ends during the drain', async () => {
@@ -140,7 +140,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
     assert.notEqual(await drained, 0)
     await cluster.lab.startNode('n1')
     await cluster.connectAll()
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('terminate quickly when all are deleted at once, and lose no messages', async () => {
@@ -151,6 +151,6 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
     assert.ok(performance.now() - startedMs < pod.graceMs / 4)
     await Promise.all(nodeIds.map(nodeId => lab.startNode(nodeId)))
     await cluster.connectAll()
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 })

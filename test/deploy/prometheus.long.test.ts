@@ -35,7 +35,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
   let promtool: Tool
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     const root = missing === undefined ? debianPrograms() : undefined
     if (root === undefined) {
       console.warn(`      ${missing ?? 'this needs Prometheus, or apt-get to fetch it'}`)

@@ -13,7 +13,7 @@ describe('a cluster of three under load and faults', function () {
   let lab: ClusterLab
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing === undefined) return
     console.warn(`      ${missing}`)
     this.skip()
@@ -42,7 +42,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.progress()
     await lab.network.heal('n0', 'n1')
     await cluster.allReady()
-    await cluster.judge()
+    await cluster.assertDeliveries()
     await cluster.routesAgree()
   })
 
@@ -63,7 +63,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.progress()
     await lab.network.heal('n0', 'n1')
     await cluster.allReady()
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('drops the link in a one-way mesh partition, loses no acknowledged message, and recovers', async () => {
@@ -74,7 +74,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.progress()
     await lab.network.heal('n0', 'n1')
     await cluster.allReady()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('keeps serving the clients of a node with a one-way partition from etcd', async () => {
@@ -84,7 +84,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.progress(300, cluster.publishers.slice(2, 4))
     await lab.network.heal('n1', 'etcd')
     await cluster.allReady()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('keeps serving the clients of a node that is partitioned from etcd only', async () => {
@@ -94,7 +94,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.progress()
     await lab.network.heal('n1', 'etcd')
     await cluster.allReady()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('stops acknowledging on a fully isolated node, which later rejoins by itself', async () => {
@@ -112,7 +112,7 @@ describe('a cluster of three under load and faults', function () {
     for (const other of ['etcd', 'n0', 'n2']) await lab.network.heal('n1', other)
     await cluster.allReady()
     await cluster.connectAll()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('registers all nodes and sessions again when etcd restarts empty', async () => {
@@ -124,7 +124,7 @@ describe('a cluster of three under load and faults', function () {
     await membersAgain()
     await cluster.connectAll(next)
     await cluster.progress()
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('keeps all sessions on their current nodes when etcd is restored from an older backup', async () => {
@@ -139,7 +139,7 @@ describe('a cluster of three under load and faults', function () {
     await membersAgain()
     await cluster.connectAll(own)
     await cluster.progress()
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('loses no acknowledged message when a node is paused beyond its lease (SIGSTOP, SIGCONT)', async () => {
@@ -152,7 +152,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.allReady()
     await cluster.connectAll()
     await cluster.progress()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('delivers everything over one slow link without holding up the other nodes', async () => {
@@ -162,7 +162,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.progress(2000, cluster.publishers.slice(2))
     await lab.network.slow('n0', undefined)
     await cluster.allReady()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('isolates a stalled subscriber from other clients, and delivers everything to it later', async () => {
@@ -174,7 +174,7 @@ describe('a cluster of three under load and faults', function () {
     const delivered = other?.deliveries.length ?? 0
     await lab.until('another subscriber gets more', () => (other?.deliveries.length ?? 0) > delivered + 1000)
     slow?.setReading(true)
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('keeps every acknowledged message when all nodes are killed at once', async () => {
@@ -184,7 +184,7 @@ describe('a cluster of three under load and faults', function () {
     await Promise.all(cluster.nodeIds.map(nodeId => lab.startNode(nodeId)))
     await cluster.connectAll()
     await cluster.progress()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('loses nothing while sessions migrate repeatedly', async () => {
@@ -193,7 +193,7 @@ describe('a cluster of three under load and faults', function () {
       await cluster.progress(100)
       await cluster.connectAll(index => `n${(index + round) % 3}`)
     }
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 
   it('loses nothing when a node is killed and restarted while its clients wait, and they then migrate', async () => {
@@ -207,7 +207,7 @@ describe('a cluster of three under load and faults', function () {
       await cluster.progress(100)
       await cluster.connectAll()
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
     await cluster.routesAgree()
   })
 
@@ -221,7 +221,7 @@ describe('a cluster of three under load and faults', function () {
       await lab.startNode(nodeId)
       await cluster.connectAll()
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   async function membersAgain(): Promise<void> {

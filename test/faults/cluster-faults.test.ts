@@ -28,7 +28,7 @@ describe('a cluster of three under faults', function () {
   let sightings: OwnerSighting[]
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing === undefined) return
     console.warn(`      ${missing}`)
     this.skip()

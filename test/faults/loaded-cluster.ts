@@ -96,7 +96,7 @@ export class LoadedCluster {
    * those in its outbox are acknowledged, and may have reached a member that could no longer confirm them.
    */
   async kill(nodeId: string): Promise<void> {
-    if (await this.#isSomebodyLate())
+    if (await this.#hasLaggingPeer())
       for (const { history } of this.publishers)
         for (let sequence = 0; sequence < history.sent; sequence++)
           this.#inDoubt.add(payloadOf(history.publisher, sequence))
@@ -105,7 +105,7 @@ export class LoadedCluster {
     this.#doubt()
   }
 
-  async #isSomebodyLate(): Promise<boolean> {
+  async #hasLaggingPeer(): Promise<boolean> {
     const asked = this.nodeIds.map(nodeId => this.lab.metric(nodeId, 'grapevine_forward_nodes_late'))
     return (await Promise.all(asked)).some(count => count !== 0)
   }
@@ -136,7 +136,7 @@ export class LoadedCluster {
    * Asserts that no acknowledged message is missing, duplicated at QoS 2 or out of order. Order is not guaranteed when
    * publishers change nodes while another node is catching up (docs/LIMITS.md).
    */
-  async judge({ isOrderKept = true } = {}): Promise<void> {
+  async assertDeliveries({ isOrderKept = true } = {}): Promise<void> {
     const { publishers, subscribers } = this
     await Promise.all(publishers.map(publisher => publisher.finish()))
     const histories = publishers.map(({ history }) => history)

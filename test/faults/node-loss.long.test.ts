@@ -9,7 +9,7 @@ describe('a cluster that permanently loses one broker after another, with its di
   let cluster: LoadedCluster
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing !== undefined) {
       console.warn(`      ${missing}`)
       this.skip()
@@ -73,7 +73,7 @@ describe('a cluster that permanently loses one broker after another, with its di
       await cluster.connectAll()
       await sessions.resume(lab.node(nodeId).mqtt)
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
     away.sort((a, b) => a - b)
     console.log(
       `      ${cluster.acknowledged()} messages; median ${seconds(away[deaths / 2])} s, longest ${seconds(away.at(-1))} s`,

@@ -40,7 +40,7 @@ describe('a durable queue whose machine is permanently lost with its disk, repea
   const undertaker = new QueueWorker('undertaker', 'dead', () => 0)
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing !== undefined) {
       console.warn(`      ${missing}`)
       this.skip()

@@ -10,7 +10,7 @@ describe('a cluster of three under load whose stores fail', function () {
   let cluster: LoadedCluster | undefined
 
   before(async function () {
-    const missing = await NetworkLab.whyNot()
+    const missing = await NetworkLab.unavailableReason()
     if (missing === undefined) return
     console.warn(`      ${missing}`)
     this.skip()
@@ -36,7 +36,7 @@ describe('a cluster of three under load whose stores fail', function () {
       await lab.startEtcd()
       await cluster.allReady()
     }
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('keeps serving connected clients while etcd has no quorum, and recovers when it returns', async () => {
@@ -50,7 +50,7 @@ describe('a cluster of three under load whose stores fail', function () {
     await lab.startEtcd()
     await cluster.allReady()
     await cluster.connectAll(index => `n${(index + 1) % 3}`)
-    await cluster.judge({ isOrderKept: false })
+    await cluster.assertDeliveries({ isOrderKept: false })
   })
 
   it('stops only the node whose disk is full, with an error, and loses nothing once space is freed', async () => {
@@ -69,6 +69,6 @@ describe('a cluster of three under load whose stores fail', function () {
     await lab.startNode('n1')
     await cluster.connectAll()
     await cluster.progress()
-    await cluster.judge()
+    await cluster.assertDeliveries()
   })
 })

@@ -21,7 +21,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
   afterEach(async () => {
     for (const socket of sockets.splice(0)) socket.destroy()
     await broker.dropClients()
-    await bystanders.goOn()
+    await bystanders.awaitMessages()
   })
   after(async () => {
     bystanders.stop()
@@ -67,7 +67,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         await watcher.subscribe(topic)
         const client = await broker.connect(version)
         client.send(Buffer.concat([Buffer.from([0x30, 0x80, 0x20]), field(topic).subarray(0, 3)]))
-        assert.deepEqual(await payloadsSeen(watcher, () => bystanders.goOn()), [])
+        assert.deepEqual(await payloadsSeen(watcher, () => bystanders.awaitMessages()), [])
         assert.equal(client.isClosed, false)
         await client.drop()
         assert.deepEqual(await watcher.drainPayloads(), [])
@@ -182,7 +182,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
           if (i % 3 === 1) socket.write(connecting.subarray(0, 9))
           if (i % 3 === 2) socket.write(connecting)
         }
-        await bystanders.goOn()
+        await bystanders.awaitMessages()
         const client = await broker.connect(version)
         await client.settle()
       })
@@ -194,7 +194,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         slow.write(connectFrame({ version, payload: [field(broker.unique())] }))
         slow.write(frame(0x82, u16(1), properties(version), field(topic), Buffer.from([0])))
         const client = await broker.connect(version)
-        await bystanders.goOn()
+        await bystanders.awaitMessages()
         const payload = Buffer.alloc(256 * 1024)
         for (let i = 0; i < 100; i++) {
           client.publish(topic, payload)
@@ -226,7 +226,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
           }))
           await client.subscribe(list, { messageId: packet + 1 })
         }
-        await bystanders.goOn()
+        await bystanders.awaitMessages()
         await client.disconnect()
       })
 
@@ -332,7 +332,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
       socket.write(webSocketFrame(connecting))
       await once(socket, 'data')
       socket.write(webSocketFrame(Buffer.from([0x30, 0x80, 0x20, 0, 1, 0x61])))
-      await bystanders.goOn()
+      await bystanders.awaitMessages()
       assert.equal(socket.destroyed, false)
       const other = (await upgraded()).socket
       other.write(webSocketFrame(Buffer.concat([Buffer.from([0x10]), invalidLength])))

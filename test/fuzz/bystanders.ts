@@ -37,7 +37,7 @@ export class Bystanders {
     this.#subscriber.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos: 1 }] })
   }
 
-  /** Connects both clients and starts the exchange. `goOn` reports failures. */
+  /** Connects both clients and starts the exchange. `awaitMessages` reports failures. */
   static async start(port: number): Promise<Bystanders> {
     return new Promise(resolve => {
       const bystanders = new Bystanders(port, () => {
@@ -53,7 +53,7 @@ export class Bystanders {
   }
 
   /** Resolves after `count` more messages. Rejects if anything has failed since the start. */
-  async goOn(count = 3): Promise<void> {
+  async awaitMessages(count = 3): Promise<void> {
     const goal = this.#sequence + count
     await new Promise<void>((resolve, reject) => {
       this.#wake = () => {

@@ -6,7 +6,7 @@ import { mutate } from './mutations.ts'
 import { validSequence } from './valid-sequence.ts'
 
 /** Maximum lifetime of a connection that the broker does not close. */
-const lifeMs = 40
+const lifetimeMs = 40
 
 /**
  * Runs one hostile connection derived from the seed: a mutated packet sequence, split at random, with a random way of
@@ -46,17 +46,17 @@ const leaveAtOnce: Leave = async socket => {
 }
 
 const leaveWithReset: Leave = async (socket, closed) => {
-  await atMost(lifeMs / 4, closed)
+  await atMost(lifetimeMs / 4, closed)
   socket.resetAndDestroy()
 }
 
 const leaveHalf: Leave = async (socket, closed) => {
   socket.end()
-  await atMost(lifeMs, closed)
+  await atMost(lifetimeMs, closed)
 }
 
 const stayAWhile: Leave = async (_socket, closed) => {
-  await atMost(lifeMs, closed)
+  await atMost(lifetimeMs, closed)
 }
 
 async function atMost(ms: number, closed: Promise<unknown>): Promise<void> {

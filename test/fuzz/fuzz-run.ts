@@ -69,7 +69,7 @@ export class FuzzRun {
   async assertUnharmed(): Promise<void> {
     this.#assertRunning()
     try {
-      await this.#bystanders.goOn()
+      await this.#bystanders.awaitMessages()
       const newcomer = await RawClient.open(this.broker.port, 5)
       const { reasonCode } = await newcomer.connect({ clientId: 'newcomer' })
       assert.equal(reasonCode, 0)

@@ -212,12 +212,12 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.repairs, 1)
     })
 
-    it('treats all interest as unknown after doubt() until it is pulled again', async () => {
+    it('treats all interest as unknown after markStale() until it is pulled again', async () => {
       const [a, b] = await pair(['kept'])
       b.gossip.loses = () => true
       a.transport.disconnect('node-b')
       a.subscribe('missed')
-      b.exchange.doubt()
+      b.exchange.markStale()
       assert.deepEqual(b.exchange.missing, ['node-a'])
       assert.deepEqual(b.index.match('anything'), ['node-a'])
       await world.advance(100)
@@ -225,12 +225,12 @@ describe('InterestExchange', () => {
       assert.deepEqual(b.index.match('anything'), [])
     })
 
-    it('pulls again if a repair was already in flight at doubt()', async () => {
+    it('pulls again if a repair was already in flight at markStale()', async () => {
       const [a, b] = await pair(['kept'])
       b.gossip.loses = () => true
-      b.exchange.doubt()
+      b.exchange.markStale()
       while (b.exchange.stats.repairsReceived < 2) {
-        b.exchange.doubt()
+        b.exchange.markStale()
         await world.advance(1)
       }
       a.subscribe('missed')

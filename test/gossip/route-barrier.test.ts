@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { SPREAD_CLASSES_MS } from '../../gossip/interest-stats.ts'
+import { PROPAGATION_BUCKETS_MS } from '../../gossip/interest-stats.ts'
 import type { AppliedLevel } from '../../src/core/ports/routing.ts'
 import { InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
@@ -194,7 +194,7 @@ describe('a route barrier', () => {
       spreadCounts.reduce((sum, count) => sum + count),
       2,
     )
-    const within5Ms = spreadCounts.slice(0, SPREAD_CLASSES_MS.indexOf(5) + 1)
+    const within5Ms = spreadCounts.slice(0, PROPAGATION_BUCKETS_MS.indexOf(5) + 1)
     assert.equal(
       within5Ms.reduce((sum, count) => sum + count),
       1,

@@ -19,13 +19,13 @@ describe('kick and ban through one node', function () {
   }
 
   /** Resolves with the reason code of the next DISCONNECT. */
-  function farewell(client: MqttClient): Promise<number | undefined> {
+  function nextDisconnectCode(client: MqttClient): Promise<number | undefined> {
     return new Promise(resolve => client.once('disconnect', ({ reasonCode }) => resolve(reasonCode)))
   }
 
   it('kicks a client on another node, which may then reconnect', async () => {
     const [client, other] = [await mesh.connect(1, 'a'), await mesh.connect(1, 'b')]
-    const gone = farewell(client)
+    const gone = nextDisconnectCode(client)
     await ask('POST', '/api/v1/kick', { by: 'client', value: 'a' })
     assert.equal(await gone, 0x98)
     await mesh.connect(1, 'a')
@@ -50,14 +50,14 @@ describe('kick and ban through one node', function () {
 
   it('bans a network on all nodes until the ban expires or is lifted', async () => {
     const client = await mesh.connect(1, 'n')
-    const gone = farewell(client)
+    const gone = nextDisconnectCode(client)
     await ask('POST', '/api/v1/bans', { by: 'address', value: '10.0.0.0/8' })
     await ask('POST', '/api/v1/bans', { by: 'address', value: '127.0.0.0/8', seconds: 1000 })
     assert.equal(await gone, 0x98)
     for (const index of [0, 1]) await assert.rejects(mesh.connect(index, 'n'), { code: 0x8a })
     await ask('DELETE', '/api/v1/bans?by=address&value=127.0.0.0/8')
     const again = await mesh.connect(1, 'n')
-    const goneAgain = farewell(again)
+    const goneAgain = nextDisconnectCode(again)
     await ask('POST', '/api/v1/kick', { by: 'address', value: '127.0.0.1/24' })
     assert.equal(await goneAgain, 0x98)
     await mesh.connect(1, 'n')
@@ -67,7 +67,7 @@ describe('kick and ban through one node', function () {
   it('bans a user on all nodes until the ban is lifted', async () => {
     const credentials = { username: 'eve', password: 'x' }
     const client = await mesh.connect(1, 'c', credentials)
-    const gone = farewell(client)
+    const gone = nextDisconnectCode(client)
     await ask('POST', '/api/v1/bans', { by: 'user', value: 'eve', seconds: 1000 })
     assert.equal(await gone, 0x98)
     for (const index of [0, 1]) await assert.rejects(mesh.connect(index, 'c', credentials), { code: 0x8a })

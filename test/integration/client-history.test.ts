@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { StoryView } from '../../src/admin/routes/history-routes.ts'
+import type { ClientHistoryView } from '../../src/admin/routes/history-routes.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -16,7 +16,7 @@ describe('client history', function () {
 
   async function historyOf(clientId: string): Promise<string[]> {
     const url = `${mesh.node(0).adminUrl}/api/v1/story?${new URLSearchParams({ clientId })}`
-    const { events, silent } = (await (await fetch(url)).json()) as StoryView
+    const { events, silent } = (await (await fetch(url)).json()) as ClientHistoryView
     assert.deepEqual(silent, [])
     return events.map(({ nodeId, event, cause }) => `${nodeId} ${event}${cause === null ? '' : ` ${cause}`}`)
   }

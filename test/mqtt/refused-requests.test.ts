@@ -4,7 +4,7 @@ import { limits } from '../../src/core/limits.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
 /** Returns a harness whose ACL allows only the topics below `open/`. */
-function ruled(options: ConstructorParameters<typeof MqttHarness>[0] = {}): MqttHarness {
+function harnessWithAcl(options: ConstructorParameters<typeof MqttHarness>[0] = {}): MqttHarness {
   const harness = new MqttHarness(options)
   const isOpen = (topic: string): boolean => topic.startsWith('open/')
   harness.broker.setAccess({
@@ -18,7 +18,7 @@ function ruled(options: ConstructorParameters<typeof MqttHarness>[0] = {}): Mqtt
 
 describe('the log of denied publishes and subscriptions', () => {
   it('names the client, its user and the topic of a message that the ACL denies', async () => {
-    const harness = ruled()
+    const harness = harnessWithAcl()
     const pump = await harness.connect('pump', { username: 'ann', password: Buffer.from('x') }, 4)
     pump.send({ cmd: 'publish', topic: 'open/a', payload: 'x', qos: 0, dup: false, retain: false })
     pump.send({ cmd: 'publish', topic: 'shut/a', payload: 'x', qos: 0, dup: false, retain: false })
@@ -32,7 +32,7 @@ describe('the log of denied publishes and subscriptions', () => {
   })
 
   it('reports a will that the ACL denies', async () => {
-    const harness = ruled()
+    const harness = harnessWithAcl()
     await harness.connect('pump', {
       will: { topic: 'shut/will', payload: Buffer.from('x'), qos: 0, retain: false },
     })
@@ -41,7 +41,7 @@ describe('the log of denied publishes and subscriptions', () => {
 
   for (const refuseUnreadable of [false, true]) {
     it(`names a filter that matches no readable topic, when the subscription is ${refuseUnreadable ? 'refused' : 'granted'}`, async () => {
-      const harness = ruled({ refuseUnreadable })
+      const harness = harnessWithAcl({ refuseUnreadable })
       const pump = await harness.connect('pump', {}, 4)
       await harness.subscribe(pump, 'open/#')
       await harness.subscribe(pump, 'shut/#')
@@ -63,7 +63,7 @@ describe('the log of denied publishes and subscriptions', () => {
   })
 
   it('limits the lines for one client, and later reports how many were suppressed', async () => {
-    const harness = ruled()
+    const harness = harnessWithAcl()
     const pump = await harness.connect('pump', {}, 4)
     const publish = (): void =>
       pump.send({ cmd: 'publish', topic: 'shut', payload: 'x', qos: 0, dup: false, retain: false })

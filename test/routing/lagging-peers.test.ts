@@ -21,7 +21,7 @@ describe('LaggingPeers', () => {
   })
 
   /** `b` accepts nothing for `ms`, then everything. */
-  const standStill = async (ms: number): Promise<void> => {
+  const stallPeer = async (ms: number): Promise<void> => {
     b.isHeld = true
     a.router.publish(publication('x', 1), new CountedAcceptance())
     await clock.advance(ms)
@@ -49,16 +49,16 @@ describe('LaggingPeers', () => {
   })
 
   it('warns once a minute about a repeatedly lagging member, and counts every occurrence', async () => {
-    for (let i = 0; i < 5; i++) await standStill(2000)
+    for (let i = 0; i < 5; i++) await stallPeer(2000)
     assert.deepEqual(lines(), ['warn b', 'info b'])
     assert.equal(a.forwarder.stats.lateness, 5)
     await clock.advance(60_000)
-    await standStill(2000)
+    await stallPeer(2000)
     assert.deepEqual(lines(), ['warn b', 'info b', 'warn b', 'info b'])
   })
 
   it('logs nothing for a member that accepts in time', async () => {
-    for (let i = 0; i < 10; i++) await standStill(500)
+    for (let i = 0; i < 10; i++) await stallPeer(500)
     assert.deepEqual(lines(), [])
   })
 })

@@ -14,7 +14,7 @@ const MEMBERS_PER_NODE = 3
 class Group {
   readonly clock = new VirtualClock()
   /** The member that received each payload. */
-  readonly takers = new Map<string, string>()
+  readonly receivers = new Map<string, string>()
   /** Members that cannot take a message now. */
   readonly away = new Set<string>()
   readonly nodes: readonly ForwardingNode[]
@@ -38,7 +38,7 @@ class Group {
   }
 
   join(node: ForwardingNode, clientId: string): void {
-    const { away, takers } = this
+    const { away, receivers } = this
     node.index.add({
       filter: 't/+',
       qos: 2,
@@ -53,7 +53,7 @@ class Group {
         get canTakeShared() {
           return !away.has(clientId)
         },
-        deliver: ({ payload }) => void takers.set(Buffer.from(payload).toString(), clientId),
+        deliver: ({ payload }) => void receivers.set(Buffer.from(payload).toString(), clientId),
       },
     })
   }
@@ -64,7 +64,7 @@ class Group {
     const message = { ...publication(payload, qos), topic: 't/1', ...of }
     this.nodes[ingress]?.router.publish(message, qos === 0 ? undefined : new CountedAcceptance())
     await this.clock.advance(10)
-    return this.takers.get(payload)
+    return this.receivers.get(payload)
   }
 
   /** Returns how often each member was chosen for `count` publications, which enter at a, b and c in turn. */
@@ -94,15 +94,15 @@ describe('member selection in a shared subscription', () => {
     it(`${strategy} picks one member per ${of}, regardless of ingress and QoS`, async () => {
       const group = await started(strategy)
       for (let key = 0; key < 20; key++) {
-        const takers = new Set<string | undefined>()
+        const receivers = new Set<string | undefined>()
         for (const ingress of [0, 1, 2]) {
           // Vary the field that the strategy ignores.
           const rest = strategy === 'sticky' ? { topic: `t/${ingress}` } : { publisher: `p${ingress}` }
           for (const qos of [0, 1, 2] as const)
-            takers.add(await group.publish(ingress, { ...by(key), ...rest }, qos))
+            receivers.add(await group.publish(ingress, { ...by(key), ...rest }, qos))
         }
-        assert.equal(takers.size, 1)
-        assert.ok(!takers.has(undefined))
+        assert.equal(receivers.size, 1)
+        assert.ok(!receivers.has(undefined))
       }
     })
 
@@ -157,7 +157,7 @@ describe('member selection in a shared subscription', () => {
     await group.clock.advance(1)
     c.sharedElsewhere = onA
     await group.clock.advance(100)
-    assert.equal(group.takers.get('back'), direct)
+    assert.equal(group.receivers.get('back'), direct)
     assert.equal(c.shared.stats.redispatched, 1)
   })
 

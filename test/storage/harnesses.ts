@@ -27,7 +27,7 @@ export function memoryHarness(): Promise<StoreHarness> {
 }
 
 /** A replicated store without replicas, as on a node that has found no replica host. */
-export function copiedHarness(): Promise<StoreHarness> {
+export function replicatedHarness(): Promise<StoreHarness> {
   const clock = new VirtualClock()
   const disk: SimDisk = new Map()
   return makeStoreHarness(

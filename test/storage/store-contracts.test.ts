@@ -2,7 +2,7 @@ import { retainedJournalContract } from '../contract/retained-contract.ts'
 import { sessionJournalContract } from '../contract/session-journal-contract.ts'
 import { storeContract } from '../contract/store-contract.ts'
 import {
-  copiedHarness,
+  replicatedHarness,
   journalHarness,
   levelHarness,
   memoryHarness,
@@ -13,7 +13,7 @@ import {
 
 storeContract('MemoryStore', memoryHarness)
 storeContract('SimStore', simHarness)
-storeContract('ReplicatedStore', copiedHarness)
+storeContract('ReplicatedStore', replicatedHarness)
 storeContract('PacedStore', pacedHarness)
 for (const sync of ['always', 'batch', 'never'] as const) {
   storeContract(`LevelStore with sync ${sync}`, () => levelHarness(sync))

@@ -69,7 +69,7 @@ export class AnsweringServer {
   }
 
   /** Resolves once `count` requests have arrived. */
-  async asked(count: number): Promise<void> {
+  async untilRequests(count: number): Promise<void> {
     while (this.requests.length < count) await new Promise<void>(resolve => (this.#wake = resolve))
   }
 

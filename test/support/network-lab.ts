@@ -10,7 +10,7 @@ export type EnterHost = readonly string[]
  * Hosts on a private switch, built from network namespaces. A test can cut their links in one or both directions.
  *
  * The network is isolated, so processes inside are reached through Unix sockets (see `lab-proxy.ts`). Requires root and
- * iproute2's `ip`; `whyNot` reports what is missing.
+ * iproute2's `ip`; `unavailableReason` reports what is missing.
  */
 export class NetworkLab {
   readonly #prefix: string
@@ -21,7 +21,7 @@ export class NetworkLab {
   }
 
   /** Returns the reason why labs cannot be created here, or undefined if they can. */
-  static async whyNot(): Promise<string | undefined> {
+  static async unavailableReason(): Promise<string | undefined> {
     const name = `gvprobe${process.pid}`
     try {
       await run('ip', ['netns', 'add', name])

@@ -4,7 +4,7 @@ import { AnsweringServer } from '../support/answering-server.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { documentedWebhooks } from './documented-events.ts'
 
-interface Told {
+interface ReceivedEvent {
   readonly event: string
   readonly nodeId: string
   readonly [name: string]: unknown
@@ -41,17 +41,20 @@ describe('webhooks', function () {
     await alarms?.stop()
   })
 
-  const toldTo = (server: AnsweringServer): Told[] =>
-    server.requests.flatMap(({ json }) => (json as { events: Told[] }).events)
+  const eventsReceivedBy = (server: AnsweringServer): ReceivedEvent[] =>
+    server.requests.flatMap(({ json }) => (json as { events: ReceivedEvent[] }).events)
 
   /** Waits until the server has received a matching event, and returns it. */
-  async function told(server: AnsweringServer, wanted: Readonly<Record<string, unknown>>): Promise<Told> {
+  async function awaitEvent(
+    server: AnsweringServer,
+    wanted: Readonly<Record<string, unknown>>,
+  ): Promise<ReceivedEvent> {
     for (;;) {
-      const found = toldTo(server).find(event =>
+      const found = eventsReceivedBy(server).find(event =>
         Object.entries(wanted).every(([name, value]) => event[name] === value),
       )
       if (found !== undefined) return found
-      await server.asked(server.requests.length + 1)
+      await server.untilRequests(server.requests.length + 1)
     }
   }
 
@@ -70,13 +73,13 @@ describe('webhooks', function () {
     await (await mesh.connect(1, 'roamer')).endAsync()
     await assert.rejects(mesh.connect(0, 'x'.repeat(5000)))
     // A node that stops may drop the events that it has not sent yet.
-    for (const event of webhookEvents) if (event !== 'node.left') await told(crm, { event })
+    for (const event of webhookEvents) if (event !== 'node.left') await awaitEvent(crm, { event })
     await mesh.node(1).stop()
 
-    assert.equal((await told(crm, { event: 'node.left' }))['member'], 'node-1')
-    const names = new Set(toldTo(crm).map(({ event }) => event))
+    assert.equal((await awaitEvent(crm, { event: 'node.left' }))['member'], 'node-1')
+    const names = new Set(eventsReceivedBy(crm).map(({ event }) => event))
     assert.deepEqual([...names].sort(), [...webhookEvents].sort())
-    for (const event of toldTo(crm)) schemas.get(event.event)?.parse(event)
+    for (const event of eventsReceivedBy(crm)) schemas.get(event.event)?.parse(event)
     for (const { headers, text } of crm.requests) {
       assert.equal(isGenuine(headers, text, SECRET), true)
       assert.equal(isGenuine(headers, `${text} `, SECRET), false)
@@ -86,14 +89,14 @@ describe('webhooks', function () {
       atMs: _,
       remote: __,
       ...connected
-    } = await told(crm, { event: 'client.connected', nodeId: 'node-1' })
+    } = await awaitEvent(crm, { event: 'client.connected', nodeId: 'node-1' })
     assert.deepEqual(connected, {
       ...{ event: 'client.connected', nodeId: 'node-1', clientId: 'roamer', username: 'ann' },
       ...{ protocolVersion: 5, sessionPresent: true, keepAliveSeconds: 60, expirySeconds: 600 },
     })
-    assert.equal((await told(crm, { event: 'client.taken-over' })).nodeId, 'node-0')
-    assert.equal((await told(crm, { topic: 'site/1' }))['payload'], 'grün')
-    const binary = await told(crm, { topic: 'site/2' })
+    assert.equal((await awaitEvent(crm, { event: 'client.taken-over' })).nodeId, 'node-0')
+    assert.equal((await awaitEvent(crm, { topic: 'site/1' }))['payload'], 'grün')
+    const binary = await awaitEvent(crm, { topic: 'site/2' })
     assert.deepEqual(
       [binary['payload'], binary['encoding'], binary['clientId']],
       ['/w==', 'base64', 'roamer'],
@@ -105,9 +108,9 @@ describe('webhooks', function () {
     await panel.subscribeAsync('#', { qos: 1 })
     for (const topic of ['alarm/1/state', 'alarm/1/state/old', 'other', 'exact'])
       await sensor.publishAsync(topic, 'on', { qos: 1 })
-    await told(alarms, { topic: 'exact' })
+    await awaitEvent(alarms, { topic: 'exact' })
     assert.deepEqual(
-      toldTo(alarms).map(({ topic, nodeId }) => [topic, nodeId]),
+      eventsReceivedBy(alarms).map(({ topic, nodeId }) => [topic, nodeId]),
       [
         ['alarm/1/state', 'node-0'],
         ['exact', 'node-0'],
@@ -124,8 +127,8 @@ describe('webhooks', function () {
     await mesh.node(0).stop()
     alarms.answer = () => ({})
     await mesh.startAgain(0)
-    const report = await told(alarms, { event: 'events.dropped' })
+    const report = await awaitEvent(alarms, { event: 'events.dropped' })
     assert.deepEqual([report['count'], report['estimated']], [3, undefined])
-    assert.equal((await told(crm, { event: 'node.left', member: 'node-0' })).nodeId, 'node-0')
+    assert.equal((await awaitEvent(crm, { event: 'node.left', member: 'node-0' })).nodeId, 'node-0')
   })
 })

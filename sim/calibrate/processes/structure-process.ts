@@ -49,7 +49,7 @@ function retained(): number {
   return grown / count
 }
 
-function hadIds(): number {
+function bytesPerDeduplicationId(): number {
   const grown = heapGrowth(() => {
     const ids = new RecentIds()
     for (let number = 0; number < limits.queueIdsMax; number++)
@@ -67,7 +67,7 @@ async function measure(): Promise<StructureResponse> {
   await turn()
   const perRetained = retained()
   await turn()
-  const perHadId = hadIds()
+  const perHadId = bytesPerDeduplicationId()
   await turn()
   const perSubscription = bytesPerSubscription(count)
   await turn()

@@ -1,6 +1,6 @@
 // @ts-check
 /** @import { BansView } from '../routes/access-routes.ts' */
-/** @import { StoryView } from '../routes/history-routes.ts' */
+/** @import { ClientHistoryView } from '../routes/history-routes.ts' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
 import { confirmed, element, missingData, untrusted, moment, table } from './dom.js'
@@ -64,7 +64,7 @@ export async function clientControls(clientId, changed) {
 
 /** Renders a client's recent history on all nodes. @param {string} clientId */
 export async function clientHistory(clientId) {
-  /** @type {StoryView} */
+  /** @type {ClientHistoryView} */
   const { events, silent } = await ask(`api/v1/story?${new URLSearchParams({ clientId })}`)
   return [
     element('h3', {}, 'History'),
@@ -88,7 +88,7 @@ export async function clientHistory(clientId) {
   ]
 }
 
-/** @param {StoryView['events'][number]['event']} event */
+/** @param {ClientHistoryView['events'][number]['event']} event */
 function gradeOf(event) {
   if (event === 'connected') return 'good'
   return event === 'refused' || event === 'dropping' ? 'bad' : 'warn'

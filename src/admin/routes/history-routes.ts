@@ -35,7 +35,7 @@ const eventSchema = z.object({
   detail: z.string().describe('Human-readable explanation.'),
 })
 
-const storySchema = z
+const clientHistorySchema = z
   .object({
     nodeId: z.string().describe('The responding node.'),
     clientId: z.string(),
@@ -44,7 +44,7 @@ const storySchema = z
   })
   .describe('The recent history of a client.')
 
-export type StoryView = z.output<typeof storySchema>
+export type ClientHistoryView = z.output<typeof clientHistorySchema>
 
 type StoryRequest = FastifyRequest<{ Querystring: { readonly clientId: string } }>
 
@@ -55,14 +55,14 @@ export function addHistoryRoutes(
   history: ClientHistorySource,
   askMember: AskMember,
 ): void {
-  const here = (clientId: string): StoryView => {
+  const here = (clientId: string): ClientHistoryView => {
     const { nodeId } = source.clusterStatus()
     const events = history.historyOf(clientId).map(({ atMs, event }) => ({ atMs, nodeId, ...viewOf(event) }))
     return { nodeId, clientId, events, silent: [] }
   }
   const schema = {
     querystring: jsonSchema(sessionPathSchema),
-    response: responseSchemas({ 200: storySchema }),
+    response: responseSchemas({ 200: clientHistorySchema }),
   }
   app.get(
     '/api/v1/story/here',
@@ -75,7 +75,7 @@ export function addHistoryRoutes(
     async ({ query: { clientId }, caller }: StoryRequest) => {
       const status = source.clusterStatus()
       const url = `/api/v1/story/here?${new URLSearchParams({ clientId })}`
-      const { views, silent, outdated } = await askCluster<StoryView>(
+      const { views, silent, outdated } = await askCluster<ClientHistoryView>(
         askMember,
         adminNodes(status),
         url,
@@ -89,7 +89,9 @@ export function addHistoryRoutes(
 
 const NO_CONNECTION = { remote: null, username: null, cause: null }
 
-function viewOf(event: ClientHistoryEvent['event']): Omit<StoryView['events'][number], 'atMs' | 'nodeId'> {
+function viewOf(
+  event: ClientHistoryEvent['event'],
+): Omit<ClientHistoryView['events'][number], 'atMs' | 'nodeId'> {
   switch (event.kind) {
     case 'connected': {
       const { remote, username = null, protocolVersion, sessionPresent } = event

@@ -199,10 +199,7 @@ interface NameParameter {
 
 const ROUTED_TIMEOUT_MS = 5000
 const PEEK_MAX = 50
-const UNKNOWN = errorBody(
-  'QUEUE_UNKNOWN',
-  'there is no queue of that name, or its owner is unreachable',
-)
+const UNKNOWN = errorBody('QUEUE_UNKNOWN', 'there is no queue of that name, or its owner is unreachable')
 const NOT_DECLARED = errorBody(
   'QUEUE_UNKNOWN',
   'there is no queue of that name; a consumer group is named QUEUE@GROUP',
@@ -242,7 +239,7 @@ export function addQueueRoutes(
   }
   /** Waits a bounded time for every node to route to the queue. */
   const whenRouted = async (name: string, caller: Caller | undefined): Promise<QueueView | undefined> => {
-    for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ; ) {
+    for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ;) {
       const declaration = queues.declared().find(queue => queue.name === name)
       const view = declaration && viewOf(declaration, await statuses(caller))
       if (view === undefined || view.status?.isRouted === true || performance.now() >= endMs) return view

@@ -11,7 +11,7 @@ import type {
 } from '../../admin/routes/control-schemas.ts'
 import type { PublishedView } from '../../admin/routes/message-schemas.ts'
 import type { ExplanationView, HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
-import type { StoryView } from '../../admin/routes/history-routes.ts'
+import type { ClientHistoryView } from '../../admin/routes/history-routes.ts'
 import type { TracePageView, TraceStart, TraceStartedView } from '../../admin/routes/trace-schemas.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { BanTarget } from '../../core/ports/operator/bans.ts'
@@ -108,7 +108,7 @@ export function fetchSession(client: AdminClient, clientId: string): Promise<Ses
   return client.ask({ path: `/api/v1/session?${new URLSearchParams({ clientId })}`, mark: 'owner' })
 }
 
-export function fetchClientHistory(client: AdminClient, clientId: string): Promise<StoryView> {
+export function fetchClientHistory(client: AdminClient, clientId: string): Promise<ClientHistoryView> {
   return client.ask({ path: `/api/v1/story?${new URLSearchParams({ clientId })}`, mark: 'silent' })
 }
 

@@ -96,7 +96,7 @@ async function showingProgress<T>(what: string, run: (progress: Progress) => Pro
   const bar = progressBar(what)
   try {
     return await run((step, share) =>
-      bar.tell(share === undefined ? step : `${step}, ${Math.floor(share * 100)} %`),
+      bar.showText(share === undefined ? step : `${step}, ${Math.floor(share * 100)} %`),
     )
   } finally {
     bar.close()

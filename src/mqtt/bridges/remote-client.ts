@@ -14,7 +14,7 @@ import { BufferPool } from '../connection/buffer-pool.ts'
 import { OUTPUT_CHUNK_BYTES, OutputBuffer } from '../connection/output-buffer.ts'
 import { reason } from '../reason-codes.ts'
 import { writeAcknowledgement } from '../wire/acknowledgement-codec.ts'
-import { PacketFramer, type SinkAnswer } from '../wire/packet-framer.ts'
+import { PacketFramer, type SinkAction } from '../wire/packet-framer.ts'
 import { ANY_PACKET_BYTES, packetType } from '../wire/packet-types.ts'
 import { uint16 } from '../wire/properties.ts'
 import { PublishDecoder } from '../wire/publish-decoder.ts'
@@ -171,7 +171,7 @@ export class RemoteClient {
     this.#flush()
   }
 
-  readonly #onPacket = (bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAnswer => {
+  readonly #onPacket = (bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction => {
     if (this.#error !== undefined) return 'closed'
     const type = (bytes[start] as number) >> 4
     if (this.#limits === undefined && type !== packetType.connack) this.#violation('expected CONNACK')

@@ -11,7 +11,7 @@ import type {
 } from '../../core/ports/enhanced-authentication.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { reason } from '../reason-codes.ts'
-import type { SinkAnswer } from '../wire/packet-framer.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 import { encodeAuth } from '../wire/control-encoder.ts'
 
 export interface AuthenticationEnd {
@@ -37,7 +37,7 @@ export class ClientAuthentication {
     return this.#exchange !== undefined
   }
 
-  begin(data: Uint8Array | undefined, end: AuthenticationEnd): SinkAnswer {
+  begin(data: Uint8Array | undefined, end: AuthenticationEnd): SinkAction {
     this.#exchange = this.method.begin(this.#clientId)
     this.#end = end
     return this.step(data)
@@ -47,7 +47,7 @@ export class ClientAuthentication {
    * Passes the client's next message to the method. Returns `pause` if the method completes asynchronously or the
    * session is being claimed.
    */
-  step(data: Uint8Array | undefined): SinkAnswer {
+  step(data: Uint8Array | undefined): SinkAction {
     let isDone = false
     let isAnswered = false
     this.#exchange?.step(data, outcome => {

@@ -31,8 +31,8 @@ import { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { Session } from '../session/session.ts'
 import type { Will } from '../session/will.ts'
 import { acknowledgementBytes, writeAcknowledgement } from '../wire/acknowledgement-codec.ts'
-import { responseTooLarge, encodeDisconnect, encodeFaultAnswer, pingresp } from '../wire/control-encoder.ts'
-import { PacketFramer, type PacketSink, type SinkAnswer } from '../wire/packet-framer.ts'
+import { responseTooLarge, encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
+import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
 import { ANY_PACKET_BYTES, packetType, type PacketFault, type ProtocolVersion } from '../wire/packet-types.ts'
 
 export type ConnectionState = 'new' | 'authenticating' | 'claiming' | 'connected' | 'closed'
@@ -197,7 +197,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (!this.#isReading) this.#readAhead()
   }
 
-  onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAnswer {
+  onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction {
     const { throttle } = this
     const throttled = throttle && this.#throttle(throttle, bytes[start] as number, end - start)
     const answer = throttled ?? handlePacket(this, bytes, start, bodyStart, end)
@@ -351,7 +351,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (this.state === 'closed') return
     this.services.stats.packetFaults++
     if (this.state === 'connected') this.disconnect(fault.reasonCode, fault.detail)
-    else this.refuse(encodeFaultAnswer(this.version, fault), fault.reasonCode, fault.detail)
+    else this.refuse(encodeFaultConnack(this.version, fault), fault.reasonCode, fault.detail)
   }
 
   /**
@@ -374,7 +374,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   noteDropped(detail: string): void {
     const { clientId } = this
     if (this.#droppedCount++ > 0 || clientId === undefined) return
-    this.services.events?.tell({ kind: 'dropping', clientId, detail })
+    this.services.events?.record({ kind: 'dropping', clientId, detail })
   }
 
   takeOver(detail: string): void {
@@ -383,7 +383,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.disconnect(reason.sessionTakenOver, detail)
   }
 
-  loseWill(detail: string): void {
+  closeWithoutWill(detail: string): void {
     this.disconnect(reason.serverBusy, detail, { withWill: false })
   }
 
@@ -435,7 +435,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     const isTakenOver = cause === 'taken-over'
     const kind = this.state !== 'connected' ? 'refused' : isTakenOver ? 'taken-over' : 'disconnected'
     const dropped = this.#droppedCount
-    this.services.events?.tell({ kind, clientId, username, remote, cause, detail, dropped })
+    this.services.events?.record({ kind, clientId, username, remote, cause, detail, dropped })
   }
 
   #close(detail: string, withWill: boolean): void {
@@ -530,7 +530,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   /** Applies the publish rate limit to the packet that starts with `first`. Returns undefined if the packet is to be handled now. */
-  #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAnswer | undefined {
+  #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAction | undefined {
     if (throttle.isStopped) {
       // During `#flushBacklog`, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
       const type = first >> 4

@@ -47,13 +47,13 @@ export class ClientDirectory {
     return this.#registry.isDraining
   }
 
-  get isExpecting(): boolean {
-    return this.#registry.isExpecting
+  get expectsSessions(): boolean {
+    return this.#registry.expectsSessions
   }
 
   /** Number of orphaned shared-subscription messages that are still to be redistributed. */
-  get estateCount(): number {
-    return this.#registry.estates.count
+  get orphanedCount(): number {
+    return this.#registry.orphans.count
   }
 
   /** Returns a live, resumable iterator over all sessions: new ones come last and removed ones are skipped. */

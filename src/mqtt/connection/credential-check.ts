@@ -3,13 +3,13 @@ import type { ListenerAuth, Grant, Verdict } from '../../core/ports/access-polic
 import type { ClientConnection } from './client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
-import type { SinkAnswer } from '../wire/packet-framer.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 
 interface CheckCallbacks {
   /** `username` is undefined for an anonymous client. */
-  onAllowed(username: string | undefined, grant?: Grant): SinkAnswer
+  onAllowed(username: string | undefined, grant?: Grant): SinkAction
   /** `detail` is for the client, `inLog` for the operator. */
-  onRefused(reasonCode: number, detail: string, inLog: string): SinkAnswer
+  onRefused(reasonCode: number, detail: string, inLog: string): SinkAction
 }
 
 /**
@@ -22,10 +22,10 @@ export function checkCredentials(
   packet: Pick<ConnectPacket, 'username' | 'password'>,
   clientId: ClientId,
   end: CheckCallbacks,
-): SinkAnswer {
+): SinkAction {
   const { anonymous, credentials } = listenerAuthOf(connection)
   const username = packet.username === '' ? undefined : packet.username
-  const conclude = (verdict: Verdict): SinkAnswer => {
+  const conclude = (verdict: Verdict): SinkAction => {
     if (verdict.type === 'allowed') return end.onAllowed(verdict.username, verdict.grant)
     if (verdict.type === 'unknown' && username === undefined && anonymous) return end.onAllowed(undefined)
     if (credentials === undefined)
@@ -43,7 +43,7 @@ export function checkCredentials(
   if (credentials === undefined)
     return conclude(anonymous ? { type: 'allowed', username: undefined } : { type: 'unknown' })
   connection.state = 'authenticating'
-  let answer: SinkAnswer | undefined
+  let answer: SinkAction | undefined
   const request = {
     clientId,
     username,

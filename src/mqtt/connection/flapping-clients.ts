@@ -35,7 +35,7 @@ export class FlappingClients {
     this.#clock = clock
     this.#holdMs = clientHoldMs
     this.#countsAll = clientConnectsPerMinute > 0
-    const perMinute = clientConnectsPerMinute || limits.restlessConnectsPerMinuteMax
+    const perMinute = clientConnectsPerMinute || limits.flappingConnectsPerMinuteMax
     this.#makeRate = () => new RateLimit(clock, perMinute / 60, perMinute)
     this.#recent = new RecentMap(limits.recentClientsMin, () => {
       return { rate: undefined, connectedAtMs: 0, hasLeft: true, bannedUntilMs: 0 }

@@ -24,7 +24,7 @@ export class OutputBuffer {
   #runStart = 0
   #runEnd = 0
   /** Pooled buffers that the stream is still using. */
-  #lent: Buffer[] | undefined
+  #inUse: Buffer[] | undefined
   readonly #pool: BufferPool
 
   constructor(pool: BufferPool) {
@@ -37,7 +37,7 @@ export class OutputBuffer {
 
   /** True if the stream may still be using pooled buffers from an earlier flush. */
   get isLending(): boolean {
-    return this.#lent !== undefined
+    return this.#inUse !== undefined
   }
 
   append(bytes: Uint8Array): void {
@@ -82,9 +82,9 @@ export class OutputBuffer {
 
   /** Writes all output to the stream. */
   flushTo(stream: ByteStream): void {
-    if (this.#lent !== undefined && stream.pendingBytes === 0) {
-      for (const buffer of this.#lent) this.#pool.release(buffer)
-      this.#lent = undefined
+    if (this.#inUse !== undefined && stream.pendingBytes === 0) {
+      for (const buffer of this.#inUse) this.#pool.release(buffer)
+      this.#inUse = undefined
     }
     const run = this.#runSource
     let direct: Uint8Array | undefined
@@ -99,7 +99,7 @@ export class OutputBuffer {
     if (buffer !== undefined) {
       stream.write(buffer.subarray(0, this.#bufferLength))
       if (stream.pendingBytes === 0 || stream.isInProcess === true) this.#pool.release(buffer)
-      else (this.#lent ??= []).push(buffer)
+      else (this.#inUse ??= []).push(buffer)
     }
     if (direct !== undefined) stream.write(direct)
     this.#forget()

@@ -47,7 +47,7 @@ export interface PacketOutput {
   /** Records that a QoS 0 message was dropped for this client. */
   noteDropped(detail: string): void
   takeOver(detail: string): void
-  loseWill(detail: string): void
+  closeWithoutWill(detail: string): void
 }
 
 export class PublishSender implements SessionClient {
@@ -82,7 +82,7 @@ export class PublishSender implements SessionClient {
   }
 
   /** False: a client may get a QoS 1 message before its commit, as duplicates may be out of order [MQTT-4.6.0-6]. */
-  get takesKeptAlone(): boolean {
+  get requiresCommit(): boolean {
     return false
   }
 
@@ -179,8 +179,8 @@ export class PublishSender implements SessionClient {
     this.#output.takeOver(detail)
   }
 
-  loseWill(detail: string): void {
-    this.#output.loseWill(detail)
+  closeWithoutWill(detail: string): void {
+    this.#output.closeWithoutWill(detail)
   }
 
   /** True if the packet needs no per-client fields: neither subscription identifiers nor a topic alias. */

@@ -80,7 +80,7 @@ export class PublishThrottle {
   exceeded(): void {
     const { clientId = '', services } = this.#connection
     const detail = `the client exceeds its publish rate limit and is ${this.#refusesExcess ? 'refused' : 'throttled'}`
-    if (!this.isExceeded) services.events?.tell({ kind: 'limited', clientId, detail })
+    if (!this.isExceeded) services.events?.record({ kind: 'limited', clientId, detail })
     this.#exceededAtMs = services.clock.now()
     services.overRateLimit.note(clientId)
   }

@@ -138,7 +138,7 @@ export class SessionEstablisher {
       (isTransferred
         ? compareTokens(session.token, token) === 0
         : resumableToken !== undefined && compareTokens(session.token, resumableToken) === 0)
-    if (request === undefined) this.#keepUnattended(clientId, token, isResumable)
+    if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else {
       this.#establish(request, token, isResumable)
       // The claim stored the will and expiry of the earlier CONNECT that started it.
@@ -157,7 +157,7 @@ export class SessionEstablisher {
   }
 
   /** Completes a claim without a client: keeps a resumable session, creates a queue's, or releases the claim. */
-  #keepUnattended(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
+  #finishClaimWithoutClient(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
     const session = this.#held.get(clientId)
     if (session === undefined || !isResumable) {
       if (session !== undefined) this.#held.end(session, 'anew')
@@ -166,7 +166,7 @@ export class SessionEstablisher {
       return
     }
     Object.assign(session, { token, isClaimed: true, departure: undefined })
-    this.#held.clientGone(session)
+    this.#held.markOffline(session)
     this.#storeWillAndExpiry(clientId)
   }
 
@@ -189,7 +189,7 @@ export class SessionEstablisher {
     if (held !== undefined) this.#held.replaceClient(held)
     if (connection.state === 'closed') {
       // The client disconnected during the claim.
-      this.#keepUnattended(clientId, token, isPresent)
+      this.#finishClaimWithoutClient(clientId, token, isPresent)
       return
     }
     if (isPresent)
@@ -207,7 +207,7 @@ export class SessionEstablisher {
       session.isJournaled = true
       journal.putSession(session.record())
     }
-    session.keepWill(request.will)
+    session.saveWill(request.will)
     const sequence = session.isJournaled ? journal.appended : 0
     const establishment = { sequence, request, session, sessionPresent: isPresent, isReadingQueue: false }
     if (session.queuedCount > 0) this.#readQueue(establishment)
@@ -230,10 +230,10 @@ export class SessionEstablisher {
     const isWillPublished = request.will !== undefined && session.will === undefined
     if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
       if (!isClosed) {
-        session.keepWill(undefined) // a refused CONNECT has no will
+        session.saveWill(undefined) // a refused CONNECT has no will
         this.#refuse(request, 'suspended')
       }
-      this.#held.clientGone(session)
+      this.#held.markOffline(session)
       this.#storeWillAndExpiry(clientId)
       if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')
       return
@@ -241,7 +241,7 @@ export class SessionEstablisher {
     connection.will = request.will
     connection.send(this.#connacks.of(request, sessionPresent))
     const { stream, username = connection.claimedUsername } = connection
-    this.#services.events?.tell({
+    this.#services.events?.record({
       kind: 'connected',
       clientId,
       username,

@@ -103,7 +103,7 @@ export class SendWindow {
     const verdicts = isPerMessage(result) ? result : entries.map(() => result)
     if (!isPerMessage(result) && outcomeOf(result) === 'reject' && entries.length > 1) {
       this.#limit = Math.ceil(entries.length / 2)
-      return this.#putBack(entries)
+      return this.#requeue(entries)
     }
     const unsettled = entries.filter((entry, index) => {
       const verdict = verdicts[index] as SendVerdict
@@ -112,12 +112,12 @@ export class SendWindow {
       settle(entry.delivery, verdict)
       return false
     })
-    this.#putBack(unsettled)
+    this.#requeue(unsettled)
   }
 
   /** Requeues all messages in flight, after the connection has closed. */
   rewind(): void {
-    this.#putBack([...this.#inFlight].flatMap(({ entries }) => entries))
+    this.#requeue([...this.#inFlight].flatMap(({ entries }) => entries))
     this.#inFlight.clear()
     this.#inFlightCount = 0
   }
@@ -156,7 +156,7 @@ export class SendWindow {
     return true
   }
 
-  #putBack(entries: readonly Entry[]): void {
+  #requeue(entries: readonly Entry[]): void {
     if (entries.length > 0)
       this.#waiting = [...entries, ...this.#waiting].sort((a, b) => a.sequence - b.sequence)
   }

@@ -1,6 +1,6 @@
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { reason } from '../reason-codes.ts'
-import type { SinkAnswer } from '../wire/packet-framer.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 import { readAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 
@@ -14,7 +14,7 @@ export function handleAcknowledgement(
   bytes: Uint8Array,
   bodyStart: number,
   end: number,
-): SinkAnswer | PacketFault {
+): SinkAction | PacketFault {
   const read = readAcknowledgement(bytes, bodyStart, end, connection.version, type)
   if (typeof read !== 'number') return read
   const { session, services } = connection
@@ -28,7 +28,10 @@ export function handleAcknowledgement(
   const { success, packetIdentifierNotFound } = reason
   switch (type) {
     case packetType.puback:
-      if (session.work?.answered(packetId, reasonCode) !== true && !session.acknowledge(packetId, 1))
+      if (
+        session.queueDeliveries?.answered(packetId, reasonCode) !== true &&
+        !session.acknowledge(packetId, 1)
+      )
         return unexpectedAcknowledgement('PUBACK')
       break
     case packetType.pubrec:
@@ -55,7 +58,7 @@ export function handleAcknowledgement(
       break
     }
   }
-  session.work?.sendWaiting()
+  session.queueDeliveries?.sendWaiting()
   connection.continueSending()
   return 'continue'
 }

@@ -2,11 +2,11 @@ import type { ClientConnection } from '../connection/client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import type { AuthPacket } from '../wire/control-decoder.ts'
 import { encodeAuth } from '../wire/control-encoder.ts'
-import type { SinkAnswer } from '../wire/packet-framer.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 
 /** Handles AUTH, which continues an authentication or starts a re-authentication (MQTT 5 section 4.12). */
-export function handleAuth(connection: ClientConnection, packet: AuthPacket): SinkAnswer | PacketFault {
+export function handleAuth(connection: ClientConnection, packet: AuthPacket): SinkAction | PacketFault {
   const { authentication } = connection
   if (authentication === undefined) return protocolError('AUTH without an authentication method in CONNECT') // [MQTT-4.12.0-6]
   const { reasonCode, authenticationMethod, authenticationData: data } = packet

@@ -12,7 +12,7 @@ import type { ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../session/will.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import { encodeRefusal } from '../wire/control-encoder.ts'
-import type { SinkAnswer } from '../wire/packet-framer.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 
 /**
@@ -25,7 +25,7 @@ import type { PacketFault } from '../wire/packet-types.ts'
  *
  * An in-process client is exempt from bans, limits, authentication and ACLs.
  */
-export function handleConnect(connection: ClientConnection, packet: ConnectPacket): SinkAnswer {
+export function handleConnect(connection: ClientConnection, packet: ConnectPacket): SinkAction {
   connection.version = packet.version
   connection.isBridge = packet.isBridge
   connection.clientId = packet.clientId
@@ -37,7 +37,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
   }
   if (services.shedding?.admitsConnect(connection) === false) return 'retry'
   services.stats.connectsReceived++
-  const refuse = (reasonCode: number, detail: string, options: RefusalOptions = {}): SinkAnswer => {
+  const refuse = (reasonCode: number, detail: string, options: RefusalOptions = {}): SinkAction => {
     const { inLog = detail, ...properties } = options
     services.stats.connectsRefused++
     connection.refuse(encodeRefusal(packet, reasonCode, detail, properties), reasonCode, inLog)
@@ -57,7 +57,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
   if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
   const rateFault = services.connectLimits.faultOf(request.clientId, connection)
   if (rateFault !== undefined) return refuse(rateFault.reasonCode, rateFault.detail)
-  const admit = (username: string | undefined, admitted: ConnectRequest, grant?: Grant): SinkAnswer => {
+  const admit = (username: string | undefined, admitted: ConnectRequest, grant?: Grant): SinkAction => {
     connection.username = username
     connection.grant = grant
     if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
@@ -116,7 +116,7 @@ function withPermittedWill(request: ConnectRequest): ConnectRequest {
   return { ...request, will: undefined }
 }
 
-function connect(request: ConnectRequest): SinkAnswer {
+function connect(request: ConnectRequest): SinkAction {
   const { connection } = request
   connection.services.sessions.establisher.connect(request)
   if (connection.state === 'closed') return 'closed'

@@ -1,6 +1,6 @@
 import { reason } from '../reason-codes.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
-import { isPadded, type SinkAnswer } from '../wire/packet-framer.ts'
+import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { decodeConnect, versionOfConnect } from '../wire/connect-decoder.ts'
 import { decodeControl } from '../wire/control-decoder.ts'
 import { pingresp } from '../wire/control-encoder.ts'
@@ -43,12 +43,12 @@ function headerFault(
 
 const paddedLength = malformed('remaining length is not minimally encoded')
 
-function fail(connection: ClientConnection, fault: PacketFault): SinkAnswer {
+function fail(connection: ClientConnection, fault: PacketFault): SinkAction {
   connection.fail(fault)
   return 'closed'
 }
 
-function settle(connection: ClientConnection, answer: SinkAnswer | PacketFault): SinkAnswer {
+function settle(connection: ClientConnection, answer: SinkAction | PacketFault): SinkAction {
   return typeof answer === 'string' ? answer : fail(connection, answer)
 }
 
@@ -62,7 +62,7 @@ export function handlePacket(
   start: number,
   bodyStart: number,
   end: number,
-): SinkAnswer {
+): SinkAction {
   const type = (bytes[start] as number) >> 4
   if (type === packetType.publish && connection.state === 'connected') {
     if (connection.version === 5 && isPadded(bytes, start, bodyStart)) return fail(connection, paddedLength)
@@ -120,7 +120,7 @@ function receiveConnect(
   start: number,
   bodyStart: number,
   end: number,
-): SinkAnswer {
+): SinkAction {
   const decoded = decodeConnect(bytes, bodyStart, end)
   if ('fault' in decoded) {
     connection.version = versionOfConnect(bytes, start, end) ?? connection.version
@@ -139,7 +139,7 @@ function receiveConnect(
 const unacceptableProtocol = new Uint8Array([packetType.connack << 4, 2, 0, 1])
 
 /** Refuses a CONNECT that could not be decoded. An unsupported protocol version gets return code 1 [MQTT-3.1.2-2]. */
-function refuseUnreadable(connection: ClientConnection, fault: PacketFault): SinkAnswer {
+function refuseUnreadable(connection: ClientConnection, fault: PacketFault): SinkAction {
   if (fault.reasonCode === reason.unsupportedProtocolVersion)
     connection.refuse(unacceptableProtocol, fault.reasonCode, fault.detail)
   else connection.fail(fault)

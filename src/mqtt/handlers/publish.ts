@@ -5,7 +5,7 @@ import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { reason } from '../reason-codes.ts'
-import { isPadded, type SinkAnswer } from '../wire/packet-framer.ts'
+import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
@@ -27,7 +27,7 @@ export function handlePublish(
   start: number,
   bodyStart: number,
   end: number,
-): SinkAnswer | PacketFault {
+): SinkAction | PacketFault {
   const { services } = connection
   const { decoder, options } = services
   const fault = decoder.decode(bytes, start, bodyStart, end, connection.version)
@@ -114,7 +114,7 @@ function isRetransmission({ qos, packetId }: PublishDecoder, session: Session | 
 }
 
 /** Returns 'retry' if a QoS ≥ 1 message must wait, a fault if it exceeds Receive Maximum, or undefined to proceed. */
-function holdOf(connection: ClientConnection): SinkAnswer | PacketFault | undefined {
+function holdOf(connection: ClientConnection): SinkAction | PacketFault | undefined {
   const { services, session } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'

@@ -12,8 +12,8 @@ import { reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import { isMalformedFilter, parseFilter } from '../session/shared-filter.ts'
 import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
-import { encodeSuback, encodeUnsuback, filterAnswerBytes } from '../wire/control-encoder.ts'
-import type { SinkAnswer } from '../wire/packet-framer.ts'
+import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encoder.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import { userPropertiesNamed } from '../wire/properties.ts'
 
@@ -50,7 +50,7 @@ interface Subscribed {
 export function handleSubscribe(
   connection: ClientConnection,
   packet: SubscribePacket,
-): SinkAnswer | PacketFault {
+): SinkAction | PacketFault {
   const { session, services } = connection
   if (session === undefined) return 'closed'
   if (!services.ownership.mayAcknowledge()) {
@@ -115,7 +115,7 @@ export function handleSubscribe(
 function faultOfFilters(connection: ClientConnection, filters: readonly string[]): PacketFault | undefined {
   if (filters.some(filter => isMalformedFilter(filter, connection.version)))
     return { reasonCode: reason.malformedPacket, detail: 'malformed topic filter' } // [MQTT-4.7.1-1] [MQTT-4.7.3-1] [MQTT-4.8.2-2]
-  return connection.oversizeFault(filterAnswerBytes(filters.length))
+  return connection.oversizeFault(subackBytes(filters.length))
 }
 
 /**
@@ -158,7 +158,7 @@ function emitChange(
   filter: string,
   qos: QoS | undefined,
 ): void {
-  services.events?.tell({ kind: qos === undefined ? 'unsubscribed' : 'subscribed', clientId, filter, qos })
+  services.events?.record({ kind: qos === undefined ? 'unsubscribed' : 'subscribed', clientId, filter, qos })
 }
 
 function recordOf(text: string, subscription: LocalSubscription): SubscriptionRecord {
@@ -221,7 +221,7 @@ function shouldSendRetained(
 export function handleUnsubscribe(
   connection: ClientConnection,
   { unsubscriptions, messageId: packetId }: UnsubscribePacket,
-): SinkAnswer | PacketFault {
+): SinkAction | PacketFault {
   const { session, services } = connection
   if (session === undefined) return 'closed'
   if (!services.ownership.mayAcknowledge()) {

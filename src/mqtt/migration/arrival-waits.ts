@@ -13,7 +13,15 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { Session } from '../session/session.ts'
 import { SessionArrival, type IdBudget } from './arrival-state.ts'
-import { awaitsOwed, behind, directFrom, withoutWaits, heldAt, heldFrom, restAtOf } from './tail-marks.ts'
+import {
+  awaitsPendingForwards,
+  positionAfterTail,
+  directFrom,
+  withoutWaits,
+  heldAt,
+  heldFrom,
+  awaitedBacklogPosition,
+} from './tail-marks.ts'
 
 /** Logged when a session may receive messages out of order. */
 export const TAIL_LATE =
@@ -61,7 +69,7 @@ export class ArrivalWaits {
     session.arrival?.end()
     const arrival = new SessionArrival(this.#budget, () => {
       if (session.waitsForTails)
-        this.#after(ORDERED_HOLD_MS, arrival, () => this.#abandonWait(session, awaitsOwed))
+        this.#after(ORDERED_HOLD_MS, arrival, () => this.#abandonWait(session, awaitsPendingForwards))
       else this.#after(HOLD_MS, arrival, () => this.#abandonWait(session, mark => mark.heldAt !== undefined))
     })
     for (const publication of known) arrival.isRepeated(publication)
@@ -77,10 +85,10 @@ export class ArrivalWaits {
     if (last === undefined) return
     session.queue.holdFrom = heldFrom(session.tails)
     session.queue.skipTo(directFrom(last))
-    let restAt = restAtOf(session.tails)
+    let restAt = awaitedBacklogPosition(session.tails)
     const release = (): void => {
       const before = restAt
-      restAt = restAtOf(session.tails)
+      restAt = awaitedBacklogPosition(session.tails)
       if (restAt !== undefined && restAt !== before) {
         this.#after(HOLD_MS, arrival, release) // a long queue is still making progress
         return
@@ -89,7 +97,7 @@ export class ArrivalWaits {
     }
     this.#after(HOLD_MS, arrival, release)
     for (const { owing = [] } of session.tails) for (const nodeId of owing) arrival.senders.add(nodeId)
-    if (session.waitsForTails ? session.tails.some(awaitsOwed) : heldAt(session.tails) < Infinity)
+    if (session.waitsForTails ? session.tails.some(awaitsPendingForwards) : heldAt(session.tails) < Infinity)
       arrival.onHeld()
   }
 
@@ -97,7 +105,7 @@ export class ArrivalWaits {
   change(session: Session, changed: (mark: TailMark) => TailMark): void {
     session.history.tails = session.tails.map(changed)
     if (heldFrom(session.tails) === Infinity) session.arrival?.senders.clear()
-    session.keepRecord()
+    session.saveRecord()
     // Commit first: after a restart with the old marks, messages already sent would count as held and be given new
     // positions.
     this.#commits.whenCommitted(() => releaseHeld(session))
@@ -161,10 +169,10 @@ export class ArrivalWaits {
 /**
  * Closes the positions of tails that are no longer awaited, so their remaining messages cannot overtake direct ones.
  */
-export function closePassed(session: Session, tails: readonly TailMark[]): void {
+export function closeFinishedTails(session: Session, tails: readonly TailMark[]): void {
   const awaited = tails.findIndex(mark => mark.isPassed !== true)
   const last = (awaited < 0 ? tails : tails.slice(0, awaited)).at(-1)
-  if (last !== undefined) session.queue.pass(behind(last))
+  if (last !== undefined) session.queue.pass(positionAfterTail(last))
 }
 
 /** Sends the held direct messages that no pending tail precedes. */

@@ -3,7 +3,7 @@
  * everything.
  *
  * Messages of one incarnation reach a node in order, so the old owner's highest number is sufficient. Reserved numbers
- * and shared subscriptions are unordered and not covered. Invariant: watermarks only rise; beyond `limits.floorsMax`
+ * and shared subscriptions are unordered and not covered. Invariant: watermarks only rise; beyond `limits.watermarksMax`
  * incarnations, the least recently raised are dropped.
  */
 import type { Incarnation } from '../../core/ids.ts'
@@ -25,7 +25,7 @@ export class DedupWatermarks {
   /** Records individual messages as received. */
   add(ids: readonly MessageId[]): void {
     const added = ids.filter(id => !this.covers(id))
-    if (added.length > 0) this.#beyond = [...this.beyond(), ...added].slice(-limits.floorsBeyondMax)
+    if (added.length > 0) this.#beyond = [...this.beyond(), ...added].slice(-limits.idsAboveWatermarksMax)
   }
 
   /** Raises the watermarks to `floors`, which lists the most recently heard incarnation first. */
@@ -37,7 +37,7 @@ export class DedupWatermarks {
       this.#numbers.set(incarnation, highest)
     }
     for (const oldest of this.#numbers.keys()) {
-      if (this.#numbers.size <= limits.floorsMax) break
+      if (this.#numbers.size <= limits.watermarksMax) break
       this.#numbers.delete(oldest)
     }
   }

@@ -21,7 +21,7 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
-import { closePassed, type ArrivalWaits } from './arrival-waits.ts'
+import { closeFinishedTails, type ArrivalWaits } from './arrival-waits.ts'
 import { ForwardSettlement } from './forward-settlement.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import { StagedSession } from './staged-session.ts'
@@ -29,7 +29,7 @@ import { TailMerger } from './tail-merger.ts'
 
 interface ArrivalComponents {
   readonly held: HeldSessions
-  readonly estates: OrphanedMessages
+  readonly orphans: OrphanedMessages
   readonly waits: ArrivalWaits
   readonly commits: CommitWaiters
 }
@@ -101,7 +101,7 @@ export class SessionArrivals implements ArrivingSessions {
     if (staged === undefined) throw new Error(`the session ${clientId} was not staged`)
     this.#staged.delete(clientId)
     const { journal } = this.#services
-    const { held, estates, waits } = this.#components
+    const { held, orphans, waits } = this.#components
     const { record, subscriptions, queue, received, known, will, sent } = staged
     const marks = record.tails ?? []
     const own = marks.find(
@@ -122,11 +122,11 @@ export class SessionArrivals implements ArrivingSessions {
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
     }
     this.#openGaps(session, staged, own !== undefined)
-    closePassed(session, marks)
+    closeFinishedTails(session, marks)
     const arrival = waits.remember(session, known)
     journal.atomically(() => {
       // An unrelated session with the same client id is replaced; its shared-subscription messages are redistributed.
-      if (own === undefined && replaced !== undefined) estates.add(replaced, replaced.orphanedMessages())
+      if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
       journal.activateStaged(session.record())
       // If the session returned before its tail from this node was sent, merge that tail in.
       const places = new TailMerger(session, own)
@@ -134,7 +134,7 @@ export class SessionArrivals implements ArrivingSessions {
         const { publication } = message
         if (publication !== undefined) places.follow({ ...message, publication })
       }
-      estates.leave(session, places.left)
+      orphans.leave(session, places.left)
     })
     waits.hold(session, arrival)
     replaced?.withdraw() // withdrawn after the new session is routed, so that the filters they share never leave the routes
@@ -168,7 +168,7 @@ export class SessionArrivals implements ArrivingSessions {
   restored(session: Session, { known: noted, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
     const known = noted.length === 0 ? noted : [...noted, ...(rest?.ids ?? []).map(id => ({ id }))]
     const { waits } = this.#components
-    closePassed(session, session.tails)
+    closeFinishedTails(session, session.tails)
     if (session.tails.length > 0) waits.hold(session, waits.remember(session, known))
     else if (known.length > 0) {
       waits.remember(session, known)

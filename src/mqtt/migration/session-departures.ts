@@ -76,7 +76,7 @@ export class SessionDepartures implements DepartingSessions {
       // stays.
       wills.cancel(clientId)
       const restTo = session.queue.nextPosition + GAP
-      session.departure = { to, nextPosition: cutOf(session) ?? restTo, restTo }
+      session.departure = { to, nextPosition: snapshotEndOf(session) ?? restTo, restTo }
       session.queue.skipTo(restTo)
       session.isClaimed = false
       session.token = token
@@ -245,7 +245,7 @@ export class SessionDepartures implements DepartingSessions {
  * that the client is served quickly; the rest follow. Returns undefined if everything fits, or if pending tails must be
  * merged into the queue.
  */
-function cutOf({ queue, tails }: Session): number | undefined {
+function snapshotEndOf({ queue, tails }: Session): number | undefined {
   if (tails.length > 0) return undefined
   return queue.firstBeyond(Math.min(limits.snapshotMessagesMax, queue.window), limits.snapshotBytesMax)
 }

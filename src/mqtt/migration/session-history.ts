@@ -25,7 +25,7 @@ interface HistoryOwner {
   readonly isJournaled: boolean
   readonly queue: DeliveryQueue
   /** Stores the session record, if the session is journaled. */
-  keepRecord(): void
+  saveRecord(): void
 }
 
 export class SessionHistory {
@@ -70,7 +70,7 @@ export class SessionHistory {
   loosenTails(): void {
     if (this.tails.length === 0) return
     this.tails = this.tails.map(mark => ({ ...mark, isLoose: true }))
-    this.#session.keepRecord()
+    this.#session.saveRecord()
   }
 
   /** Called for each delivery at QoS ≥ 1. Returns false for a duplicate. `from` is as in `LocalDelivery.deliver`. */
@@ -78,16 +78,16 @@ export class SessionHistory {
     if (this.#isDuplicate(publication, match)) return false
     // Shared subscriptions and QoS 0 messages have no order to preserve.
     if (this.tails.length === 0 || match.group !== undefined || publication.qos === 0) return true
-    this.awaitOwed(from ?? this.#services.router.self)
+    this.awaitPendingForwards(from ?? this.#services.router.self)
     return true
   }
 
   /** Records a will. Returns false if the session has already received it. */
-  takesWill(will: MessageId): boolean {
+  recordWill(will: MessageId): boolean {
     const { incarnation, number } = will
     if (this.#hadWills.some(seen => seen.number === number && seen.incarnation === incarnation)) return false
-    this.#hadWills = [...this.#hadWills, will].slice(-limits.hadWillsMax)
-    this.#session.keepRecord()
+    this.#hadWills = [...this.#hadWills, will].slice(-limits.recentWillIdsMax)
+    this.#session.saveRecord()
     return true
   }
 
@@ -96,14 +96,14 @@ export class SessionHistory {
     if (this.gaps?.has(id) !== true) return
     this.gaps.fill(id)
     if (this.gaps.isEmpty) this.gaps = undefined
-    this.#session.keepRecord()
+    this.#session.saveRecord()
   }
 
   /**
    * Stores the id of a QoS 2 message that the client has received. It is leaving the queue, and after a restart a tail
    * or a node that missed the acknowledgement may send it again.
    */
-  keepKnown({ qos, publication }: QueuedMessage): void {
+  saveDeliveredId({ qos, publication }: QueuedMessage): void {
     const id = publication?.id
     const { clientId, isJournaled } = this.#session
     if (qos < 2 || id === undefined || this.arrival === undefined || !isJournaled) return
@@ -135,7 +135,7 @@ export class SessionHistory {
    * Called when a node sends a direct message or rejoins. Holds new messages behind that node's pending forwards for a
    * previous owner.
    */
-  awaitOwed(nodeId: NodeId): void {
+  awaitPendingForwards(nodeId: NodeId): void {
     if (this.arrival === undefined) return
     const { queue } = this.#session
     this.arrival.senders.add(nodeId)
@@ -146,7 +146,7 @@ export class SessionHistory {
     queue.skipTo(endOfGap(at))
     this.tails = this.tails.map(mark => (isAwaited(mark) ? { ...mark, heldAt: at } : mark))
     queue.holdFrom = Math.min(queue.holdFrom, heldFrom(this.tails))
-    this.#session.keepRecord()
+    this.#session.saveRecord()
     this.arrival.onHeld()
   }
 }

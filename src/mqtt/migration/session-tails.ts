@@ -25,7 +25,7 @@ import { TailMerger } from './tail-merger.ts'
 interface TailComponents {
   readonly claims: Pick<ConnectClaims, 'has'>
   readonly held: HeldSessions
-  readonly estates: OrphanedMessages
+  readonly orphans: OrphanedMessages
   readonly arrivals: SessionArrivals
   readonly establisher: SessionEstablisher
   readonly waits: ArrivalWaits
@@ -54,7 +54,7 @@ export class SessionTails implements ArrivingTails {
     if (back.length === 0) return
     for (const session of this.#components.held.byId.values()) {
       if (session.tails.length === 0 || session.departure !== undefined) continue
-      for (const nodeId of back) session.history.awaitOwed(nodeId)
+      for (const nodeId of back) session.history.awaitPendingForwards(nodeId)
     }
   }
 
@@ -100,7 +100,7 @@ export class SessionTails implements ArrivingTails {
     this.#services.journal.atomically(() => {
       const places = new TailMerger(session, mark)
       for (const entry of entries) if (entry.position >= mark.position) places.follow(entry)
-      this.#components.estates.leave(session, places.left)
+      this.#components.orphans.leave(session, places.left)
       session.history.tails = session.tails.map(other => (other === mark ? moved : other))
       this.#services.journal.putSession(session.record())
     })

@@ -61,8 +61,8 @@ export class StagedSession {
     if (part.type === 'received') return part.packetId > 0
     if (part.type === 'debt')
       return (
-        this.pendingForwards.length < limits.debtsMax &&
-        this.#pendingForwardBytes + part.debt.frame.length <= limits.debtBytesMax
+        this.pendingForwards.length < limits.pendingForwardsMax &&
+        this.#pendingForwardBytes + part.debt.frame.length <= limits.pendingForwardBytesMax
       )
     return part.type !== 'entry' || part.entry.position > (this.queue.at(-1)?.position ?? -1)
   }

@@ -27,7 +27,7 @@ export function directFrom(mark: TailMark): number {
  * Returns a position beyond every message of the mark's tail. It adds only half the gap, because the mark of an older
  * release advances as its tail arrives.
  */
-export function behind(mark: TailMark): number {
+export function positionAfterTail(mark: TailMark): number {
   return tailFrom(mark) + GAP / 2
 }
 
@@ -36,11 +36,11 @@ export function behind(mark: TailMark): number {
  */
 export function heldFrom(tails: Tails): number {
   const awaited = tails.find(({ isPassed }) => isPassed !== true)
-  return Math.min(awaited === undefined ? Infinity : behind(awaited), endOfGap(heldAt(tails)))
+  return Math.min(awaited === undefined ? Infinity : positionAfterTail(awaited), endOfGap(heldAt(tails)))
 }
 
 /** True if the previous owner has sent its backlog, and delivery waits only for other nodes' pending forwards to it. */
-export function awaitsOwed({ isPassed, owing, heldAt: gap }: TailMark): boolean {
+export function awaitsPendingForwards({ isPassed, owing, heldAt: gap }: TailMark): boolean {
   return gap !== undefined || (isPassed !== true && owing !== undefined)
 }
 
@@ -60,7 +60,7 @@ export function withoutWaits({ owing: _owing, heldAt: _heldAt, ...mark }: TailMa
 }
 
 /** Returns the next expected position if the rest of a long queue is awaited from a previous owner, else undefined. */
-export function restAtOf(tails: Tails): number | undefined {
+export function awaitedBacklogPosition(tails: Tails): number | undefined {
   return tails.find(({ position, restTo = 0, isPassed }) => position < restTo && isPassed !== true)?.position
 }
 

@@ -46,7 +46,7 @@ export class TailMerger {
     // Mark the message as received, or a retransmission for sessions that missed it would be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
-      if (wanted === 'shared' || session.takesWill(publication)) session.addTail(entry)
+      if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
       const name = nameOf(publication.id)

@@ -45,8 +45,10 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     this.client = client
     this.subscriptionIdentifiers = subscriptionIdentifiers
     this.#filter = filter
-    this.#deliveries = session.work =
-      session.work instanceof SessionDeliveries ? session.work : new SessionDeliveries(session)
+    this.#deliveries = session.queueDeliveries =
+      session.queueDeliveries instanceof SessionDeliveries
+        ? session.queueDeliveries
+        : new SessionDeliveries(session)
     this.start = filter.sinceMs === undefined ? undefined : { sinceMs: filter.sinceMs }
     // The other half of the in-flight window is left for ordinary subscriptions.
     this.credit = Math.max(1, Math.floor(client.inflightMax / 2))

@@ -171,7 +171,7 @@ export class OwnedQueues {
     if (sessions.isDraining) return
     for (const part of queues.parts.values()) {
       if (sessions.sessions.has(queueClientId(part.name))) continue
-      const isFirst = this.#isFirst(part)
+      const isFirst = this.#isPreferredOwner(part)
       if (!isFirst && this.#lookedUp.has(part.name)) continue
       this.#lookedUp.add(part.name)
       this.#claim(part.name, isFirst)
@@ -313,7 +313,7 @@ export class OwnedQueues {
    * True if this node should create the partition. With rendezvous hashing, all nodes that see the same members agree;
    * successive partitions go to successive nodes in the ranking.
    */
-  #isFirst({ name: own, part }: QueueDeclaration): boolean {
+  #isPreferredOwner({ name: own, part }: QueueDeclaration): boolean {
     const { candidates, nodeId } = this.#ports
     const name = queueOfPartition(own)
     const nodes = candidates()

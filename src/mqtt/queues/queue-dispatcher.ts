@@ -213,7 +213,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
    * An ordered queue delivers only committed messages: one that is lost in a crash and republished would follow later
    * messages of its key.
    */
-  get takesKeptAlone(): boolean {
+  get requiresCommit(): boolean {
     return this.#declaration().ordered === true
   }
 
@@ -222,7 +222,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     // A final delivery needs an idle consumer, so no new messages are sent while one is due.
     const [retry] = this.#retries
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
-    if (this.#lateFor !== undefined || (!isRetryWaiting && this.#hasCredit(false))) return true
+    if (this.#successorQueue !== undefined || (!isRetryWaiting && this.#hasCredit(false))) return true
     // Expired and exhausted messages leave the queue without a consumer.
     const publication = this.session.queue.peek()?.publication
     if (publication === undefined) return false
@@ -255,8 +255,8 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
       isLeaving: false,
     }
     this.#items.set(position, item)
-    if (this.#lateFor !== undefined) {
-      this.#transfer(item, this.#lateFor)
+    if (this.#successorQueue !== undefined) {
+      this.#transfer(item, this.#successorQueue)
       return true
     }
     if (key !== undefined && !this.#order.join(key, item)) return true
@@ -285,7 +285,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#onLost()
   }
 
-  loseWill(): void {
+  closeWithoutWill(): void {
     throw new Error('a queue has no will')
   }
 
@@ -368,7 +368,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   /** If this partition has been replaced, the queue to which late messages are forwarded. */
-  get #lateFor(): string | undefined {
+  get #successorQueue(): string | undefined {
     const { part } = this.#declaration()
     return part?.isOver === true ? part.of.name : undefined
   }
@@ -382,7 +382,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
       item.isLeaving = false
       // A consumer may have acknowledged the message in the meantime.
       if (!isAccepted || this.#items.get(item.position) !== item) return
-      if (this.#lateFor === undefined) this.monitor.count('deadLetters')
+      if (this.#successorQueue === undefined) this.monitor.count('deadLetters')
       this.#complete(item, 'transferred')
       this.#wake()
     })
@@ -457,7 +457,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
       this.#refuse(oldest, 'again')
       this.#requeue(consumer)
     }
-    const next = this.#lateFor ?? deadLetters
+    const next = this.#successorQueue ?? deadLetters
     for (const item of this.#items.values()) {
       if (!item.isParked || item.isLeaving) continue
       if (next === undefined) this.#unpark(item)

@@ -47,7 +47,10 @@ export function handleTopicAck(
   if (declarations.get(name)?.ackTopics !== true)
     return ack === 'ack' || version < 5 ? reason.success : reason.implementationSpecificError
   const messageId = named(MESSAGE_PROPERTY)
-  if (session?.work instanceof SessionDeliveries && session.work.settleByTopic(messageId, codes[ack]))
+  if (
+    session?.queueDeliveries instanceof SessionDeliveries &&
+    session.queueDeliveries.settleByTopic(messageId, codes[ack])
+  )
     return reason.success
   const [, position, queueId] = MESSAGE_ID.exec(messageId) ?? []
   if (ack !== 'ack' || queueId === undefined) return reason.implementationSpecificError

@@ -142,7 +142,7 @@ export class QueueSession extends Session {
   abandonTails(isRetired: (nodeId: NodeId) => boolean): void {
     if (!this.tails.some(({ from, isPassed }) => isPassed !== true && isRetired(from))) return
     this.history.tails = this.tails.map(mark => (isRetired(mark.from) ? withoutWaits(mark) : mark))
-    this.keepRecord()
+    this.saveRecord()
     releaseHeld(this)
   }
 
@@ -178,7 +178,7 @@ export class QueueSession extends Session {
 
   open(declaration: QueueDeclaration): void {
     this.#mark = { ...this.#mark, declaration, positionsTo: this.queue.nextPosition + POSITIONS }
-    this.keepRecord()
+    this.saveRecord()
   }
 
   isCommitted(sequence: number): boolean {
@@ -223,7 +223,7 @@ export class QueueSession extends Session {
   /** A full consumer group never refuses a message that is addressed to all groups. */
   override hasRoomFor(publication: Publication): boolean {
     if (isResizeMarkerTopic(publication.topic)) return true
-    if (!this.#isMine(publication)) return true
+    if (!this.#isForThisPartition(publication)) return true
     const name = queueOfPartition(queueNameOf(this.clientId) ?? '')
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
     return !this.#queueServices.room.isFull && super.hasRoomFor(publication)
@@ -238,7 +238,7 @@ export class QueueSession extends Session {
   }
 
   /** False if the publication belongs to another partition. */
-  #isMine(publication: Publication): boolean {
+  #isForThisPartition(publication: Publication): boolean {
     const declaration = this.#declaration() ?? this.declaredAs
     return declaration === undefined || (!this.#isReplaced && isFor(declaration, publication))
   }
@@ -267,14 +267,14 @@ export class QueueSession extends Session {
       if (id !== undefined) this.generations.set(id.incarnation, publication.growth ?? 0)
       return
     }
-    if (topicAckOf(publication.topic) !== undefined || !this.#isMine(publication)) return
+    if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
     const redrive = parseRedrive(publication)
     // The consumer groups of a queue subscribe to its topic too.
     if (redrive !== undefined && redrive.target !== queueOfPartition(queueNameOf(this.clientId) ?? '')) return
     if (id !== undefined && this.#recentIds.has(id)) {
       // The sender discards its copy after the next commit. Force one, since a row from a previous incarnation may not
       // be replicated yet.
-      this.keepRecord()
+      this.saveRecord()
       return
     }
     const isConnector = (this.#declaration() ?? this.declaredAs)?.connector !== undefined

@@ -38,7 +38,7 @@ export class SessionDeliveries implements QueueDeliveries {
 
   constructor(session: Session) {
     this.#session = session
-    session.queue.lent = this.#awaitingPuback
+    session.queue.reservedPacketIds = this.#awaitingPuback
   }
 
   get hasRoom(): boolean {

@@ -86,7 +86,7 @@ export class DeliveryQueue {
   /** Maximum distance between the positions of in-flight messages. */
   readonly #span: number
   /** Packet identifiers in use by durable-queue deliveries, which bypass this queue. */
-  lent: Pick<ReadonlySet<number>, 'has' | 'size'> | undefined
+  reservedPacketIds: Pick<ReadonlySet<number>, 'has' | 'size'> | undefined
 
   constructor(totals: QueueTotals, window: number, span = PACKET_IDS) {
     this.#totals = totals
@@ -104,7 +104,7 @@ export class DeliveryQueue {
 
   #hasFreeKey(position: number): boolean {
     const key = this.#keyOf(position)
-    return this.#inflight.get(key) === undefined && this.lent?.has(key) !== true
+    return this.#inflight.get(key) === undefined && this.reservedPacketIds?.has(key) !== true
   }
 
   #keyOf(position: number): number {
@@ -112,7 +112,7 @@ export class DeliveryQueue {
   }
 
   get inflightCount(): number {
-    return this.#inflight.size + (this.lent?.size ?? 0)
+    return this.#inflight.size + (this.reservedPacketIds?.size ?? 0)
   }
 
   get waitingCount(): number {

@@ -106,13 +106,13 @@ export class HeldSessions implements SessionHolder {
   /** Cancels a pending CONNACK, because of a takeover, a later CONNECT or the end of the session. */
   cancelConnect(clientId: ClientId): void {
     const session = this.#pending.cancel(clientId)
-    if (session !== undefined) this.clientGone(session)
+    if (session !== undefined) this.markOffline(session)
   }
 
   /** Marks the session offline. Its expiry and will delay count from the original disconnect time. */
-  clientGone(session: Session): void {
+  markOffline(session: Session): void {
     session.disconnectedAtMs ??= this.#services.timeline.now()
-    session.keepRecord()
+    session.saveRecord()
     this.resumeWill(session)
     this.wentOffline(session)
   }
@@ -149,7 +149,7 @@ export class HeldSessions implements SessionHolder {
     this.#wills.sessionEnded(session.clientId)
     this.#orphans.add(session, orphaned)
     if (why !== undefined)
-      this.#services.events?.tell({ kind: 'session-ended', clientId: session.clientId, why })
+      this.#services.events?.record({ kind: 'session-ended', clientId: session.clientId, why })
   }
 
   /** Ends an expired session that the sweep has not reached yet, as happens when very many expire together. Ownership is kept. */
@@ -191,8 +191,8 @@ export class HeldSessions implements SessionHolder {
     const session = this.#byId.get(clientId)
     if (session?.will === undefined) return
     this.#wills.cancel(clientId)
-    session.client?.loseWill('its will was published while this node was considered dead')
-    session.keepWill(undefined)
+    session.client?.closeWithoutWill('its will was published while this node was considered dead')
+    session.saveWill(undefined)
   }
 
   /** Schedules the will of an offline client, with the delay counted from its disconnect time. */
@@ -202,7 +202,7 @@ export class HeldSessions implements SessionHolder {
     const goneSeconds = Math.max(0, this.#services.timeline.now() - disconnectedAtMs) / 1000
     const delaySeconds = Math.max(0, will.delaySeconds - goneSeconds)
     this.#wills.connectionLost(session, { ...will, delaySeconds })
-    if (!this.#wills.isPending(session.clientId)) session.keepWill(undefined)
+    if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
   }
 
   unclaimed(): readonly Session[] {
@@ -228,7 +228,7 @@ export class HeldSessions implements SessionHolder {
     if (client === undefined) return
     client.takeOver(detail)
     session.disconnectedAtMs = this.#services.timeline.now()
-    if (!this.#wills.isPending(clientId)) session.keepWill(undefined)
+    if (!this.#wills.isPending(clientId)) session.saveWill(undefined)
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Redistributes the orphaned shared-subscription messages of an ended session to the other group members, local or
- * remote, in their original order (PROTOCOL 12). An `Estate` holds those of one session.
+ * remote, in their original order (PROTOCOL 12). An `OrphanSet` holds those of one session.
  *
  * One page per session is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
  * router picks the member, and drops the message if the group is empty. Only expiry limits how often a message is
@@ -10,31 +10,31 @@
  */
 import { limits } from '../../core/limits.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
-import type { EstateId, QueuedRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
+import type { OrphanSetId, QueuedRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OrphanedMessage, Session } from './session.ts'
 
-interface Estate {
+interface OrphanSet {
   /** Identifies the orphaned messages in the journal; undefined if the session was not journaled. */
-  readonly id: EstateId | undefined
+  readonly id: OrphanSetId | undefined
   readonly messages: readonly OrphanedMessage[]
   /** Number of messages redistributed so far. */
   given: number
 }
 
-type EstateServices = Pick<MqttServices, 'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats'>
+type OrphanServices = Pick<MqttServices, 'journal' | 'router' | 'ownership' | 'clock' | 'timeline' | 'stats'>
 
 export class OrphanedMessages {
-  readonly #services: EstateServices
+  readonly #services: OrphanServices
   readonly #commits: CommitWaiters
   /** The ended sessions' message lists that have no page in flight. */
-  readonly #waiting = new Set<Estate>()
+  readonly #waiting = new Set<OrphanSet>()
   #isServing = false
   #isDue = false
   #count = 0
 
-  constructor(services: EstateServices) {
+  constructor(services: OrphanServices) {
     this.#services = services
     this.#commits = new CommitWaiters(services.journal, services.clock)
   }
@@ -78,7 +78,7 @@ export class OrphanedMessages {
   }
 
   /** Restores messages whose redistribution a previous incarnation had not confirmed. */
-  restore(id: EstateId, queue: StoredSession['queue']): void {
+  restore(id: OrphanSetId, queue: StoredSession['queue']): void {
     const messages: OrphanedMessage[] = []
     for (const entry of queue) {
       if (!('isReleased' in entry) && entry.target !== undefined)
@@ -105,28 +105,30 @@ export class OrphanedMessages {
     this.#isServing = false
   }
 
-  #enter(estate: Estate): void {
-    this.#count += estate.messages.length
-    this.#waiting.add(estate)
+  #enter(orphanSet: OrphanSet): void {
+    this.#count += orphanSet.messages.length
+    this.#waiting.add(orphanSet)
     this.wake()
   }
 
   #turn(): void {
     this.#isDue = false
     if (!this.#isServing || !this.#services.ownership.mayAcknowledge()) return
-    let left: number = limits.estateMessagesPerTurnMax
-    for (const estate of this.#waiting) {
+    let left: number = limits.orphanedMessagesPerTurnMax
+    for (const orphanSet of this.#waiting) {
       if (left <= 0) break
-      this.#waiting.delete(estate)
-      left -= this.#givePage(estate)
+      this.#waiting.delete(orphanSet)
+      left -= this.#redistributePage(orphanSet)
     }
     this.wake()
   }
 
-  #givePage(estate: Estate): number {
+  #redistributePage(orphanSet: OrphanSet): number {
     const { router, timeline, stats } = this.#services
-    const page = estate.messages.slice(estate.given, estate.given + limits.estatePageMessagesMax)
-    const handover = new Handover(() => this.#commits.whenCommitted(() => this.#given(estate, page)))
+    const page = orphanSet.messages.slice(orphanSet.given, orphanSet.given + limits.orphanedPageMessagesMax)
+    const handover = new Handover(() =>
+      this.#commits.whenCommitted(() => this.#onPageAccepted(orphanSet, page)),
+    )
     const nowMs = timeline.now()
     for (const { publication, target } of page) {
       if (publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs) stats.droppedExpired++
@@ -136,18 +138,18 @@ export class OrphanedMessages {
     return page.length
   }
 
-  #given(estate: Estate, page: readonly OrphanedMessage[]): void {
+  #onPageAccepted(orphanSet: OrphanSet, page: readonly OrphanedMessage[]): void {
     if (!this.#isServing) return // the journal is about to be closed
-    const { id, messages } = estate
+    const { id, messages } = orphanSet
     this.#count -= page.length
-    estate.given += page.length
+    orphanSet.given += page.length
     if (id !== undefined)
       this.#services.journal.dequeueOrphans(
         id,
         page.map(({ position }) => position),
       )
-    if (estate.given === messages.length) return
-    this.#waiting.add(estate)
+    if (orphanSet.given === messages.length) return
+    this.#waiting.add(orphanSet)
     this.wake()
   }
 }

@@ -15,7 +15,7 @@ export interface SessionClient {
   /**
    * True if even QoS 1 messages must be committed before they are sent, because a crash could lose and republish them.
    */
-  readonly takesKeptAlone: boolean
+  readonly requiresCommit: boolean
   /** Whether QoS ≥ 1 may be sent now: the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
   /**
@@ -31,7 +31,7 @@ export interface SessionClient {
   /** Closes the connection with 0x8E, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void
   /** Closes the connection without a will, because the will has already been published. */
-  loseWill(detail: string): void
+  closeWithoutWill(detail: string): void
 }
 
 /** The messages from durable queues that a client holds. They use the session's packet identifiers, but are not in its queue. */

@@ -34,7 +34,7 @@ const SWEEP_INTERVAL_MS = 1000
 export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly held: HeldSessions
   /** Orphaned shared-subscription messages of ended sessions. */
-  readonly estates: OrphanedMessages
+  readonly orphans: OrphanedMessages
   /** Sessions migrating to this node. */
   readonly arrivals: SessionArrivals
   /** Establishes sessions, from CONNECT to CONNACK. */
@@ -64,14 +64,14 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const pending = new PendingEstablishments(shared.journal)
     const commits = (this.commits = new CommitWaiters(shared.journal, shared.clock))
     const wills = (this.#wills = new WillScheduler(shared, claims))
-    const estates = (this.estates = new OrphanedMessages(shared))
-    const held = (this.held = new HeldSessions(shared, wills, estates, pending))
+    const orphans = (this.orphans = new OrphanedMessages(shared))
+    const held = (this.held = new HeldSessions(shared, wills, orphans, pending))
     const waits = (this.#waits = new ArrivalWaits(shared, commits))
-    const arrivals = (this.arrivals = new SessionArrivals(services, { held, estates, waits, commits }))
+    const arrivals = (this.arrivals = new SessionArrivals(services, { held, orphans, waits, commits }))
     this.departures = new SessionDepartures(services, { held, wills, arrivals, commits })
     const connecting = { claims, pending, held, wills, arrivals }
     const establisher = (this.establisher = new SessionEstablisher(services, connecting))
-    const following = { claims, held, estates, arrivals, establisher, waits, commits }
+    const following = { claims, held, orphans, arrivals, establisher, waits, commits }
     this.tails = new SessionTails(services, following)
     this.#watch = new ConnectionWatch(shared, this.#connections)
     this.#sweepTimer = shared.clock.repeat(SWEEP_INTERVAL_MS, () => this.#sweep())
@@ -97,18 +97,18 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   }
 
   /** True if the node may gain sessions, because claims are in progress or sessions are staged. */
-  get isExpecting(): boolean {
+  get expectsSessions(): boolean {
     return this.#claims.size > 0 || this.arrivals.hasStaged
   }
 
   /** True if the node holds no session state and expects none. */
   get isEmpty(): boolean {
-    return this.sessionCount === 0 && !this.isExpecting && this.estates.count === 0
+    return this.sessionCount === 0 && !this.expectsSessions && this.orphans.count === 0
   }
 
   /** True if other nodes own all sessions. The departed sessions may still receive messages here to pass on. */
-  get haveMoved(): boolean {
-    if (this.isExpecting || this.estates.count > 0) return false
+  get haveMigrated(): boolean {
+    if (this.expectsSessions || this.orphans.count > 0) return false
     return Array.from(this.held.byId.values()).every(({ departure }) => departure?.isGiven === true)
   }
 
@@ -130,7 +130,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Starts processing waiting and future CONNECTs. */
   serve(): void {
     this.held.serve()
-    this.estates.serve()
+    this.orphans.serve()
     this.#services.scheduler.wake()
   }
 
@@ -158,8 +158,8 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
 
   /** Restores a stored session, still unclaimed. Called before clients are accepted. */
   restore(stored: StoredSession): void {
-    if (stored.estate !== undefined) {
-      this.estates.restore(stored.estate, stored.queue)
+    if (stored.orphanSet !== undefined) {
+      this.orphans.restore(stored.orphanSet, stored.queue)
       return
     }
     if (stored.staged !== undefined) {
@@ -229,11 +229,11 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     session.disconnectedAtMs = timeline.now()
     if (session.expiryIntervalSeconds === 0) this.held.endOwned(session, 'connection')
     else {
-      session.keepRecord()
+      session.saveRecord()
       this.held.wentOffline(session)
     }
     // A delayed will stays in the journal until it is published or cancelled.
-    if (!this.#wills.isPending(session.clientId)) session.keepWill(undefined)
+    if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
   }
 
   /** Publishes the will of a dead node's client; see `WillScheduler.publishFor`. */
@@ -254,7 +254,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
       const { topic, qos, retain } = will.publication
       if (session.rights.mayWrite(topic, qos, retain)) continue
       connection.will = undefined
-      session.keepWill(undefined)
+      session.saveWill(undefined)
       this.#wills.discard(session)
     }
     const unwanted = [...this.#connections].filter(connection => !isStillAuthenticated(connection))
@@ -285,7 +285,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#watch.setSuspended(isSuspended)
     if (isSuspended) return
     for (const session of this.held.byId.values()) session.pump()
-    this.estates.wake()
+    this.orphans.wake()
     this.#services.scheduler.wake()
   }
 
@@ -300,14 +300,14 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     }
     this.#wills.stop()
     this.#waits.stop(this.held.byId.values())
-    this.estates.stop()
+    this.orphans.stop()
   }
 
   #sweep(): void {
     this.#watch.check()
     this.#services.ended.summarize()
     if (!this.held.mayExpire) return
-    this.estates.wake()
+    this.orphans.wake()
     this.held.endExpired()
   }
 }

@@ -9,7 +9,7 @@ import type { QoS } from '../../core/qos.ts'
 
 export class SessionRights {
   /** For a new session, whose identity is not known yet. */
-  static readonly ofUnknown = new SessionRights(undefined, undefined, undefined)
+  static readonly unidentified = new SessionRights(undefined, undefined, undefined)
   /** Shared by all anonymous clients when no ACL is configured. */
   static readonly #anonymous = new SessionRights('', undefined, undefined)
   /** The user that the client last authenticated as; empty if anonymous, undefined if unknown. */
@@ -35,7 +35,7 @@ export class SessionRights {
     username: string | undefined,
     ownRules?: Grant['rules'],
   ): SessionRights {
-    if (username === undefined && ownRules === undefined) return SessionRights.ofUnknown
+    if (username === undefined && ownRules === undefined) return SessionRights.unidentified
     const client = { clientId, username: username || undefined }
     const rights = username === undefined ? undefined : rules?.rightsOf(client, ownRules)
     if (username === '' && ownRules === undefined && rights === undefined) return SessionRights.#anonymous
@@ -48,7 +48,7 @@ export class SessionRights {
   }
 
   /** True if these permissions were computed for this user ('' if anonymous) and this client-specific ACL. */
-  areOf(username: string, ownRules: Grant['rules']): boolean {
+  isForIdentity(username: string, ownRules: Grant['rules']): boolean {
     return username === this.#username && areSame(ownRules, this.#ownRules)
   }
 

@@ -75,9 +75,9 @@ export class Session implements LocalDelivery {
   /** The will of the current connection, or of the last one while its delay runs. */
   will: Will | undefined
   #isEnded = false
-  #rights = SessionRights.ofUnknown
+  #rights = SessionRights.unidentified
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
-  work: QueueDeliveries | undefined
+  queueDeliveries: QueueDeliveries | undefined
   /** Messages below this position were queued under another user or ACL, and are authorized again before sending. */
   #reauthorizeBelow = 0
   readonly #services: SessionServices
@@ -120,7 +120,7 @@ export class Session implements LocalDelivery {
 
   /** Sets the identity of the connecting client and its own ACL, if any. An empty username means anonymous. */
   identify(username = '', ownRules?: Grant['rules']): void {
-    if (this.#rights.areOf(username, ownRules)) return
+    if (this.#rights.isForIdentity(username, ownRules)) return
     this.#setRights(SessionRights.of(this.clientId, this.#services.access.policy, username, ownRules))
     // Delivery checks only topics, so subscriptions that the client's own ACL now refuses must be removed.
     if (typeof ownRules === 'object')
@@ -205,7 +205,7 @@ export class Session implements LocalDelivery {
   }
 
   /** Stores `record()`, if the session is journaled. */
-  keepRecord(): void {
+  saveRecord(): void {
     if (this.isJournaled) this.#services.journal.putSession(this.record())
   }
 
@@ -240,7 +240,7 @@ export class Session implements LocalDelivery {
   }
 
   /** Sets the will of the current connection, and stores it if the session is journaled. */
-  keepWill(will: Will | undefined): void {
+  saveWill(will: Will | undefined): void {
     this.will = will
     if (!this.isJournaled) return
     if (will === undefined) this.#services.journal.deleteWill(this.clientId)
@@ -276,7 +276,7 @@ export class Session implements LocalDelivery {
   deliver(publication: Publication, match: LocalMatch, from?: NodeId): void {
     if (match.qos > 0) {
       if (this.#history?.takes(publication, match, from) === false) return
-      if (match.group === undefined && !this.takesWill(publication)) return
+      if (match.group === undefined && !this.recordWill(publication)) return
     }
     this.#deliver(publication, match, match.retainAsPublished && publication.retain)
   }
@@ -285,9 +285,9 @@ export class Session implements LocalDelivery {
    * Records a will and returns false if it is a duplicate; returns true for any other message. Must be called in the
    * same journal batch that enqueues the message.
    */
-  takesWill({ id, qos }: Publication): boolean {
+  recordWill({ id, qos }: Publication): boolean {
     if (!isReserved(id) || qos === 0 || !this.isJournaled || this.#isEnded) return true
-    return this.history.takesWill(id)
+    return this.history.recordWill(id)
   }
 
   deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
@@ -322,7 +322,7 @@ export class Session implements LocalDelivery {
   /** Sends waiting messages, as far as flow control allows. */
   pump(): void {
     this.#send()
-    this.#services.slow.relieved(this)
+    this.#services.slow.onQueueShrunk(this)
     if (this.client !== undefined && this.#queue?.isLow === true) this.#services.reader.read(this)
   }
 
@@ -338,7 +338,7 @@ export class Session implements LocalDelivery {
       const message = queue.peek()
       if (message === undefined || !client.canSendAcknowledged()) return
       const { publication } = message
-      const mustBeCommitted = message.qos === 2 || client.takesKeptAlone
+      const mustBeCommitted = message.qos === 2 || client.requiresCommit
       if (mustBeCommitted && message.storeSequence > this.#services.journal.committed) {
         // If sent before the commit, the message could be delivered again as a new one after a crash.
         client.awaitStore()
@@ -372,7 +372,7 @@ export class Session implements LocalDelivery {
     const message = this.#queue?.inflight(packetId)
     if (message === undefined) return true
     if (message.qos !== qos || message.publication === undefined) return false
-    this.#history?.keepKnown(message)
+    this.#history?.saveDeliveredId(message)
     this.#complete(message)
     return true
   }
@@ -383,7 +383,7 @@ export class Session implements LocalDelivery {
     if (message === undefined) return false
     if (message.qos !== 2) return undefined
     if (message.publication !== undefined) {
-      this.#history?.keepKnown(message)
+      this.#history?.saveDeliveredId(message)
       this.#queue?.release(message)
       if (this.isJournaled) this.#services.journal.release(this.clientId, message.position)
     }
@@ -413,7 +413,7 @@ export class Session implements LocalDelivery {
     const queue = this.#queue
     if (queue === undefined || queue.isReading || !this.#isDormant) return
     if (queue.size > 0) queue.unload(0)
-    else if (this.work === undefined) {
+    else if (this.queueDeliveries === undefined) {
       this.#nextPosition = queue.nextPosition
       this.#queue = undefined
     }
@@ -519,7 +519,7 @@ export class Session implements LocalDelivery {
   /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
   #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
     const client = this.#client
-    if (client === undefined || message.qos !== 1 || client.takesKeptAlone || !this.isClient) return false
+    if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
     if (!queue.isClear || queue.inflightCount >= client.inflightMax) return false
     if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
     queue.addSent(message)

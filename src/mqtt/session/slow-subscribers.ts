@@ -123,7 +123,7 @@ export class SlowSubscribers implements BackPressure {
     const { events, room } = this.#components
     const isNodeFull = client === undefined && room.isFull
     const until = isNodeFull ? 'the node has free disk and memory' : 'the client catches up'
-    events?.tell({
+    events?.record({
       kind: 'dropping',
       clientId: subscriber.clientId,
       detail: `${queued} messages are queued; messages are dropped until ${until}`,
@@ -165,7 +165,7 @@ export class SlowSubscribers implements BackPressure {
   }
 
   /** Called when a session's queue has shrunk. Cheap while no session is full. */
-  relieved(subscriber: Subscriber): void {
+  onQueueShrunk(subscriber: Subscriber): void {
     if (this.#backlogs.size === 0) return
     const backlog = this.#backlogs.get(subscriber)
     if (backlog === undefined) return
@@ -191,7 +191,7 @@ export class SlowSubscribers implements BackPressure {
     this.#backlogs.delete(subscriber)
     if (dropped === 0) return
     const detail = `${dropped} messages were dropped before the client caught up or its session ended`
-    this.#components.events?.tell({ kind: 'dropped', clientId: subscriber.clientId, detail })
+    this.#components.events?.record({ kind: 'dropped', clientId: subscriber.clientId, detail })
   }
 
   #backlogOf(subscriber: Subscriber): Backlog {

@@ -27,7 +27,7 @@ interface WillOwner {
   readonly expiryIntervalSeconds: number
   /** The will currently stored for the session. */
   readonly will: Will | undefined
-  keepWill(will: undefined): void
+  saveWill(will: undefined): void
   readonly rights: Pick<SessionRights, 'mayWrite'>
 }
 
@@ -96,7 +96,7 @@ export class WillScheduler {
     this.cancel(clientId)
     const { owner, will, token } = pending
     this.#publishOf(owner, will)
-    if (owner.will?.publication === will.publication) owner.keepWill(undefined)
+    if (owner.will?.publication === will.publication) owner.saveWill(undefined)
     this.#keep(clientId, token, undefined)
   }
 

@@ -52,7 +52,7 @@ export function encodeRefusal(
 }
 
 /** Encodes the CONNACK for a fault in CONNECT. MQTT 3 gets one only for a size or memory limit [MQTT-3.1.4-1]. */
-export function encodeFaultAnswer(
+export function encodeFaultConnack(
   version: ProtocolVersion,
   { reasonCode }: PacketFault,
 ): Uint8Array | undefined {
@@ -77,7 +77,7 @@ export function encodeConnack(
 }
 
 /** Returns the size of an MQTT 5 SUBACK or UNSUBACK for this many filters. */
-export function filterAnswerBytes(filterCount: number): number {
+export function subackBytes(filterCount: number): number {
   return encodeSuback(5, 1, new Array<number>(filterCount).fill(0)).length
 }
 

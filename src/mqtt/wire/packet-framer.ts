@@ -12,11 +12,11 @@ import type { PacketFault } from './packet-types.ts'
  * `continue`: deliver the next packet. `pause`: this packet is handled; buffer the rest until `resume`. `retry`: buffer
  * this packet too and deliver it again on `resume`. `closed`: the connection is closed; discard everything.
  */
-export type SinkAnswer = 'continue' | 'pause' | 'retry' | 'closed'
+export type SinkAction = 'continue' | 'pause' | 'retry' | 'closed'
 
 export interface PacketSink {
   /** Receives a whole packet that starts at `start`. Its body, after the fixed header, is [`bodyStart`, `end`). */
-  onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAnswer
+  onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction
 }
 
 const badLength: PacketFault = { reasonCode: reason.malformedPacket, detail: 'remaining length is malformed' }

@@ -24,14 +24,14 @@ export class DrainPace {
   adjust(isBusy: boolean): void {
     this.window = isBusy
       ? Math.max(WINDOW_MIN, this.window >> 1)
-      : Math.min(limits.drainOffersUnderWayMax, this.window + WINDOW_STEP)
+      : Math.min(limits.drainOffersInFlightMax, this.window + WINDOW_STEP)
   }
 
   /** Returns the member to offer the next session to. `targets` must not be empty. */
   nextTarget(targets: readonly NodeId[], sessionsLeft: number): NodeId {
     if (this.#offeredInRound >= this.#runLength * targets.length) {
       const evenRun = Math.floor(sessionsLeft / (targets.length * RUNS_PER_TARGET))
-      this.#runLength = Math.max(1, Math.min(limits.drainOffersUnderWayMax, evenRun))
+      this.#runLength = Math.max(1, Math.min(limits.drainOffersInFlightMax, evenRun))
       this.#offeredInRound = 0
     }
     return targets[Math.floor(this.#offeredInRound++ / this.#runLength)] as NodeId

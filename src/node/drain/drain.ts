@@ -28,7 +28,7 @@ export interface DrainableClients {
   readonly connectionCount: number
   readonly sessionCount: number
   /** True if pending CONNECTs may still bring sessions here. */
-  readonly isExpecting: boolean
+  readonly expectsSessions: boolean
   /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
   held(): Iterator<HeldSession, unknown>
   holds(clientId: ClientId): boolean
@@ -224,7 +224,7 @@ export class Drain {
     const gone = member.promotedNodes()
     if (clients.sessionCount === 0 && gone.length > 0)
       return `the failover of ${gone.join(', ')} to complete on this node`
-    if (clients.sessionCount === 0 && clients.isExpecting) return 'sessions that may still arrive'
+    if (clients.sessionCount === 0 && clients.expectsSessions) return 'sessions that may still arrive'
     const { messagesForMembers } = backlog()
     if (clients.sessionCount === 0 && messagesForMembers === 0)
       return 'members to confirm that no messages are in flight to this node'
@@ -275,8 +275,8 @@ export class Drain {
   /** True if all sessions have been handed over and only offline nodes may still have messages for them. */
   get #awaitsOfflineNodes(): boolean {
     const { clients, member } = this.#ports
-    const haveMoved = this.#stayed === 0 && clients.sessionCount > 0 && !clients.isExpecting
-    return haveMoved && member.absent().length > 0
+    const haveMigrated = this.#stayed === 0 && clients.sessionCount > 0 && !clients.expectsSessions
+    return haveMigrated && member.absent().length > 0
   }
 
   #dismiss(ratePerSecond: number): void {
@@ -374,7 +374,8 @@ export class Drain {
 
   #checkDrained(): void {
     const { clients, backlog, member, logger } = this.#ports
-    const hasSessions = clients.sessionCount > 0 || clients.isExpecting || member.promotedNodes().length > 0
+    const hasSessions =
+      clients.sessionCount > 0 || clients.expectsSessions || member.promotedNodes().length > 0
     const isEmpty = !hasSessions && this.#offered.size === 0 && backlog().messagesForMembers === 0
     if (!isEmpty) this.#confirmation = undefined
     else if (this.#confirmation === undefined) this.#requestConfirmation()

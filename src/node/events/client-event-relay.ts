@@ -13,10 +13,10 @@ export class ClientEventRelay implements ClientEvents {
     this.#listeners = listeners
   }
 
-  tell(event: ClientEvent): void {
-    this.#history.tell(event)
+  record(event: ClientEvent): void {
+    this.#history.record(event)
     if (event.kind === 'session-ended' && event.why === 'anew') this.presence?.superseded(event.clientId)
     const isInProcess = 'remote' in event ? event.remote === IN_PROCESS_REMOTE : isInProcessId(event.clientId)
-    if (!isInProcess) this.#listeners?.tell(event)
+    if (!isInProcess) this.#listeners?.record(event)
   }
 }

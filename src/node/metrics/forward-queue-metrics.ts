@@ -73,13 +73,13 @@ export function forwardQueueMetrics(
       name: 'forward_debts_taken_total',
       type: 'counter',
       help: 'Pending forwards taken over from the outboxes of other nodes when their publisher’s session migrated here.',
-      read: () => stats.debtsTaken,
+      read: () => stats.pendingForwardsAdopted,
     },
     {
       name: 'forward_debts_left_total',
       type: 'counter',
       help: 'Sessions that migrated away with too many pending forwards to transfer; their clients’ next publications may overtake those.',
-      read: () => stats.debtsLeft,
+      read: () => stats.pendingForwardsSkipped,
     },
     {
       name: 'forward_stored_total',

@@ -1,5 +1,5 @@
 import { STORE_CALL_BOUNDS } from '../../core/latency-histogram.ts'
-import { SPREAD_CLASSES_MS } from '../../../gossip/interest-stats.ts'
+import { PROPAGATION_BUCKETS_MS } from '../../../gossip/interest-stats.ts'
 import { endCauses } from '../../core/logging/connection-end-log.ts'
 import { limits } from '../../core/limits.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
@@ -84,7 +84,7 @@ export function nodeMetrics(broker: BrokerNode): Metric[] {
     gauge(
       'mqtt_ended_sessions_messages',
       'Orphaned shared-subscription messages of ended sessions that have not reached another group member yet.',
-      () => sessions.estates.count,
+      () => sessions.orphans.count,
     ),
     counter('mqtt_wills_published', 'Will messages published.', () => stats.willsPublished),
     counter(
@@ -298,7 +298,7 @@ export function nodeMetrics(broker: BrokerNode): Metric[] {
       type: 'histogram',
       name: 'gossip_spread_seconds',
       help: 'Seconds from the first change of a batch of subscription changes until every member had applied it.',
-      bounds: SPREAD_CLASSES_MS.map(ms => ms / 1000),
+      bounds: PROPAGATION_BUCKETS_MS.map(ms => ms / 1000),
       read: () => ({ counts: interest.stats.spreadCounts, sum: interest.stats.spreadSumMs / 1000 }),
     },
     gauge(

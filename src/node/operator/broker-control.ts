@@ -82,7 +82,7 @@ export class BrokerControl implements NodeControl {
     this.#drain = new Drain({
       ...context,
       ownership: coordinator.ownership,
-      backlog: () => backlogOf(context.forwarder.peers.queues(), context.clients.estateCount),
+      backlog: () => backlogOf(context.forwarder.peers.queues(), context.clients.orphanedCount),
       confirmNoTraffic: heard =>
         context.interest.whenApplied('all', CONFIRM_TIMEOUT_MS, isApplied => {
           if (isApplied) context.forwarder.whenFlushed(() => heard(true))
@@ -270,9 +270,9 @@ export class BrokerControl implements NodeControl {
   }
 }
 
-/** `estateCount`: orphaned shared-subscription messages, which usually go to group members on other nodes. */
-function backlogOf(queues: readonly ForwardQueueStatus[], estateCount: number): ForwardBacklog {
-  let messagesForMembers = estateCount
+/** `orphanedCount`: orphaned shared-subscription messages, which usually go to group members on other nodes. */
+function backlogOf(queues: readonly ForwardQueueStatus[], orphanedCount: number): ForwardBacklog {
+  let messagesForMembers = orphanedCount
   let messagesForGone = 0
   for (const { presence, waiting, outboxMessages } of queues) {
     if (presence === 'member') messagesForMembers += Math.max(waiting, outboxMessages)

@@ -22,7 +22,7 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
     this.#clock = clock
   }
 
-  tell(event: ClientEvent): void {
+  record(event: ClientEvent): void {
     if ('filter' in event) return // subscriptions are not part of the history
     // The disconnect event already covers this.
     if (event.kind === 'session-ended' && event.why === 'connection') return
@@ -38,10 +38,10 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
       if (young !== story) this.#young.set(clientId, story)
       if (young === undefined) this.#count += story.length
       story.push(entry)
-      if (story.length > limits.storyEventsPerClientMax) story.shift()
+      if (story.length > limits.clientHistoryEventsPerClientMax) story.shift()
       else this.#count++
     }
-    if (this.#count < limits.storyEventsMax / 2) return
+    if (this.#count < limits.clientHistoryEventsMax / 2) return
     this.#old = this.#young
     this.#young = new Map()
     this.#count = 0

@@ -105,7 +105,7 @@ function mergeWorkers(
     const [first] = workers as [MemberStatus]
     const main = workers.find(worker => worker.nodeId === nodeId) ?? first
     if (workers.length === 1) return { ...main, nodeId }
-    const ailing = workers.filter(({ health }) => health !== null)
+    const unhealthy = workers.filter(({ health }) => health !== null)
     const loads = workers.flatMap(({ load }) => load ?? [])
     const copies = workers.flatMap(({ copy }) => copy ?? [])
     const copy = copies.find(({ behindSinceMs }) => behindSinceMs !== null) ?? copies[0]
@@ -128,7 +128,9 @@ function mergeWorkers(
             },
       suspended: workers.some(({ suspended }) => suspended),
       health:
-        ailing.length === 0 ? null : ailing.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
+        unhealthy.length === 0
+          ? null
+          : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
       accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),
       ...(copy === undefined ? {} : { copy: hosts.length > 1 ? { ...copy, hosts } : copy }),
     }

@@ -21,7 +21,7 @@ export async function readSessionContents(
   )
   // `session.queue` would allocate a queue for a session that has none.
   if (session.queuedCount + session.inflightCount === 0) return { subscriptions, inflight: [], queued: [] }
-  const { queue, work, clientId } = session
+  const { queue, queueDeliveries: work, clientId } = session
   const max = limits.shownMessagesMax
   const inflight = [
     ...first(queue.inflightMessages(), max).map(([id, { qos, publication }]) =>

@@ -93,7 +93,7 @@ export class ReplicaCleanup {
   /** True if no record names the replica. Removes it from a retired node's record. Rejects with COORDINATION_UNAVAILABLE. */
   async #isUnreferenced({ nodeId, name, disk }: HostedReplica): Promise<boolean> {
     const { store, keys, random } = this.#context
-    const { entry } = await store.get(keys.copiesOf(nodeId))
+    const { entry } = await store.get(keys.replicaRecord(nodeId))
     if (entry === undefined) return true
     const record = decodeReplicaRecord(entry)
     if (record === undefined) return false

@@ -52,7 +52,7 @@ export async function joiningName(
   // Two lease TTLs are longer than it takes for a failover to begin.
   const failoverMs = 2 * coordination.leaseTtlMs
   if (mayLackWrites)
-    await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, patienceMs: failoverMs })
+    await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, waitMaxMs: failoverMs })
   const name = await settle(failoverMs, () => {
     logger.info(
       'waiting to join: another process of this node may still be running, or its failover is in progress',
@@ -90,7 +90,7 @@ export async function isFailedOver(
   cluster: string,
   { name, ownDirId }: { readonly name: NodeId; readonly ownDirId: string },
 ): Promise<boolean> {
-  const { entry } = await store.get(new CoordinationKeys(cluster).copiesOf(name))
+  const { entry } = await store.get(new CoordinationKeys(cluster).replicaRecord(name))
   const { standIn, disks = [] } = (entry && decodeReplicaRecord(entry)) ?? {}
   return standIn !== undefined && !disks.includes(ownDirId.split('.')[0] ?? '')
 }

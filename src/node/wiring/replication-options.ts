@@ -13,7 +13,7 @@ export async function replicationOptions(
     lagMs: sessions.copiesLagMs,
     isRequired: sessions.copiesMin > 1,
     machineRun: await machineRun(storage.sync),
-    changesBytesMax: limits.copyChangesBytesMax,
-    backlogBytesMax: limits.copyBacklogBytesMax,
+    changesBytesMax: limits.replicaChangesBytesMax,
+    backlogBytesMax: limits.replicaBacklogBytesMax,
   }
 }

@@ -4,24 +4,24 @@ import type { Store } from '../../core/ports/storage/store.ts'
 
 /** Wraps `ReplicaStores` so that a replica store is not opened while it is being deleted. */
 export class GuardedReplicaStores implements ReplicaStores {
-  readonly #places: ReplicaStores
+  readonly #stores: ReplicaStores
   readonly #emptied = new Map<NodeId, Promise<void>>()
 
   constructor(places: ReplicaStores) {
-    this.#places = places
+    this.#stores = places
   }
 
   list(): Promise<readonly NodeId[]> {
-    return this.#places.list()
+    return this.#stores.list()
   }
 
   async open(nodeId: NodeId): Promise<Store> {
     await this.#emptied.get(nodeId)
-    return this.#places.open(nodeId)
+    return this.#stores.open(nodeId)
   }
 
   delete(nodeId: NodeId): Promise<void> {
-    return this.#places.delete(nodeId)
+    return this.#stores.delete(nodeId)
   }
 
   /** Closes the store, then deletes it if `mayDelete` allows; `open` waits meanwhile. Returns true if deleted. */
@@ -42,7 +42,7 @@ export class GuardedReplicaStores implements ReplicaStores {
   async #empty(nodeId: NodeId, store: Store, mayDelete: () => Promise<boolean>): Promise<boolean> {
     await store.close()
     const shouldDelete = await mayDelete()
-    if (shouldDelete) await this.#places.delete(nodeId)
+    if (shouldDelete) await this.#stores.delete(nodeId)
     return shouldDelete
   }
 }

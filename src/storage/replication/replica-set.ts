@@ -55,7 +55,7 @@ export class ReplicaSet implements ReplicationTarget {
   #due: number
   #mark: number
   #markedAtMs = 0
-  #follower: NodeId | undefined
+  #hostId: NodeId | undefined
   /** A replica that commits already wait for. It enters the ledger once it has confirmed the batches up to `from`. */
   #joining: { readonly copy: NamedReplica; readonly from: number } | undefined
   #lagCheck: Timer | undefined
@@ -92,13 +92,13 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   get rowsCompared(): number {
-    return this.#feeds.get(this.#follower ?? '')?.rowsCompared ?? 0
+    return this.#feeds.get(this.#hostId ?? '')?.rowsCompared ?? 0
   }
 
   /** Sets the replica host. */
   follow(nodeId: NodeId | undefined): void {
-    if (nodeId === this.#follower) return
-    this.#follower = nodeId
+    if (nodeId === this.#hostId) return
+    this.#hostId = nodeId
     if (nodeId !== undefined) this.#feedTo(nodeId)
     this.#dropFeeds()
   }
@@ -186,7 +186,7 @@ export class ReplicaSet implements ReplicationTarget {
     const { ledger, store } = this.#context
     this.#confirmed.set(name, number)
     const isNamed = ledger.possible.some(copy => copy.name === name)
-    if (!isNamed && nodeId === this.#follower && number >= this.#due) {
+    if (!isNamed && nodeId === this.#hostId && number >= this.#due) {
       if (this.#joining?.copy.name !== name) this.#joining = { copy: { nodeId, name }, from: store.committed }
       if (number >= this.#joining.from) this.#join(this.#joining.copy)
     }
@@ -209,7 +209,7 @@ export class ReplicaSet implements ReplicationTarget {
   #dropFeeds(): void {
     const { possible } = this.#context.ledger
     for (const [nodeId, feed] of this.#feeds) {
-      if (nodeId === this.#follower || possible.some(copy => copy.nodeId === nodeId)) continue
+      if (nodeId === this.#hostId || possible.some(copy => copy.nodeId === nodeId)) continue
       feed.linkDown()
       this.#feeds.delete(nodeId)
       this.#downSinceMs.delete(nodeId)
@@ -221,7 +221,7 @@ export class ReplicaSet implements ReplicationTarget {
     if (this.#lagCheck !== undefined || this.confirmed === Infinity) return
     const { clock, store } = this.#context
     const number = this.#lastGroup
-    this.#lagCheck = clock.schedule(this.#patienceMs(), () => {
+    this.#lagCheck = clock.schedule(this.#lagTimeoutMs(), () => {
       this.#lagCheck = undefined
       if (this.#joining !== undefined && this.#confirmedBy(this.#joining.copy.name) < number)
         this.#joining = undefined
@@ -232,7 +232,7 @@ export class ReplicaSet implements ReplicationTarget {
     })
   }
 
-  #patienceMs(): number {
+  #lagTimeoutMs(): number {
     const { lagMs, isRequired = false } = this.#options
     if (isRequired || this.#isRemoving) return lagMs
     const nowMs = this.#context.clock.now()
@@ -248,7 +248,7 @@ export class ReplicaSet implements ReplicationTarget {
     if (confirmed >= this.#overdue)
       this.#context.logger.warn(
         'replica is lagging; acknowledgements are blocked until it catches up, as required by sessions.copiesMin',
-        { event: 'replica.blocking', at: this.#follower },
+        { event: 'replica.blocking', at: this.#hostId },
       )
     this.#overdue = number
   }

@@ -59,7 +59,7 @@ export class Replica {
   readonly #uncommitted: { readonly sequence: number; readonly state: ReplicaState }[] = []
   /** Operations of a group whose last frame has not arrived yet. */
   #parts: StoreOperation[] = []
-  #comparison: ReplicaResync | undefined
+  #resync: ReplicaResync | undefined
   #isResuming = false
   #link: OwnerLink | undefined
 
@@ -103,8 +103,8 @@ export class Replica {
   unlinked(): void {
     this.#link = undefined
     this.#parts = []
-    this.#comparison?.close()
-    this.#comparison = undefined
+    this.#resync?.close()
+    this.#resync = undefined
   }
 
   /** Makes the next resync compare all rows, and refuses groups until then. The replica keeps its name. */
@@ -115,7 +115,7 @@ export class Replica {
 
   /** Handles a frame from owner incarnation `life`. Returns false if the frame is unexpected in the current state. */
   take(life: Incarnation, frame: ReplicationFrame): boolean {
-    const comparison = this.#comparison
+    const comparison = this.#resync
     switch (frame.type) {
       case 'ask':
         this.#answer().catch(() => undefined) // a failed store is no longer a replica
@@ -144,7 +144,7 @@ export class Replica {
         return true
       case 'level': {
         if (comparison === undefined) return false
-        this.#comparison = undefined
+        this.#resync = undefined
         const name = this.#state.name === '' ? newName(this.#options) : this.#state.name
         // Later groups may have overtaken this frame.
         const number = Math.max(frame.number, comparison.lastGroup)
@@ -161,15 +161,15 @@ export class Replica {
 
   #beginResync(isResuming: boolean): void {
     this.#parts = []
-    this.#comparison?.close()
-    this.#comparison = new ReplicaResync(this.store)
+    this.#resync?.close()
+    this.#resync = new ReplicaResync(this.store)
     this.#isResuming = isResuming
   }
 
   #takeGroup(number: number, operations: readonly StoreOperation[]): void {
-    if (this.#comparison !== undefined) {
-      this.#comparison.note(number, operations)
-      this.#spillIfLarge(this.#comparison)
+    if (this.#resync !== undefined) {
+      this.#resync.note(number, operations)
+      this.#spillIfLarge(this.#resync)
     } else if (number > this.#state.number) {
       this.#write({ ...this.#state, number }, operations)
       this.#recent.add(number, operations)
@@ -189,11 +189,11 @@ export class Replica {
     const link = this.#link
     try {
       const needed = await comparison.match(rows, isLast)
-      if (this.#comparison !== comparison) return
+      if (this.#resync !== comparison) return
       this.#spillIfLarge(comparison)
       link?.reply(encodeNeed(needed))
     } catch (error) {
-      if (this.#comparison === comparison) link?.fail(errorMessage(error))
+      if (this.#resync === comparison) link?.fail(errorMessage(error))
     }
   }
 

@@ -76,7 +76,7 @@ describe('HTTP sink', () => {
     const sink = await connect()
     server.answer = () => undefined
     const sending = sink.send([message('1')])
-    await server.asked(2)
+    await server.untilRequests(2)
     sink.close()
     await assert.rejects(sending)
     assert.equal(server.requests.length, 2)

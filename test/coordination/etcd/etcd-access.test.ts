@@ -22,7 +22,7 @@ import { RecordingLogger } from '../support/recording-logger.ts'
 const TOKEN_TTL_S = 1
 
 /** Matches an error with `code` and a one-line message that matches all `patterns`. */
-function tells(code: ErrorCode, ...patterns: RegExp[]): (error: unknown) => boolean {
+function isErrorWith(code: ErrorCode, ...patterns: RegExp[]): (error: unknown) => boolean {
   return error => {
     assert.ok(error instanceof GrapevineError, String(error))
     assert.equal(error.code, code)
@@ -94,32 +94,35 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
   it('is refused without a client certificate, naming the configuration keys to set', () =>
     assert.rejects(
       connect([etcd.url], { caFile: own.caFile }),
-      tells('ETCD_REFUSED', /coordination\.etcd\.certFile and keyFile/, /127\.0\.0\.1/),
+      isErrorWith('ETCD_REFUSED', /coordination\.etcd\.certFile and keyFile/, /127\.0\.0\.1/),
     ))
 
   it('is refused with a client certificate from another CA', async () => {
     const other = new CertificateAuthority()
     const files = { ...other.sign('node', 'IP:127.0.0.1'), caFile: own.caFile }
-    await assert.rejects(connect([etcd.url], files), tells('ETCD_REFUSED', /coordination\.etcd\.certFile/))
+    await assert.rejects(
+      connect([etcd.url], files),
+      isErrorWith('ETCD_REFUSED', /coordination\.etcd\.certFile/),
+    )
     other.remove()
   })
 
   it('is refused when the server certificate is signed by an untrusted CA', () => {
     const { certFile, keyFile } = own
     const connecting = connect([etcd.url], { certFile, keyFile })
-    return assert.rejects(connecting, tells('ETCD_REFUSED', /coordination\.etcd\.caFile/))
+    return assert.rejects(connecting, isErrorWith('ETCD_REFUSED', /coordination\.etcd\.caFile/))
   })
 
   it('is refused when the server certificate is for another host', () =>
     assert.rejects(
       connect([etcd.url.replace('127.0.0.1', 'localhost')], own),
-      tells('ETCD_REFUSED', /does not match the host name/, /coordination\.etcd\.endpoints/),
+      isErrorWith('ETCD_REFUSED', /does not match the host name/, /coordination\.etcd\.endpoints/),
     ))
 
   it('fails over plain HTTP with a message that suggests https', () =>
     assert.rejects(
       connect([etcd.url.replace('https', 'http')], {}, 500),
-      tells('ETCD_UNREACHABLE', /use https:\/\//),
+      isErrorWith('ETCD_UNREACHABLE', /use https:\/\//),
     ))
 
   describe('with passwords', () => {
@@ -132,7 +135,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
     it('is refused by an etcd without authentication', () =>
       assert.rejects(
         connect([etcd.url], login('grapevine', 'secret')),
-        tells('ETCD_REFUSED', /remove coordination\.etcd\.username/),
+        isErrorWith('ETCD_REFUSED', /remove coordination\.etcd\.username/),
       ))
 
     describe('when etcd requires authentication', () => {
@@ -166,18 +169,18 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
       })
 
       it('is refused without a password', () =>
-        assert.rejects(connect([etcd.url], own), tells('ETCD_REFUSED', /passwordFile/, /readwrite/)))
+        assert.rejects(connect([etcd.url], own), isErrorWith('ETCD_REFUSED', /passwordFile/, /readwrite/)))
 
       it('is refused with a wrong password', () =>
         assert.rejects(
           connect([etcd.url], login('grapevine', 'wrong')),
-          tells('ETCD_REFUSED', /correct coordination\.etcd\.username or the content of passwordFile/),
+          isErrorWith('ETCD_REFUSED', /correct coordination\.etcd\.username or the content of passwordFile/),
         ))
 
       it('is refused for a user without permission on the cluster prefix', () =>
         assert.rejects(
           connect([etcd.url], login('stranger', 'secret')),
-          tells('ETCD_REFUSED', /readwrite with --prefix on \/grapevine\/<cluster>\//),
+          isErrorWith('ETCD_REFUSED', /readwrite with --prefix on \/grapevine\/<cluster>\//),
         ))
 
       it('reads, writes and watches under the cluster prefix, also after the token has expired', async () => {
@@ -252,7 +255,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
   describe('credential files', () => {
     const endpoints = ['https://127.0.0.1:12345']
     const refuses = (files: EtcdAccessFiles, ...patterns: RegExp[]): Promise<void> =>
-      assert.rejects(readEtcdAccess(files, endpoints), tells('ETCD_FILES_UNUSABLE', ...patterns))
+      assert.rejects(readEtcdAccess(files, endpoints), isErrorWith('ETCD_FILES_UNUSABLE', ...patterns))
 
     it('are reported with their configuration key when missing', async () => {
       for (const key of ['caFile', 'certFile', 'keyFile'] as const) {
@@ -316,12 +319,15 @@ describe('an endpoint that is not etcd', () => {
   after(() => server.close())
 
   it('is distinguished from an etcd that is down', () =>
-    assert.rejects(connect([url], {}, 500), tells('ETCD_REFUSED', /not etcd’s client port/, /endpoints/)))
+    assert.rejects(
+      connect([url], {}, 500),
+      isErrorWith('ETCD_REFUSED', /not etcd’s client port/, /endpoints/),
+    ))
 
   it('is reported as not speaking TLS when addressed with https', () =>
     assert.rejects(
       connect([url.replace('http', 'https')], {}, 500),
-      tells('ETCD_REFUSED', /does not speak TLS; use http:/),
+      isErrorWith('ETCD_REFUSED', /does not speak TLS; use http:/),
     ))
 
   it('is reported when its host name cannot be resolved', async () => {
@@ -331,7 +337,7 @@ describe('an endpoint that is not etcd', () => {
     try {
       await assert.rejects(
         connect([url.replace('127.0.0.1', 'localhost')], {}, 3000),
-        tells('ETCD_UNREACHABLE', /host name cannot be resolved/),
+        isErrorWith('ETCD_UNREACHABLE', /host name cannot be resolved/),
       )
     } finally {
       for (const each of mocks) each.mock.restore()

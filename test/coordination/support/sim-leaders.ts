@@ -51,7 +51,7 @@ export class SimLeader {
     const context = { store: this.store, clock, timeline, keys, random, logger: this.logger }
     this.duties = new LeaderDuties({
       ...context,
-      signs: {
+      liveness: {
         isLive: (life, incarnation) => this.#live.has(keys.member(life, incarnation)),
         liveIncarnation: life => {
           const lives = [...this.#live.values()].filter(other => other.nodeId === life)

@@ -16,11 +16,11 @@ describe('DedupWatermarks', () => {
 
   it('drops the least recently raised watermark at its limit, not that of a long-running member', () => {
     const longRunning = { incarnation: 1, number: 9 }
-    const stored = new DedupWatermarks([...watermarks(2, limits.floorsMax - 1), longRunning]).list()
+    const stored = new DedupWatermarks([...watermarks(2, limits.watermarksMax - 1), longRunning]).list()
     const floors = new DedupWatermarks(stored)
     floors.raise([longRunning, ...watermarks(5000, 1)])
     assert.ok(floors.covers(longRunning))
-    assert.equal(floors.upTo(limits.floorsMax), 0)
-    assert.equal(floors.list().length, limits.floorsMax)
+    assert.equal(floors.upTo(limits.watermarksMax), 0)
+    assert.equal(floors.list().length, limits.watermarksMax)
   })
 })

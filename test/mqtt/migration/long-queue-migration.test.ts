@@ -34,7 +34,7 @@ describe('A migrating session with a long queue', function () {
   }
 
   /** Connects `x` to the node and returns as soon as CONNACK arrives. */
-  async function letIn(node: MigrationNode): Promise<MemoryClient> {
+  async function connectAndResume(node: MigrationNode): Promise<MemoryClient> {
     const client = cluster.acknowledging(node.dial('x'))
     for (let ms = 0; ms < 5000 && client.of('connack').length === 0; ms++) await cluster.advance(1)
     assert.equal(client.of('connack')[0]?.sessionPresent, true)
@@ -49,7 +49,7 @@ describe('A migrating session with a long queue', function () {
 
   it('is served before most of its queue has arrived, and receives it in order before newer messages', async () => {
     await queued()
-    const client = await letIn(b)
+    const client = await connectAndResume(b)
     assert.ok(waitingAt(a) >= COUNT - limits.snapshotMessagesMax)
     assert.ok(waitingAt(b) <= limits.snapshotMessagesMax)
     b.publish('t/1', `${COUNT}`, 2) // published on the new owner
@@ -82,7 +82,7 @@ describe('A migrating session with a long queue', function () {
     const bytes = limits.snapshotBytesMax / 4
     for (const text of range(0, 20)) b.publish('t/1', `${text} `.padEnd(bytes, '.'))
     await cluster.advance(100)
-    const again = await letIn(b)
+    const again = await connectAndResume(b)
     assert.equal(waitingAt(a), 20) // the old owner has not deleted anything yet
     assert.ok(textsOf(again).length <= 4)
     await cluster.advance(3000)
@@ -94,7 +94,7 @@ describe('A migrating session with a long queue', function () {
 
   it('receives all queued messages even if its client unsubscribes during the transfer', async () => {
     await queued(1)
-    const client = await letIn(b)
+    const client = await connectAndResume(b)
     client.send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: ['t/#'] })
     await cluster.advance(3000)
     assert.deepEqual(textsOf(client), range(0, COUNT))
@@ -103,7 +103,7 @@ describe('A migrating session with a long queue', function () {
 
   it('has its queue distinguished from messages that reach the old owner after a restart', async () => {
     await queued()
-    await letIn(b)
+    await connectAndResume(b)
     await cluster.kill(a)
     a = await cluster.restart(a)
     await cluster.advance(100)
@@ -121,9 +121,9 @@ describe('A migrating session with a long queue', function () {
       for (let afterMs = 0; afterMs < 30; afterMs += 4) {
         await start()
         await queued()
-        const there = await letIn(b)
+        const there = await connectAndResume(b)
         await cluster.advance(afterMs)
-        const next = await letIn(way === 'onward' ? c : a)
+        const next = await connectAndResume(way === 'onward' ? c : a)
         c.publish('t/1', `${COUNT}`, 2)
         await cluster.advance(8000)
         const texts = [there, next].flatMap(textsOf)
@@ -139,14 +139,14 @@ describe('A migrating session with a long queue', function () {
       for (let afterMs = 0; afterMs < 20; afterMs += 3) {
         await start()
         await queued()
-        const first = await letIn(b)
+        const first = await connectAndResume(b)
         await cluster.advance(afterMs)
         if (who !== 'new owner') await cluster.kill(a)
         if (who !== 'old owner') await cluster.kill(b)
         await cluster.advance(50)
         if (who !== 'new owner') a = await cluster.restart(a)
         if (who !== 'old owner') b = await cluster.restart(b)
-        const client = who === 'old owner' ? first : await letIn(b)
+        const client = who === 'old owner' ? first : await connectAndResume(b)
         await cluster.advance(100)
         // c routes to both nodes, so these messages arrive directly and through the old owner.
         const late = range(COUNT, COUNT + 20)

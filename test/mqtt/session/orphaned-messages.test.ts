@@ -62,8 +62,8 @@ describe('Orphaned shared-subscription messages of an ended session', function (
     const found: string[] = []
     const store = new SimStore({ clock: cluster.clock, disk: new Map(node.disk) })
     const journal = new StoreSessionJournal(new JournalWriter(store))
-    for await (const { session, estate } of journal.load())
-      found.push(`${session.clientId}${estate === undefined ? '' : ' (estate)'}`)
+    for await (const { session, orphanSet } of journal.load())
+      found.push(`${session.clientId}${orphanSet === undefined ? '' : ' (orphans)'}`)
     return found
   }
 
@@ -95,9 +95,9 @@ describe('Orphaned shared-subscription messages of an ended session', function (
       await cluster.advance(5000)
       assert.deepEqual(textsOf(y), range(10))
       assert.equal(redispatched(a), 10)
-      assert.equal(a.broker.sessions.estates.count, 0)
+      assert.equal(a.broker.sessions.orphans.count, 0)
       assert.deepEqual(
-        (await storedIn(a)).filter(name => name.endsWith('(estate)')),
+        (await storedIn(a)).filter(name => name.endsWith('(orphans)')),
         [],
       )
     })
@@ -255,7 +255,7 @@ describe('Orphaned shared-subscription messages of an ended session', function (
     a.gate.hold('b')
     a.dial('x', { clean: true })
     await cluster.advance(50)
-    assert.deepEqual((await storedIn(a)).sort(), ['x', 'x (estate)'])
+    assert.deepEqual((await storedIn(a)).sort(), ['x', 'x (orphans)'])
     await cluster.kill(a)
     const y = cluster.acknowledging(await member(b, 'y', 1, {}))
     a = await cluster.restart(a)
@@ -276,7 +276,7 @@ describe('Orphaned shared-subscription messages of an ended session', function (
       a.dial('x', { clean: true })
       await cluster.advance(50)
     }
-    assert.deepEqual((await storedIn(a)).sort(), ['x', ...Array<string>(3).fill('x (estate)')])
+    assert.deepEqual((await storedIn(a)).sort(), ['x', ...Array<string>(3).fill('x (orphans)')])
     a.gate.release('b')
     await cluster.advance(500)
     assert.deepEqual(textsOf(y), range(30))
@@ -300,14 +300,14 @@ describe('Orphaned shared-subscription messages of an ended session', function (
 
   it('are redispatched in bounded pages, each after the previous one is accepted', async () => {
     await member(a, 'x')
-    const count = 3 * limits.estatePageMessagesMax
+    const count = 3 * limits.orphanedPageMessagesMax
     await publish(a, range(count))
     const y = await member(b, 'y', 1, {})
     knows(a, { b: 1 })
     b.gate.hold('a')
     a.dial('x', { clean: true })
     await cluster.advance(500)
-    assert.equal(redispatched(a), limits.estatePageMessagesMax)
+    assert.equal(redispatched(a), limits.orphanedPageMessagesMax)
     b.gate.release('a')
     cluster.acknowledging(y)
     for (const { messageId = 0 } of y.of('publish')) y.send({ cmd: 'puback', messageId, reasonCode: 0 })

@@ -6,7 +6,7 @@ import { MigrationCluster, textsOf, type MigrationNode } from '../../support/mig
 import { MqttHarness } from '../support/mqtt-harness.ts'
 
 /** Asserts that the running totals equal a scan of the session queues. Returns the number of messages. */
-function agreed({ sessions, stats }: MqttBroker): number {
+function checkedTotal({ sessions, stats }: MqttBroker): number {
   const all = [...sessions.sessions.values()]
   assert.deepEqual(stats.queued, {
     messages: all.reduce((sum, { queuedCount }) => sum + queuedCount, 0),
@@ -47,37 +47,37 @@ describe("the totals of a node's session queues", () => {
     await harness.subscribe(slow, 'a', 1)
     await publish(1, 8)
     await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
-    assert.equal(agreed(harness.broker), 6) // the limit plus one, queued before the publisher was held
+    assert.equal(checkedTotal(harness.broker), 6) // the limit plus one, queued before the publisher was held
     assert.equal(harness.broker.stats.droppedQueueFull, 2)
     for (const { messageId } of slow.of('publish')) slow.send({ cmd: 'puback', messageId: messageId ?? 0 })
     await harness.settle()
-    assert.equal(agreed(harness.broker), 4)
+    assert.equal(checkedTotal(harness.broker), 4)
     slow.vanish()
     await harness.settle()
-    assert.equal(agreed(harness.broker), 4)
+    assert.equal(checkedTotal(harness.broker), 4)
     await harness.connect('slow', { clean: true })
-    assert.equal(agreed(harness.broker), 0)
+    assert.equal(checkedTotal(harness.broker), 0)
   })
 
   it('count a QoS 2 message until PUBCOMP, its bytes until PUBREC', async () => {
     const client = await harness.connect('s', kept)
     await harness.subscribe(client, 'a', 2)
     await publish(2, 1)
-    assert.equal(agreed(harness.broker), 1)
+    assert.equal(checkedTotal(harness.broker), 1)
     const messageId = client.of('publish')[0]?.messageId ?? assert.fail()
     client.send({ cmd: 'pubrec', messageId })
     await harness.settle()
-    assert.deepEqual([agreed(harness.broker), harness.broker.stats.queued.bytes], [1, 0])
+    assert.deepEqual([checkedTotal(harness.broker), harness.broker.stats.queued.bytes], [1, 0])
     client.send({ cmd: 'pubcomp', messageId })
     await harness.settle()
-    assert.equal(agreed(harness.broker), 0)
+    assert.equal(checkedTotal(harness.broker), 0)
   })
 
   it('follow a migrating session and its tail', async function () {
     this.timeout(30_000)
     const cluster = new MigrationCluster()
     const [a, b] = (await cluster.start(['a', 'b'])) as [MigrationNode, MigrationNode]
-    const totals = (): number[] => [a, b].map(({ broker }) => agreed(broker))
+    const totals = (): number[] => [a, b].map(({ broker }) => checkedTotal(broker))
     const client = a.dial('x')
     await cluster.advance(20)
     const subscription = { topic: 't/#', qos: 1, nl: false, rap: true, rh: 0 } as const

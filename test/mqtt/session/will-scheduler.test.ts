@@ -24,7 +24,7 @@ function will(delaySeconds: number, retain = false): Will {
 }
 
 /** Records the scheduler's effects, in order. */
-class Surroundings {
+class RecordedEffects {
   readonly clock = new VirtualClock()
   readonly published: Publication[] = []
   readonly retained: string[] = []
@@ -76,19 +76,19 @@ describe('WillScheduler', () => {
     token,
     expiryIntervalSeconds: 100,
     will: undefined,
-    keepWill() {},
+    saveWill() {},
     rights: { mayWrite: () => true },
   }
 
   it('publishes a will under its id, then clears the will record', () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     around.scheduler.connectionLost(owner, will(0))
     assert.deepEqual(around.published[0]?.id, id)
     assert.deepEqual(around.kept, ['none'])
   })
 
   it('records when a delayed will is due, and clears the record after publishing it', async () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     const startedAtMs = around.clock.wallNow()
     around.scheduler.connectionLost(owner, will(20))
     assert.deepEqual(around.kept, [`due ${startedAtMs + 20_000}`])
@@ -101,20 +101,20 @@ describe('WillScheduler', () => {
   })
 
   it('makes a will due at session expiry if that precedes its delay [MQTT-3.1.3-9]', () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     around.scheduler.connectionLost(owner, will(20_000))
     assert.deepEqual(around.kept, [`due ${around.clock.wallNow() + 100_000}`])
   })
 
   it('clears the will record after a clean disconnect', () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     around.scheduler.discard(owner)
     assert.deepEqual(around.kept, ['none'])
     assert.equal(around.published.length, 0)
   })
 
   it('leaves the will record alone when a later connection has replaced it', () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     around.scheduler.connectionLost(owner, will(0), true)
     assert.equal(around.published.length, 1)
     around.scheduler.connectionLost(owner, will(10), true)
@@ -122,7 +122,7 @@ describe('WillScheduler', () => {
   })
 
   it('does not publish a cancelled will', async () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     around.scheduler.connectionLost(owner, will(20))
     around.scheduler.cancel('x')
     await around.clock.advance(60_000)
@@ -130,7 +130,7 @@ describe('WillScheduler', () => {
   })
 
   it('publishes and retains a will for the leader, and resolves once it is accepted and on disk', async () => {
-    const around = new Surroundings()
+    const around = new RecordedEffects()
     let isDone = false
     around.journal.appended = 3
     const done = around.scheduler.publishFor(willRecord(will(20, true))).then(() => (isDone = true))

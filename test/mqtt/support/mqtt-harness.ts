@@ -204,7 +204,7 @@ export class MqttHarness {
         },
         room: this.room,
         shedding: { admitsConnect: client => this.shedding?.admitsConnect(client) ?? true },
-        events: { tell: event => void this.events.push(event) },
+        events: { record: event => void this.events.push(event) },
         journal: this.journal,
         retainedJournal: new StoreRetainedJournal(writer),
         retainedPayloads: payloadsHere,

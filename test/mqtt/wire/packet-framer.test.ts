@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { PacketFramer, type PacketSink, type SinkAnswer } from '../../../src/mqtt/wire/packet-framer.ts'
+import { PacketFramer, type PacketSink, type SinkAction } from '../../../src/mqtt/wire/packet-framer.ts'
 
 /** Encodes one packet with the given type byte and body length, its body counting up. */
 function packet(first: number, bodyBytes: number): Buffer {
@@ -18,9 +18,9 @@ function packet(first: number, bodyBytes: number): Buffer {
 
 class Collector implements PacketSink {
   readonly packets: string[] = []
-  answers: SinkAnswer[] = []
+  answers: SinkAction[] = []
 
-  onPacket(bytes: Uint8Array, start: number, _bodyStart: number, end: number): SinkAnswer {
+  onPacket(bytes: Uint8Array, start: number, _bodyStart: number, end: number): SinkAction {
     const answer = this.answers.shift() ?? 'continue'
     if (answer !== 'retry') this.packets.push(Buffer.from(bytes.subarray(start, end)).toString('hex'))
     return answer
@@ -46,7 +46,7 @@ describe('PacketFramer', () => {
   })
 
   it('emits the same packets however the bytes are chunked', () => {
-    const answers = fc.constantFrom<SinkAnswer>('continue', 'pause', 'retry')
+    const answers = fc.constantFrom<SinkAction>('continue', 'pause', 'retry')
     fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 0, max: 255 }), fc.integer({ min: 0, max: 300 })), {

@@ -28,7 +28,7 @@ class DrainHarness {
   refusesConnects = false
   leads = true
   messagesForMembers = 0
-  isExpecting = false
+  expectsSessions = false
   /** Whether the other members confirm that they no longer route to this node. */
   isUnneeded = true
   askedOthers = 0
@@ -53,8 +53,8 @@ class DrainHarness {
         get sessionCount() {
           return sessions.size
         },
-        get isExpecting() {
-          return harness.isExpecting
+        get expectsSessions() {
+          return harness.expectsSessions
         },
         held: () => sessions.values(),
         holds: clientId => sessions.has(clientId),
@@ -216,7 +216,7 @@ describe('Drain', () => {
     node.start()
     await node.clock.advance(10_000)
     assert.equal(node.state, 'drained')
-    assert.equal(node.offersUnderWayMax, limits.drainOffersUnderWayMax)
+    assert.equal(node.offersUnderWayMax, limits.drainOffersInFlightMax)
   })
 
   it('offers long runs of sessions to one member, and still spreads them evenly', async () => {
@@ -225,7 +225,7 @@ describe('Drain', () => {
     node.start()
     await node.clock.advance(10_000)
     const targets = node.offers.map(({ nodeId }) => nodeId)
-    assert.deepEqual(new Set(targets.slice(0, limits.drainOffersUnderWayMax)), new Set(['node-1']))
+    assert.deepEqual(new Set(targets.slice(0, limits.drainOffersInFlightMax)), new Set(['node-1']))
     assert.ok(Math.abs(targets.filter(nodeId => nodeId === 'node-1').length - 5000) <= 10)
   })
 
@@ -239,7 +239,7 @@ describe('Drain', () => {
     assert.ok(node.offers.length > 0 && node.offersUnderWayMax <= 8, `${node.offersUnderWayMax} at once`)
     requests.cancel()
     await node.clock.advance(3000)
-    assert.equal(node.offersUnderWayMax, limits.drainOffersUnderWayMax)
+    assert.equal(node.offersUnderWayMax, limits.drainOffersInFlightMax)
   })
 
   it('offers a refused session to another member with backoff, and reports it', async () => {
@@ -294,11 +294,11 @@ describe('Drain', () => {
 
   it('does not complete while a pending CONNECT may still bring a session', async () => {
     const node = new DrainHarness()
-    node.isExpecting = true
+    node.expectsSessions = true
     node.start()
     assert.equal(node.state, 'draining')
     assert.match(node.drain.status().waitingFor ?? '', /may still arrive/)
-    node.isExpecting = false
+    node.expectsSessions = false
     await node.clock.advance(200)
     assert.equal(node.state, 'drained')
   })

@@ -34,7 +34,7 @@ describe('A node that restarts after a crash', function () {
     const copies = standIn === undefined ? [{ nodeId: 'b', name: 'copy' }] : []
     const generation = standIn === undefined ? 1 : 2
     const value = encodeReplicaRecord({ nonce: disk, epoch: 1, generation, disks: [disk], standIn, copies })
-    const success = [{ type: 'put', key: keys.copiesOf('a'), value }] as const
+    const success = [{ type: 'put', key: keys.replicaRecord('a'), value }] as const
     await coordination.coordinationStore.transact({ compare: [], success, failure: [] })
   }
 

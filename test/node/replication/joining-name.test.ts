@@ -38,7 +38,7 @@ describe('A node that starts while it is being failed over', () => {
     has: Partial<ReplicaRecord> = nodeId === 'a' ? { standIn: 'b' } : {},
   ): Promise<void> {
     const value = encodeReplicaRecord({ nonce: 'x', epoch: 1, generation: 2, disks, copies: [], ...has })
-    const success = [{ type: 'put', key: keys.copiesOf(nodeId), value }] as const
+    const success = [{ type: 'put', key: keys.replicaRecord(nodeId), value }] as const
     await cluster.settled(b.store.transact({ compare: [], success, failure: [] }))
   }
 

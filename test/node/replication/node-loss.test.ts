@@ -46,7 +46,7 @@ describe('A client of a replicated node', function () {
     return client
   }
 
-  function burn(node: SimNode): void {
+  function loseNode(node: SimNode): void {
     node.shouldRestart = false
     node.loseMachine()
   }
@@ -58,7 +58,7 @@ describe('A client of a replicated node', function () {
 
   it('resumes its session on another node within five seconds of permanent node loss', async () => {
     const client = await connect('c', home.nodeId)
-    burn(home)
+    loseNode(home)
     client.connect(other.nodeId)
     await world.clock.advance(BACK_MS)
     assert.ok(isResumed('c'))
@@ -79,7 +79,7 @@ describe('A client of a replicated node', function () {
 
   for (const [title, fault, wills] of [
     ['has no will published when the node is paused for eight seconds', () => home.stop(), 0],
-    ['has its will published within eight seconds when the node is lost', () => burn(home), 1],
+    ['has its will published within eight seconds when the node is lost', () => loseNode(home), 1],
   ] as const)
     it(title, async () => {
       const watcher = await connect('w', other.nodeId)
@@ -101,7 +101,7 @@ describe('A client of a replicated node', function () {
     client.disconnect()
     const publisher = await connect('p', other.nodeId)
     await world.clock.advance(200)
-    burn(home)
+    loseNode(home)
     for (let passedMs = 0; passedMs < 2 * BACK_MS; passedMs += 50) {
       publisher.publish('t', 1)
       await world.clock.advance(50)
@@ -126,7 +126,7 @@ describe('A client of a replicated node', function () {
     const publisher = await connect('p', home.nodeId)
     publisher.publish('t', 1, { expirySeconds: 60 })
     await world.clock.advance(2000)
-    burn(home)
+    loseNode(home)
     await world.clock.advance(2 * BACK_MS)
     client.connect(other.nodeId)
     await world.clock.advance(1000)
@@ -148,7 +148,7 @@ describe('A client of a replicated node', function () {
     client.connect(home.nodeId)
     await world.clock.advance(200)
     assert.notEqual(recorded(), before)
-    burn(home)
+    loseNode(home)
     client.connect(other.nodeId)
     await world.clock.advance(BACK_MS)
     assert.ok(isResumed('c'))
@@ -187,7 +187,7 @@ describe('A client of a replicated node', function () {
       world.conditions.block(home.nodeId, replicaHost.nodeId)
       publisher.publish('t', 1)
       await world.clock.advance(8000)
-      burn(home)
+      loseNode(home)
       client.connect(other.nodeId)
       await world.clock.advance(2 * BACK_MS)
       assert.ok(isResumed('c'))
@@ -195,7 +195,7 @@ describe('A client of a replicated node', function () {
     })
 
     it('gets acknowledgements again within seconds when the replica host is lost', async () => {
-      burn(replicaHost)
+      loseNode(replicaHost)
       publisher.publish('t', 1)
       await world.clock.advance(BACK_MS)
       assert.deepEqual([publisher.outstanding, home.broker?.copy], [0, { at: other.nodeId }])

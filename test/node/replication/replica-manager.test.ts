@@ -27,10 +27,10 @@ class FakeReplication implements StoreReplication {
   }
 
   /** Sets whether the replica is in sync. */
-  setInSync(isLevel: boolean): void {
-    this.isInSync = isLevel
+  setInSync(inSync: boolean): void {
+    this.isInSync = inSync
     const { replicaHost: nodeId = '' } = this
-    this.ledger?.want(isLevel ? { nodeId, name: `copy at ${nodeId}` } : undefined)
+    this.ledger?.want(inSync ? { nodeId, name: `copy at ${nodeId}` } : undefined)
   }
 
   restore = (): Promise<void> => Promise.resolve()

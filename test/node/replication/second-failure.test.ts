@@ -72,7 +72,7 @@ describe('A session on a promoted replica', function () {
   }
 
   function record(): ReplicaRecord | undefined {
-    const entry = world.service.state.get(new CoordinationKeys('sim').copiesOf(home.nodeId))
+    const entry = world.service.state.get(new CoordinationKeys('sim').replicaRecord(home.nodeId))
     return entry && decodeReplicaRecord(entry)
   }
 

@@ -49,7 +49,7 @@ describe('RetainedFetches', () => {
   it('tries the next node when one lacks the payload, times out, loses its link or has no link', async () => {
     linked.delete('b')
     fetches.fetch(entry('t'), false, take)
-    await clock.advance(limits.retainedAnswerMs)
+    await clock.advance(limits.retainedFetchHedgeMs)
     assert.deepEqual(
       asked.map(({ to }) => to),
       ['a', 'c'],
@@ -65,7 +65,7 @@ describe('RetainedFetches', () => {
     fetches.fetch(entry('t'), true, take)
     fetches.answered('b', 't', stamp, payload)
     assert.deepEqual(answers, [])
-    await clock.advance(limits.retainedAnswerMs)
+    await clock.advance(limits.retainedFetchHedgeMs)
     fetches.answered('a', 't', stamp, payload)
     assert.deepEqual(answers, ['four'])
   })
@@ -98,7 +98,7 @@ describe('RetainedFetches', () => {
       ['t', 'u'],
     )
     fetches.answered('b', 't', stamp, payload)
-    await clock.advance(limits.retainedFetchMs + 2 * limits.retainedAnswerMs)
+    await clock.advance(limits.retainedFetchMs + 2 * limits.retainedFetchHedgeMs)
     assert.deepEqual(answers, ['four', undefined])
   })
 
@@ -124,7 +124,7 @@ describe('RetainedFetches', () => {
     for (let i = 0; i < 20_000; i++) fetches.fetch(entry(`t/${i}`), false, take)
     linked.clear()
     for (const nodeId of ['a', 'b', 'c']) fetches.linkDown(nodeId)
-    await clock.advance(limits.retainedAnswerMs * 4)
+    await clock.advance(limits.retainedFetchHedgeMs * 4)
     assert.equal(answers.length, 20_000)
   })
 })

@@ -289,7 +289,7 @@ describe('RetainedSync with a flooding member', () => {
     const unknown = Array.from({ length: 100 }, (_, i) => `${'x'.repeat(10_000)}${i}`)
     const topics = ['topic/0', ...unknown]
     const want = encodeRetainedFrame({ type: 'want', topics })
-    const count = Math.floor(limits.retainedAskedBytesMax / (want.length + 256))
+    const count = Math.floor(limits.retainedRequestedBytesMax / (want.length + 256))
     await flood(want, count)
     assert(victim.transport.isUp('flooder'))
     await flood(want, 2)

@@ -16,21 +16,21 @@ describe('CrashDisk', () => {
   })
 
   it('reports damage after a bit flip until the flip is undone', () => {
-    const mend = disk.flipBit()
+    const undoFlip = disk.flipBit()
     assert.equal(disk.isDamaged, true)
     assert.notDeepEqual(disk.entries.get('k'), value('as written'))
-    mend()
+    undoFlip()
     assert.equal(disk.isDamaged, false)
     assert.deepEqual(disk.entries.get('k'), value('as written'))
   })
 
   it('is repaired by overwriting or deleting the record, and undoing the flip then changes nothing', async () => {
-    const mend = disk.flipBit()
+    const undoFlip = disk.flipBit()
     const store = disk.open(clock)
     store.append([{ type: 'put', key: 'k', value: value('new') }])
     await clock.advance(1000)
     assert.equal(disk.isDamaged, false)
-    mend()
+    undoFlip()
     assert.deepEqual(disk.entries.get('k'), value('new'))
     disk.flipBit()
     store.append([{ type: 'del', key: 'k' }])

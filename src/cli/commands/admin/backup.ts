@@ -33,14 +33,14 @@ export const backupCommand: CommandModule<object, BackupArguments> = {
     async function* counted(): AsyncGenerator<Uint8Array> {
       for await (const chunk of body) {
         bytes += chunk.length
-        bar.tell(size())
+        bar.showText(size())
         yield chunk
       }
     }
     try {
       await rm(partial, { force: true })
       await pipeline(counted(), createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }))
-      bar.tell(`verifying ${size()}`)
+      bar.showText(`verifying ${size()}`)
       const { header, rows } = await verifyBackup(partial)
       await rename(partial, file)
       bar.close()

@@ -1,5 +1,5 @@
 import type { CommandModule } from 'yargs'
-import type { StoryView } from '../../../admin/routes/history-routes.ts'
+import type { ClientHistoryView } from '../../../admin/routes/history-routes.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchClientHistory } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
@@ -27,7 +27,7 @@ export const storyCommand: CommandModule<object, StoryArguments> = {
   },
 }
 
-function render({ clientId, events, silent }: StoryView): string {
+function render({ clientId, events, silent }: ClientHistoryView): string {
   const rows = events.map(({ atMs, nodeId, event, remote, username, detail }) => [
     dateTime(atMs),
     nodeId,

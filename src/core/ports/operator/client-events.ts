@@ -65,5 +65,5 @@ export type ClientEvent =
 
 /** Receives client lifecycle events. Never throws or blocks. */
 export interface ClientEvents {
-  tell(event: ClientEvent): void
+  record(event: ClientEvent): void
 }

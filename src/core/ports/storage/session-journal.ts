@@ -164,14 +164,14 @@ export interface ReceivedRecord {
 }
 
 /** Identifies one set of orphaned shared-subscription messages of a session. Unique within an incarnation. */
-export type EstateId = number
+export type OrphanSetId = number
 
 export interface StoredSession {
   /**
    * Present if the session has ended and its queue holds orphaned messages for other members of its shared
    * subscriptions.
    */
-  readonly estate?: EstateId
+  readonly orphanSet?: OrphanSetId
   /** Present if another node was handing the session over. It is inactive unless ownership was transferred. */
   readonly staged?: StagedOrigin
   readonly session: SessionRecord
@@ -246,11 +246,11 @@ export interface SessionJournal {
    * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as orphaned
    * messages, which can coexist with a later session of the same client id.
    */
-  endWithOrphans(record: SessionRecord, positions: readonly number[]): EstateId
+  endWithOrphans(record: SessionRecord, positions: readonly number[]): OrphanSetId
   /** Stores `messages` (at least one) as orphaned messages. The session never queued them and continues to exist. */
-  leave(record: SessionRecord, messages: readonly QueuedRecord[]): EstateId
+  leave(record: SessionRecord, messages: readonly QueuedRecord[]): OrphanSetId
   /** Removes orphaned messages that were redistributed, and their whole set once it is empty. */
-  dequeueOrphans(estate: EstateId, positions: readonly number[]): number
+  dequeueOrphans(orphanSet: OrphanSetId, positions: readonly number[]): number
   /** Adds a subscription, or replaces the one with the same filter. */
   putSubscription(clientId: ClientId, subscription: SubscriptionRecord): number
   deleteSubscription(clientId: ClientId, filter: string): number
