@@ -5,7 +5,8 @@
  * the owner is dead. The grace period of one lease TTL only protects state on a disk that may return, so claims that
  * need no state do not wait.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import { incarnationName } from '../../src/core/ports/subscription-mode.ts'
+import { NEVER_EXPIRES } from '../../src/core/limits.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 import type { IncarnationRef } from '../records/keys.ts'
@@ -23,7 +24,6 @@ export interface StoredDeath {
   readonly drained: boolean
 }
 
-const EXPIRES_NEVER = 0xffff_ffff
 /** Maximum dead incarnations tracked. The grace period of an evicted one starts again. */
 const NOTICED_MAX = 1024
 
@@ -61,7 +61,7 @@ export class ClaimPolicy {
     const deadForMs = this.#deadForMs(incarnationName(owner.node, owner.incarnation), note)
     // The grace period allows for nodes noticing the failure at different times.
     const graceMs = isAwaited ? FAILOVER_GRACE_MS + this.#graceMs : this.#graceMs
-    const isOver = owner.expiry !== EXPIRES_NEVER && deadForMs > owner.expiry * 1000 + graceMs
+    const isOver = owner.expiry !== NEVER_EXPIRES && deadForMs > owner.expiry * 1000 + graceMs
     if (isOver) return 'nothing-held'
     if (isAwaited) return 'refuse'
     return this.#onOwnerLost === 'fresh' && deadForMs >= this.#graceMs ? 'give-up' : 'refuse'
@@ -89,8 +89,4 @@ export class ClaimPolicy {
 export function decodeStoredDeath(value: Uint8Array): StoredDeath | undefined {
   const { atMs, drained } = parseRecord(value) ?? {}
   return typeof atMs === 'number' && typeof drained === 'boolean' ? { atMs, drained } : undefined
-}
-
-function incarnationName(nodeId: NodeId, incarnation: Incarnation): string {
-  return `${nodeId}/${incarnation}`
 }

@@ -7,6 +7,7 @@
  * persistent session is left to a newer live incarnation of its node, which has it on disk; a session with expiry 0
  * ends with its incarnation.
  */
+import { NEVER_EXPIRES } from '../../src/core/limits.ts'
 import type { ClientId } from '../../src/core/ids.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -56,7 +57,6 @@ interface DeadSession {
   readonly note: DeathRecord
 }
 
-const EXPIRES_NEVER = 0xffff_ffff
 /** Interval between passes that run only for the census. */
 const CENSUS_INTERVAL_MS = 10 * 60_000
 /**
@@ -322,7 +322,7 @@ export class LeaderSweep {
     const { record, note } = found
     if (record.expiry === 0) return note.sinceMs
     const isBack = this.#context.liveness.liveIncarnation(record.node) !== undefined
-    if (isBack || record.expiry === EXPIRES_NEVER) return Infinity
+    if (isBack || record.expiry === NEVER_EXPIRES) return Infinity
     return Math.max(note.sinceMs + record.expiry * 1000, this.#heldUntilMs(found))
   }
 

@@ -170,14 +170,6 @@ export class CoordinationKeys {
     return `${this.wills}${nodeId}/${incarnation}/`
   }
 
-  /** Returns undefined if `key` is not a will key. */
-  parseWill(key: string): (IncarnationRef & { clientId: ClientId }) | undefined {
-    const [, nodeId, incarnation, clientId] =
-      /^([^/]+)\/([^/]+)\/(.+)$/su.exec(key.startsWith(this.wills) ? key.slice(this.wills.length) : '') ?? []
-    const life = parseIncarnationRef(this.wills, `${this.wills}${nodeId}/${incarnation}`)
-    return life && clientId !== undefined ? { ...life, clientId } : undefined
-  }
-
   /** Death record: exists when the incarnation is known to be dead, or left with nothing on its disk. */
   dead(nodeId: NodeId, incarnation: Incarnation): string {
     return `${this.deathRecords}${nodeId}/${incarnation}`

@@ -4,6 +4,7 @@
  * If a message's payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a new
  * object. Other messages are stored as objects. Invariant: `size` and `byteCount` describe the stored messages.
  */
+import { grown } from './topic-names.ts'
 import type { RetainedEntry, RetainedIndex } from '../../src/core/ports/retained.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import type { QoS } from '../../src/core/qos.ts'
@@ -203,11 +204,6 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     if (this.#expiries !== undefined)
       this.#expiries = grown(this.#expiries, new Float64Array(length).fill(Infinity))
   }
-}
-
-function grown<T extends { set(values: T): void }>(before: T, after: T): T {
-  after.set(before)
-  return after
 }
 
 const NO_PAYLOAD = new Uint8Array(0)

@@ -51,8 +51,6 @@ export class TopicTable {
   /** Node numbers by the hash of parent and first level; 0 if free. At most half full. */
   #slots = new Int32Array(2 * NODES_MIN)
 
-  /** True if the topic of the last `add` was not already in use. */
-  isNew = false
   /** Scratch buffer for the current topic. */
   readonly #text = Buffer.allocUnsafeSlow(TOPIC_BYTES_MAX)
   readonly #secret: number
@@ -69,7 +67,7 @@ export class TopicTable {
     return this.#end
   }
 
-  /** Marks the topic as in use and returns its node. Sets `isNew`. */
+  /** Marks the topic as in use and returns its node. */
   add(topic: string): number {
     const bytes = this.#text
     const length = bytes.write(topic)
@@ -85,7 +83,6 @@ export class TopicTable {
       node = shared === this.#names.lengthOf(child) ? child : this.#split(child, shared)
       start += shared + 1
     }
-    this.isNew = this.#isUsed[node] === 0
     this.#isUsed[node] = 1
     return node
   }

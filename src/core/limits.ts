@@ -297,3 +297,6 @@ export const limits = {
   /** Unfinished listings of sessions, and of retained messages; beyond it the oldest is evicted. */
   listingsOpenMax: 64,
 } as const
+
+/** The Session Expiry Interval of a session that never expires (MQTT 5 section 3.1.2.11.2). */
+export const NEVER_EXPIRES = 0xffff_ffff

@@ -1,3 +1,4 @@
+import type { PacketFault } from './wire/packet-types.ts'
 import type { EndCause } from '../core/logging/connection-end-log.ts'
 
 /** The MQTT 5 reason codes in use (MQTT 5 section 2.4), named as in the specification. */
@@ -97,4 +98,12 @@ export function connectReturnCode(reasonCode: number): number {
     default:
       return 3 // server unavailable
   }
+}
+
+export function malformed(detail: string): PacketFault {
+  return { reasonCode: reason.malformedPacket, detail }
+}
+
+export function protocolError(detail: string): PacketFault {
+  return { reasonCode: reason.protocolError, detail }
 }

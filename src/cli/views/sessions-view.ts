@@ -1,3 +1,4 @@
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type {
   LocalSessionView,
   SessionContentsView,
@@ -6,7 +7,6 @@ import type {
 } from '../../admin/routes/control-schemas.ts'
 import { dateTime, duration, printable, table } from './table.ts'
 
-const NEVER_EXPIRES = 0xffff_ffff
 const PAYLOAD_CHARACTERS = 60
 const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']
 

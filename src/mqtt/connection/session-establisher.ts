@@ -6,6 +6,7 @@
  * sent only after the journal has committed the session; Session Present is 1 only if the complete state is on this
  * node [MQTT-3.2.2-2].
  */
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { queueNameOf } from '../../core/queue-names.ts'
 import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
@@ -23,8 +24,6 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import { willRecord } from '../session/will.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
-
-const NEVER_EXPIRES = 0xffff_ffff
 
 interface EstablisherComponents {
   readonly claims: ConnectClaims

@@ -1,5 +1,5 @@
 import type { ClientConnection } from '../connection/client-connection.ts'
-import { reason } from '../reason-codes.ts'
+import { protocolError, reason } from '../reason-codes.ts'
 import type { AuthPacket } from '../wire/control-decoder.ts'
 import { encodeAuth } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
@@ -34,8 +34,4 @@ export function handleAuth(connection: ClientConnection, packet: AuthPacket): Si
     // [MQTT-4.12.1-2]
     onFailure: (code, detail) => connection.disconnect(code, 're-authentication failed', { inLog: detail }),
   })
-}
-
-function protocolError(detail: string): PacketFault {
-  return { reasonCode: reason.protocolError, detail }
 }

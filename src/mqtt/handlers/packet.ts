@@ -1,4 +1,4 @@
-import { reason } from '../reason-codes.ts'
+import { malformed, protocolError, reason } from '../reason-codes.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { decodeConnect, versionOfConnect } from '../wire/connect-decoder.ts'
@@ -18,14 +18,6 @@ const FLAGGED: ReadonlySet<number> = new Set([
   packetType.unsubscribe,
   packetType.pubrel,
 ])
-
-function malformed(detail: string): PacketFault {
-  return { reasonCode: reason.malformedPacket, detail }
-}
-
-function protocolError(detail: string): PacketFault {
-  return { reasonCode: reason.protocolError, detail }
-}
 
 /** Validates the fixed header, [`start`, `bodyStart`), of a packet other than PUBLISH. */
 function headerFault(

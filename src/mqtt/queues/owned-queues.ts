@@ -5,6 +5,7 @@
  * any other, and stays until it migrates or fails over. Invariant: a partition is open here only while this node owns
  * its session.
  */
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { mix32, TopicHasher } from '../../core/interest-hash.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -24,7 +25,6 @@ import type { Item } from './queue-consumers.ts'
 import { QueueDispatcher } from './queue-dispatcher.ts'
 import { QueueSession } from './queue-session.ts'
 
-const NEVER_EXPIRES = 0xffff_ffff
 const RECONCILE_INTERVAL_MS = 1000
 const ROUTED_MS = 10_000
 const SUBSCRIPTION_OPTIONS = {

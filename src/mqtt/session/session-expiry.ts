@@ -4,6 +4,7 @@
  * All sessions are scanned once a minute for those that expire before the next scan; only these are checked every second.
  * Both passes run in slices.
  */
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from './session.ts'
@@ -13,7 +14,6 @@ const SCAN_INTERVAL_MS = 60_000
 const CHECKED_PER_SLICE = 5000
 const EXPIRED_PER_SLICE = 100
 const SLICE_PAUSE_MS = 10
-const NEVER_EXPIRES = 0xffff_ffff
 /**
  * Extra time before a departing session expires: its client may be connected to a new owner that is partitioned from
  * this node. The ownership record shows whether the session has ended there.

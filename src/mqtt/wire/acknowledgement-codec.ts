@@ -1,4 +1,4 @@
-import { reason } from '../reason-codes.ts'
+import { malformed, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import { readVarint, walkProperties } from './properties.ts'
 
@@ -74,8 +74,4 @@ export function writeAcknowledgement(
   bytes[at + 3] = packetId & 0xff
   if (length === 5) bytes[at + 4] = reasonCode
   return at + length
-}
-
-function malformed(detail: string): PacketFault {
-  return { reasonCode: reason.malformedPacket, detail }
 }

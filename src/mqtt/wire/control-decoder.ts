@@ -5,7 +5,7 @@
  * of topic filters.
  */
 import type { QoS } from '../../core/qos.ts'
-import { reason } from '../reason-codes.ts'
+import { malformed, protocolError } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import {
   property,
@@ -202,11 +202,3 @@ const DISCONNECT_CODES: ReadonlySet<number> = new Set([
   ...[0x00, 0x04, 0x80, 0x81, 0x82, 0x83, 0x87, 0x89, 0x8b, 0x8d, 0x8e, 0x8f, 0x90, 0x93, 0x94, 0x95, 0x96],
   ...[0x97, 0x98, 0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2],
 ])
-
-function malformed(detail: string): PacketFault {
-  return { reasonCode: reason.malformedPacket, detail }
-}
-
-function protocolError(detail: string): PacketFault {
-  return { reasonCode: reason.protocolError, detail }
-}

@@ -4,7 +4,7 @@
  * One table-driven walk validates the properties of any packet and passes them to a visitor. Invariant: after a
  * successful walk, all lengths are in bounds, all strings are valid UTF-8, and only user properties repeat.
  */
-import { reason } from '../reason-codes.ts'
+import { malformed, protocolError } from '../reason-codes.ts'
 import { packetType, type PacketFault } from './packet-types.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'
 
@@ -110,14 +110,6 @@ export type PropertyVisitor = (
   valueStart: number,
   valueEnd: number,
 ) => void
-
-function malformed(detail: string): PacketFault {
-  return { reasonCode: reason.malformedPacket, detail }
-}
-
-function protocolError(detail: string): PacketFault {
-  return { reasonCode: reason.protocolError, detail }
-}
 
 /**
  * Reads the variable byte integer at `at` and returns [value, end offset]. Returns undefined if it is malformed,

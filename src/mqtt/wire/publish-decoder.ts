@@ -7,14 +7,10 @@
 import { Buffer } from 'node:buffer'
 import type { QoS } from '../../core/qos.ts'
 import type { TopicFault } from '../../core/topic.ts'
-import { reason } from '../reason-codes.ts'
+import { malformed } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import { prefixedEnd, property, readVarint, forwardedProperties, walkProperties } from './properties.ts'
 import { TopicTable } from './topic-table.ts'
-
-function malformed(detail: string): PacketFault {
-  return { reasonCode: reason.malformedPacket, detail }
-}
 
 const EMPTY = new Uint8Array(0)
 
