@@ -45,9 +45,9 @@ export function metricsMarkdown(scrape: string): string {
   return [
     '# Metrics',
     '',
-    'What `/metrics` of a node serves, in Prometheus’ text format. Written by `npm run references` from a running ' +
-      'node; a test compares it with what is really served. Counters count from the start of the process; metrics without a ' +
-      'unit are counts. Buckets of histograms are in the scrape.',
+    'The metrics that a node serves at `/metrics`, in the Prometheus text format. Generated from a running node by ' +
+      '`npm run references`; do not edit. Counters start at 0 with the process, and metrics without a unit are counts. ' +
+      'With `node.workers`, every sample has a `worker` label, and `grapevine_worker_up` is 0 for a worker that did not respond.',
     '',
     '| metric | type | unit | labels | meaning |',
     '| --- | --- | --- | --- | --- |',
