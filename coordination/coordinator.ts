@@ -42,9 +42,9 @@ import { ObservedStore } from './store/observed-store.ts'
 import { isPresent, withRetries } from './store/store-calls.ts'
 import { SessionChannel } from './transfer/session-channel.ts'
 
-/** Notified between `join` and `leave`. */
+/** Receives cluster events between `join` and `leave`. */
 export interface CoordinatorListener {
-  /** Live members, including this node, sorted by node id. */
+  /** Called with the live members, including this node, sorted by node id. */
   onMembersChanged?(members: readonly Member[]): void
   /** Called when `absentNodes` or `knownNodes.retired` has changed. */
   onKnownNodesChanged?(): void
@@ -154,7 +154,7 @@ export class Coordinator implements SessionOwnership {
     const modeDriver = new ModeDriver({ ...context, follower: mode, isStoreFull })
     const duties = (this.duties = new LeaderDuties({
       ...context,
-      signs: {
+      liveness: {
         isLive: (life, number) => membership.isLive(life, number),
         liveIncarnation: life => members().find(member => member.nodeId === life)?.incarnation,
         mayTakeFrom,
@@ -220,7 +220,7 @@ export class Coordinator implements SessionOwnership {
     this.promises.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#store, this.#registration.key)
-    // Starts after membership: a known node that joins between the two reads counts as absent until the next event.
+    // Start after membership: a node that joins between the two reads then counts as absent until the next event.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.copies.records.start()
@@ -247,16 +247,16 @@ export class Coordinator implements SessionOwnership {
     isThere: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
   ): void {
     const { leaseTtlMs, standInAfterMs = leaseTtlMs } = this.#options
-    const signs = {
+    const checks = {
       isMember: (life: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === life),
       mayTakeFrom: (life: NodeId, incarnation: Incarnation): boolean =>
         this.promises.mayTakeFrom(life, incarnation),
       isActive: (): boolean => this.presence.isActive(),
       isThere,
       standInAfterMs,
-      returnMs: Math.max(leaseTtlMs, standInAfterMs),
+      returnGraceMs: Math.max(leaseTtlMs, standInAfterMs),
     }
-    this.copies.standIn(signs, held, onSucceeded)
+    this.copies.standIn(checks, held, onSucceeded)
   }
 
   /** Publishes this node's load to the other members: at most every 15 s, and only after a significant change. */
@@ -397,7 +397,7 @@ export class Coordinator implements SessionOwnership {
     await this.#ports.store.transact({ compare: isOurs, success: [operation], failure: [] })
   }
 
-  /** `over`: the node is retired (drained or forgotten). `goes-on`: a member holds its replica and will fail over. */
+  /** Status of a node that is down. `over`: it was drained or forgotten. `goes-on`: it will fail over to a replica. */
   #failureStatusOf(nodeId: NodeId): 'over' | 'goes-on' | undefined {
     if (this.knownNodes.retired.has(nodeId)) return 'over'
     return this.hasReplicaOnMember(nodeId) ? 'goes-on' : undefined

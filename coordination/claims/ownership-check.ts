@@ -19,7 +19,7 @@ import type { PeerLeases } from '../peer-leases/peer-leases.ts'
 import type { Registration } from '../members/registration.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
 import type { SessionClaims } from './session-claims.ts'
-import { findTaken } from './session-lost.ts'
+import { findTakenSessions } from './session-lost.ts'
 import { readBack, type OwnedSession, type ReadBack } from './session-readback.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 
@@ -74,8 +74,8 @@ export class OwnershipCheck {
     claims.start(incarnation, current)
     if (epoch.claimed === current) {
       this.#publishedWills = await claims.findPublishedWills()
-      const taken = await findTaken(store, keys, { nodeId, incarnation }, owned.list())
-      // Takeovers of sessions this incarnation has not claimed are marked under the earlier owner, if at all.
+      const taken = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list())
+      // `findTakenSessions` misses sessions that this incarnation has not claimed: any `lost/` key names an earlier one.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
       // Sessions that migrated meanwhile stay until their migration tail is complete.
       const left = claims.unclaimed().map(({ clientId }) => clientId)
@@ -85,7 +85,7 @@ export class OwnershipCheck {
     const lost = [...(await claims.reclaimAll())]
     if (presence.mayHaveLost) {
       await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))
-      lost.push(...(await this.#compare(owned.list())).superseded)
+      for (const clientId of (await this.#compare(owned.list())).superseded) lost.push(clientId)
     }
     this.#noteClaimed(current)
     logger.info('re-registered and reclaimed sessions in the replaced coordination store', {
@@ -103,7 +103,7 @@ export class OwnershipCheck {
     this.#publishedWills = []
   }
 
-  /** A `reconnect` record written by an earlier incarnation on this disk refers to the stored state, so it is kept. */
+  /** Returns the superseded sessions. One that an earlier incarnation on this disk claimed again takes that token. */
   async #readBack(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
     const { registration } = this.#components
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>

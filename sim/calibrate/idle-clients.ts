@@ -10,10 +10,10 @@ import { withPair } from './node-pair.ts'
 import type { Reading } from './reading.ts'
 import { settledRss } from './settled-rss.ts'
 
-/** Clients at the measured node, and at the node that validates the model. Not scaled, because the heap grows in steps. */
+/** Clients at the measured node and at the validating node. `Lab.size` does not apply: the heap grows in steps. */
 const CLIENTS = [8000, 6000] as const
 /** Clients connected to each node before measuring. */
-const EARLY = 2500
+const WARM_UP_CLIENTS = 2500
 const IDLE_MS = 4000
 const MEMORY: Tolerance = { better: 0.25, worse: 0.6 }
 
@@ -37,7 +37,10 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
           subscribeOnce(`${crowd}-${at}`),
         )
       // These clients use up the heap left free at startup. They stay connected, because an empty node releases memory.
-      const early = [...(await connect(0, 'early', EARLY)), ...(await connect(1, 'early', EARLY))]
+      const early = [
+        ...(await connect(0, 'early', WARM_UP_CLIENTS)),
+        ...(await connect(1, 'early', WARM_UP_CLIENTS)),
+      ]
       const before = await settledRss(nodes)
       const cpuUsIdlePerSecond = await idleCost(nodes)
       const cpuSeconds = cpuSecondsOf(nodes[0].pid)
@@ -52,7 +55,7 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
   })
 }
 
-/** Returns the idle CPU µs per second per node. */
+/** Returns the CPU µs per second that one idle node uses. */
 async function idleCost(nodes: NodePair): Promise<number> {
   const cpuSeconds = (): number => nodes.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)
   const [startMs, before] = [performance.now(), cpuSeconds()]
@@ -70,17 +73,17 @@ export function readIdleClients(runs: IdleClients): Reading[] {
     {
       name: 'node.cpuUsPerConnect',
       runs: runs.map(({ cpuUsPerConnect }) => cpuUsPerConnect),
-      how: `${CLIENTS[0]} clients after ${EARLY} others, through etcd`,
+      how: `${CLIENTS[0]} clients after ${WARM_UP_CLIENTS} others, through etcd`,
     },
     {
       name: 'node.bytesPerIdleClient',
       runs: runs.map(({ grown }) => grown[0] / CLIENTS[0]),
-      how: `growth of a process with ${EARLY} clients after ${CLIENTS[0]} more, once garbage is collected and released`,
+      how: `growth of a process with ${WARM_UP_CLIENTS} clients after ${CLIENTS[0]} more, once garbage is collected and released`,
     },
   ]
 }
 
-/** Compares the predicted memory with a different client count on the other node. */
+/** Compares the predicted memory growth with that of the second node, which has a different client count. */
 export function compareMemory(constants: Constants, runs: IdleClients): Comparison[] {
   return [
     {

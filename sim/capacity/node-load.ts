@@ -8,7 +8,12 @@ import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
 import { expectedFalsePositiveRate } from './bloom-error.ts'
-import { expectedHeld, nodeSubscriptions, type CapacityPlan, type Workload } from './capacity-plan.ts'
+import {
+  expectedDistinctCount,
+  nodeSubscriptions,
+  type CapacityPlan,
+  type Workload,
+} from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
 import { replicationCores, storedPerSecond } from './replication-load.ts'
 import { settledChunks } from './forward-chunks.ts'
@@ -23,7 +28,7 @@ export interface Structures {
   readonly bits: number
   readonly tableBytes: number
   readonly ownBloomBytes: number
-  /** Distinct verbatim wildcards and groups of other nodes, and the sum of each node's count. */
+  /** Distinct verbatim wildcards and groups of other nodes. `patternsOfNodes` counts each once per node. */
   readonly patterns: number
   readonly patternsOfNodes: number
   /** False positive forwards per message, summed over all other nodes. */
@@ -37,12 +42,12 @@ export function expectedStructures(workload: Workload): Structures {
   const others = workload.nodes - 1
   // Each node announces only its first few wildcards of a shape verbatim (PROTOCOL 8.5).
   const verbatimMax = limits.verbatimWildcardsPerShapeMax
-  const common = Math.min(verbatimMax, expectedHeld(wildcardFilters, wildcard))
+  const common = Math.min(verbatimMax, expectedDistinctCount(wildcardFilters, wildcard))
   const own = Math.min(device, deviceShapes * verbatimMax)
   const patterns =
-    expectedHeld(wildcardFilters, common * others) +
+    expectedDistinctCount(wildcardFilters, common * others) +
     own * others +
-    expectedHeld(sharedGroups, shared * others)
+    expectedDistinctCount(sharedGroups, shared * others)
   const bits = bloomBitsFor(hashedFilters)
   return {
     basis: 'extrapolated',
@@ -51,7 +56,7 @@ export function expectedStructures(workload: Workload): Structures {
     tableBytes: bloomTableBytes(bits, others),
     ownBloomBytes: (2 ** bits * 5) / 8,
     patterns: Math.round(patterns),
-    patternsOfNodes: Math.round(others * (common + own + expectedHeld(sharedGroups, shared))),
+    patternsOfNodes: Math.round(others * (common + own + expectedDistinctCount(sharedGroups, shared))),
     wastedPerMessage: probesPerMessage(workload) * expectedFalsePositiveRate(hashedFilters),
   }
 }
@@ -210,7 +215,7 @@ export interface NodeCpu {
   readonly forwards: number
   /** Extra cost of QoS 1 over QoS 0 for persistent sessions, without replication. */
   readonly kept: number
-  /** Replication of those messages and of durable queue messages. */
+  /** Replication of stored session messages and of durable queue messages. */
   readonly copies: number
   /** Durable queues, including their publishers and consumers. */
   readonly durable: number

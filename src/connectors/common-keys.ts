@@ -23,7 +23,7 @@ export const tlsFiles = z
     'certFile and keyFile go together',
   )
 
-/** Spread these into the type's `z.strictObject`. A type may override `filters`, or derive it with `.overwrite()`. */
+/** Keys to spread into every connector type's schema. A type may override `filters` or derive it with `.overwrite`. */
 export const commonKeys = {
   name: z
     .string()

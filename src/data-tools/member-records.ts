@@ -21,21 +21,21 @@ export interface MemberState {
   readonly member: NodeId
   /** True if a process or a promoted replica is registered under the id. */
   readonly isRunning: boolean
-  /** Undefined if no node has ever joined under the id. */
+  /** The member's last incarnation record; undefined if no node has ever joined under the id. */
   readonly last: ReturnType<typeof decodeIncarnation>
   readonly replicas: ReplicaRecord | undefined
-  /** The node that holds a replica from which the member can still fail over, or has begun to. */
+  /** The node that hosts a promoted replica of the member, or one eligible for failover; undefined if none. */
   readonly replicaHost: NodeId | undefined
   /** The store's revision at the time of reading. */
   readonly revision: number
-  /** Comparisons that hold while all of this is unchanged. */
+  /** Transaction guards that fail if the member's records have changed since they were read. */
   readonly unchanged: readonly CoordinationCompare[]
 }
 
 export async function readMember({ store, keys }: ClusterContext, member: NodeId): Promise<MemberState> {
   const [{ entry, revision }, { entry: copies }, { entries: registered }] = await Promise.all([
     store.get(keys.incarnation(member)),
-    store.get(keys.copiesOf(member)),
+    store.get(keys.replicaRecord(member)),
     store.range(keys.membersOf(member)),
   ])
   const last = entry && decodeIncarnation(entry, 1)
@@ -45,7 +45,7 @@ export async function readMember({ store, keys }: ClusterContext, member: NodeId
     replicaHost: last?.isRetired === true ? undefined : (replicas?.standIn ?? replicas?.copies[0]?.nodeId),
     unchanged: [
       isAtRevision(keys.incarnation(member), entry?.modRevision ?? 0),
-      isAtRevision(keys.copiesOf(member), copies?.modRevision ?? 0),
+      isAtRevision(keys.replicaRecord(member), copies?.modRevision ?? 0),
       isAbsent(keys.member(member, last?.incarnation ?? 0)),
     ],
   }
@@ -77,7 +77,7 @@ export async function registerDirectory(
       { type: 'put', key: keys.incarnation(member), value },
       {
         type: 'put',
-        key: keys.copiesOf(member),
+        key: keys.replicaRecord(member),
         value: encodeReplicaRecord({ nonce, epoch, ...title, copies: [] }),
       },
     ],

@@ -26,7 +26,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
   readonly #failures: ThrottledLog
   /** The listeners of each event name. A name without listeners has no entry. */
   readonly #byName = new Map<NodeEventName, Set<AnyListener>>()
-  /** Node events from before `start`, when the program could not have added a listener yet. */
+  /** Membership events from before `start`, buffered because the program could not have added a listener yet. */
   #early: (() => void)[] | undefined = []
 
   constructor(nodeId: NodeId, ports: ListenerPorts) {
@@ -64,8 +64,8 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     return this
   }
 
-  tell(event: ClientEvent): void {
-    this.#ports.webhooks.tell(event)
+  record(event: ClientEvent): void {
+    this.#ports.webhooks.record(event)
     const view = this.#byName.size === 0 ? undefined : clientEventView(event)
     if (view !== undefined) this.#emit(...view)
   }

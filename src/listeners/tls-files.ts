@@ -9,12 +9,12 @@ import { RevocationList } from './revocation-list.ts'
 import { Revocations } from './revocations.ts'
 
 const MIB = 1024 * 1024
-/** Size limits. A CRL file of this size has about 150,000 entries. */
+/** Size limits of PEM files. A CRL file of `CRL_BYTES_MAX` has about 150,000 entries. */
 const PEM_BYTES_MAX = 4 * MIB
 const CRL_BYTES_MAX = 8 * MIB
 
 export interface LoadedTls extends SecureContextOptions {
-  /** Undefined without `clientCrlFile`. */
+  /** The CRLs of `clientCrlFile`; undefined if that is not set. */
   revocations?: Revocations
 }
 
@@ -26,7 +26,7 @@ export interface TlsFiles {
   readonly keyFile: string
   /** CAs for client certificates. If undefined, no client certificate is requested. */
   readonly clientCaFile?: string | undefined
-  /** CRLs of these CAs. */
+  /** CRLs of the CAs in `clientCaFile`. */
   readonly clientCrlFile?: string | undefined
 }
 
@@ -43,7 +43,7 @@ export async function readTlsFiles(
   const key = await readPem(files, 'keyFile')
   const certificate = parseCertificate(files, 'certFile', cert)
   if (!certificate.checkPrivateKey(parseKey(files, key))) {
-    const what = `is not the key of the certificate in ${certFile}; give the two that belong together`
+    const what = `is not the key of the certificate in ${certFile}; use a matching certificate and key`
     throw unusable(files, 'keyFile', what)
   }
   const options: LoadedTls = { cert, key, minVersion: 'TLSv1.2' }
@@ -54,7 +54,12 @@ export async function readTlsFiles(
   try {
     createSecureContext(options)
   } catch (error) {
-    throw unusable(files, 'certFile', `is refused by OpenSSL (${errorMessage(error)}); make a new one`, error)
+    throw unusable(
+      files,
+      'certFile',
+      `was rejected by OpenSSL (${errorMessage(error)}); issue a new certificate`,
+      error,
+    )
   }
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
@@ -68,7 +73,7 @@ export async function readTlsFiles(
 }
 
 /** Returns the server certificate's expiry time, in ms since the epoch. */
-export function certificateEnd({ cert }: SecureContextOptions): number {
+export function certificateExpiryMs({ cert }: SecureContextOptions): number {
   return new X509Certificate(String(cert)).validToDate.getTime()
 }
 

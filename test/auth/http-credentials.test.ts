@@ -111,8 +111,8 @@ describe('HttpCredentials', () => {
     ],
     ['gives no result', { body: '{"ok":true}' }, /without a result/],
     ['answers null', { body: 'null' }, /without a result/],
-    ['has rules of another form', { body: '{"result":"allow","acl":"all"}' }, /acl is neither/],
-    ['answers without end', { body: ' '.repeat(1024 * 1024 + 1) }, /more than 1048576 bytes/],
+    ['returns a malformed ACL', { body: '{"result":"allow","acl":"all"}' }, /acl is neither/],
+    ['returns a body above 1 MiB', { body: ' '.repeat(1024 * 1024 + 1) }, /more than 1048576 bytes/],
   ] as const) {
     it(`refuses clients with 0x89 when the service ${what}`, async () => {
       server.answer = () => answer
@@ -135,7 +135,7 @@ describe('HttpCredentials', () => {
     const source = await open({ timeoutMs: 3000 })
     server.answer = () => undefined
     const waiting = verdictOn(source, device)
-    await server.asked(1)
+    await server.untilRequests(1)
     await clock.advance(3000)
     assertDown(await waiting, /did not answer within 3000 ms/)
     await server.stop()
@@ -278,7 +278,7 @@ describe('HttpCredentials', () => {
     server.answer = () => undefined
     const first = verdictOn(source, device)
     assertDown(await verdictOn(source, device), /circuit breaker open/)
-    await server.asked(6)
+    await server.untilRequests(6)
     await clock.advance(5000)
     assertDown(await first, /did not answer/)
 

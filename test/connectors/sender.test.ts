@@ -215,7 +215,7 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.got('$queue'), stage.got('$stream'), stage.status.queue.messages], [[], [], 1])
   })
 
-  it('asks its driver which messages to enqueue, and keeps secrets out of errors', async () => {
+  it('enqueues only messages that its driver selects, and keeps secrets out of errors', async () => {
     stage = new ConnectorStage(1)
     const type = {
       createDriver: (_: unknown, context: { readSecret(file: string): Promise<string> }) =>

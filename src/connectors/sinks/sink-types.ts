@@ -8,7 +8,7 @@ import type {
 } from '../../core/ports/connectors.ts'
 import { commonKeys, defineConnectorType, passwordFile, secretFile, tlsFiles } from '../common-keys.ts'
 
-/** Its presence, even as `tls: {}`, turns TLS on. */
+/** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */
 const tls = tlsFiles.optional()
 
 const kafkaSchema = z
@@ -113,7 +113,7 @@ function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
   }
 }
 
-/** The Kafka client needs a later Node.js than the broker does. */
+/** Throws if this Node.js version is too old for the Kafka client, which needs a later one than the broker does. */
 export function checkKafkaRuntime(version: string): void {
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 22)) return

@@ -31,8 +31,8 @@ import { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { Session } from '../session/session.ts'
 import type { Will } from '../session/will.ts'
 import { acknowledgementBytes, writeAcknowledgement } from '../wire/acknowledgement-codec.ts'
-import { responseTooLarge, encodeDisconnect, encodeFaultAnswer, pingresp } from '../wire/control-encoder.ts'
-import { PacketFramer, type PacketSink, type SinkAnswer } from '../wire/packet-framer.ts'
+import { responseTooLarge, encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
+import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
 import { ANY_PACKET_BYTES, packetType, type PacketFault, type ProtocolVersion } from '../wire/packet-types.ts'
 
 export type ConnectionState = 'new' | 'authenticating' | 'claiming' | 'connected' | 'closed'
@@ -46,7 +46,7 @@ export interface ConnectionTerms extends SendingTerms {
 interface DisconnectOptions {
   readonly withWill?: boolean
   readonly serverReference?: string | undefined
-  /** Replaces the detail in the log, for information that the client must not see. */
+  /** Logged instead of `detail`; may contain information that the client must not see. */
   readonly inLog?: string
 }
 
@@ -60,7 +60,7 @@ interface InputEnd {
 
 /** How long a half-closed connection waits for its pending acknowledgements. */
 const HALF_CLOSE_TIMEOUT_MS = 3000
-/** In the first byte of PUBLISH. */
+/** The bit that marks QoS 2 in the first byte of PUBLISH. */
 const QOS_2_FLAG = 0x04
 /** Reason codes of a node that is stopping or draining. */
 const SHUTDOWN_REASONS: readonly number[] = [
@@ -86,7 +86,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   silenceMaxMs = 0
   hasCopied = false
   lastReceivedAtMs: number
-  /** The client id and user name as given in CONNECT, for logging. */
+  /** The client id from CONNECT, or the assigned one. `claimedUsername` is the unverified user name from CONNECT. */
   clientId: ClientId | undefined
   claimedUsername: string | undefined
   session: Session | undefined
@@ -197,7 +197,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (!this.#isReading) this.#readAhead()
   }
 
-  onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAnswer {
+  onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction {
     const { throttle } = this
     const throttled = throttle && this.#throttle(throttle, bytes[start] as number, end - start)
     const answer = throttled ?? handlePacket(this, bytes, start, bodyStart, end)
@@ -281,7 +281,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return this.#acknowledgements.open(type, packetId, bytes)
   }
 
-  /** Called once all of a slot's dependencies have been registered. */
+  /** Schedules a flush. Call it once all dependencies of a slot from `openSlot` have been registered. */
   slotReady(): void {
     this.#mark()
   }
@@ -351,7 +351,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (this.state === 'closed') return
     this.services.stats.packetFaults++
     if (this.state === 'connected') this.disconnect(fault.reasonCode, fault.detail)
-    else this.refuse(encodeFaultAnswer(this.version, fault), fault.reasonCode, fault.detail)
+    else this.refuse(encodeFaultConnack(this.version, fault), fault.reasonCode, fault.detail)
   }
 
   /**
@@ -374,7 +374,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   noteDropped(detail: string): void {
     const { clientId } = this
     if (this.#droppedCount++ > 0 || clientId === undefined) return
-    this.services.events?.tell({ kind: 'dropping', clientId, detail })
+    this.services.events?.record({ kind: 'dropping', clientId, detail })
   }
 
   takeOver(detail: string): void {
@@ -383,7 +383,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.disconnect(reason.sessionTakenOver, detail)
   }
 
-  loseWill(detail: string): void {
+  closeWithoutWill(detail: string): void {
     this.disconnect(reason.serverBusy, detail, { withWill: false })
   }
 
@@ -435,7 +435,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     const isTakenOver = cause === 'taken-over'
     const kind = this.state !== 'connected' ? 'refused' : isTakenOver ? 'taken-over' : 'disconnected'
     const dropped = this.#droppedCount
-    this.services.events?.tell({ kind, clientId, username, remote, cause, detail, dropped })
+    this.services.events?.record({ kind, clientId, username, remote, cause, detail, dropped })
   }
 
   #close(detail: string, withWill: boolean): void {
@@ -530,9 +530,9 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   /** Applies the publish rate limit to the packet that starts with `first`. Returns undefined if the packet is to be handled now. */
-  #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAnswer | undefined {
+  #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAction | undefined {
     if (throttle.isStopped) {
-      // See #flushBacklog.
+      // During `#flushBacklog`, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
       const type = first >> 4
       if (type === packetType.publish) return (first & QOS_2_FLAG) === 0 ? undefined : 'retry'
       return type === packetType.disconnect ? 'retry' : 'continue'
@@ -567,8 +567,9 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   /**
-   * Publishes the throttled messages at once, before a takeover or shutdown would discard them. The session may already belong to another
-   * connection or node, so packets that change it are skipped, and a QoS 2 PUBLISH ends the flush: the client sends that again.
+   * Publishes the throttled messages at once, before a takeover or shutdown would discard them. The session may already
+   * belong to another connection or node, so packets that change it are skipped. A QoS 2 PUBLISH ends the flush; the
+   * client will retransmit it.
    */
   #flushBacklog(): void {
     const backlog = this.#backlog

@@ -16,7 +16,7 @@ import type { SessionRegistry } from '../session/session-registry.ts'
 export interface HeldSession {
   readonly clientId: ClientId
   readonly isConnected: boolean
-  /** Set while the session is migrating to another node, which already serves it. */
+  /** Set while the session is migrating to another node. */
   readonly departure?: object | undefined
 }
 
@@ -47,13 +47,13 @@ export class ClientDirectory {
     return this.#registry.isDraining
   }
 
-  get isExpecting(): boolean {
-    return this.#registry.isExpecting
+  get expectsSessions(): boolean {
+    return this.#registry.expectsSessions
   }
 
-  /** Number of orphaned shared-subscription messages that no other group member has yet. */
-  get estateCount(): number {
-    return this.#registry.estates.count
+  /** Number of orphaned shared-subscription messages that are still to be redistributed. */
+  get orphanedCount(): number {
+    return this.#registry.orphans.count
   }
 
   /** Returns a live, resumable iterator over all sessions: new ones come last and removed ones are skipped. */

@@ -27,7 +27,7 @@ export class PublishThrottle {
   #exceededAtMs = -Infinity
   #pause: Timer | undefined
 
-  /** Returns undefined if no limit is configured, or the client is in-process. */
+  /** Returns undefined if no publish rate limit is configured, or the client is in-process. */
   static of(connection: ClientConnection): PublishThrottle | undefined {
     const { limits } = connection.services.options
     if (limits === undefined || limits.publishesPerSecond + limits.publishBytesPerSecond === 0)
@@ -80,7 +80,7 @@ export class PublishThrottle {
   exceeded(): void {
     const { clientId = '', services } = this.#connection
     const detail = `the client exceeds its publish rate limit and is ${this.#refusesExcess ? 'refused' : 'throttled'}`
-    if (!this.isExceeded) services.events?.tell({ kind: 'limited', clientId, detail })
+    if (!this.isExceeded) services.events?.record({ kind: 'limited', clientId, detail })
     this.#exceededAtMs = services.clock.now()
     services.overRateLimit.note(clientId)
   }

@@ -6,6 +6,7 @@
  * sent only after the journal has committed the session; Session Present is 1 only if the complete state is on this
  * node [MQTT-3.2.2-2].
  */
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { queueNameOf } from '../../core/queue-names.ts'
 import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
@@ -23,8 +24,6 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import { willRecord } from '../session/will.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
-
-const NEVER_EXPIRES = 0xffff_ffff
 
 interface EstablisherComponents {
   readonly claims: ConnectClaims
@@ -68,7 +67,7 @@ export class SessionEstablisher {
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
       this.#claims.set(clientId, request) // the claim in progress serves the latest CONNECT
-      rival?.connection.abort('taken-over', 'a later CONNECT with the same client id came')
+      rival?.connection.abort('taken-over', 'taken over by a later CONNECT with the same client id')
       return
     }
     const session = this.#held.get(clientId)
@@ -102,7 +101,7 @@ export class SessionEstablisher {
     for (const ready of this.#components.pending.takeReady()) this.#finish(ready)
   }
 
-  /** True if the node lacks disk or memory for the session. A non-persistent one is refused only on exhaustion. */
+  /** True if the node lacks disk or memory for the session. A non-persistent one needs only memory for a client. */
   #lacksCapacity({ expiryIntervalSeconds }: ConnectRequest): boolean {
     const { room } = this.#services
     return expiryIntervalSeconds > 0 ? room.isFull : room.isExhausted
@@ -138,7 +137,7 @@ export class SessionEstablisher {
       (isTransferred
         ? compareTokens(session.token, token) === 0
         : resumableToken !== undefined && compareTokens(session.token, resumableToken) === 0)
-    if (request === undefined) this.#keepUnattended(clientId, token, isResumable)
+    if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else {
       this.#establish(request, token, isResumable)
       // The claim stored the will and expiry of the earlier CONNECT that started it.
@@ -157,7 +156,7 @@ export class SessionEstablisher {
   }
 
   /** Completes a claim without a client: keeps a resumable session, creates a queue's, or releases the claim. */
-  #keepUnattended(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
+  #finishClaimWithoutClient(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
     const session = this.#held.get(clientId)
     if (session === undefined || !isResumable) {
       if (session !== undefined) this.#held.end(session, 'anew')
@@ -166,7 +165,7 @@ export class SessionEstablisher {
       return
     }
     Object.assign(session, { token, isClaimed: true, departure: undefined })
-    this.#held.clientGone(session)
+    this.#held.markOffline(session)
     this.#storeWillAndExpiry(clientId)
   }
 
@@ -189,7 +188,7 @@ export class SessionEstablisher {
     if (held !== undefined) this.#held.replaceClient(held)
     if (connection.state === 'closed') {
       // The client disconnected during the claim.
-      this.#keepUnattended(clientId, token, isPresent)
+      this.#finishClaimWithoutClient(clientId, token, isPresent)
       return
     }
     if (isPresent)
@@ -207,7 +206,7 @@ export class SessionEstablisher {
       session.isJournaled = true
       journal.putSession(session.record())
     }
-    session.keepWill(request.will)
+    session.saveWill(request.will)
     const sequence = session.isJournaled ? journal.appended : 0
     const establishment = { sequence, request, session, sessionPresent: isPresent, isReadingQueue: false }
     if (session.queuedCount > 0) this.#readQueue(establishment)
@@ -230,10 +229,10 @@ export class SessionEstablisher {
     const isWillPublished = request.will !== undefined && session.will === undefined
     if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
       if (!isClosed) {
-        session.keepWill(undefined) // a refused CONNECT has no will
+        session.saveWill(undefined) // a refused CONNECT has no will
         this.#refuse(request, 'suspended')
       }
-      this.#held.clientGone(session)
+      this.#held.markOffline(session)
       this.#storeWillAndExpiry(clientId)
       if (session.expiryIntervalSeconds === 0) this.#held.endOwned(session, 'connection')
       return
@@ -241,7 +240,7 @@ export class SessionEstablisher {
     connection.will = request.will
     connection.send(this.#connacks.of(request, sessionPresent))
     const { stream, username = connection.claimedUsername } = connection
-    this.#services.events?.tell({
+    this.#services.events?.record({
       kind: 'connected',
       clientId,
       username,

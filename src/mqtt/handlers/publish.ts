@@ -5,7 +5,7 @@ import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { reason } from '../reason-codes.ts'
-import { isPadded, type SinkAnswer } from '../wire/packet-framer.ts'
+import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
@@ -27,7 +27,7 @@ export function handlePublish(
   start: number,
   bodyStart: number,
   end: number,
-): SinkAnswer | PacketFault {
+): SinkAction | PacketFault {
   const { services } = connection
   const { decoder, options } = services
   const fault = decoder.decode(bytes, start, bodyStart, end, connection.version)
@@ -74,7 +74,7 @@ function topicFaultOf(fault: TopicFault): PacketFault {
   return { reasonCode, detail: `topic ${fault}` }
 }
 
-/** Returns the topic of a packet with an alias, recording the alias if it is set [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
+/** Returns the alias's topic, first storing the mapping if the packet has a topic [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
 function resolveAlias(connection: ClientConnection, topicAlias: number): string | PacketFault {
   const { decoder, options } = connection.services
   const { topic } = decoder
@@ -114,7 +114,7 @@ function isRetransmission({ qos, packetId }: PublishDecoder, session: Session | 
 }
 
 /** Returns 'retry' if a QoS ≥ 1 message must wait, a fault if it exceeds Receive Maximum, or undefined to proceed. */
-function holdOf(connection: ClientConnection): SinkAnswer | PacketFault | undefined {
+function holdOf(connection: ClientConnection): SinkAction | PacketFault | undefined {
   const { services, session } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'
@@ -212,8 +212,8 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
 }
 
 /**
- * True if a retained publish must be refused because the node is full. An MQTT 3 publish, which cannot be refused, and
- * a QoS 2 retransmission are never refused here; an MQTT 3 message is routed without being retained.
+ * True if a retained publish must be refused because the node is full. A QoS 2 retransmission is never refused. MQTT 3
+ * has no way to refuse, so its message is routed without being retained.
  */
 function isRetainRefused({ version, services, session }: ClientConnection, topic: string): boolean {
   const { decoder, retained } = services

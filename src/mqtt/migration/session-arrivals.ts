@@ -21,7 +21,7 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
-import { closePassed, type ArrivalWaits } from './arrival-waits.ts'
+import { closeFinishedTails, type ArrivalWaits } from './arrival-waits.ts'
 import { ForwardSettlement } from './forward-settlement.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import { StagedSession } from './staged-session.ts'
@@ -29,7 +29,7 @@ import { TailMerger } from './tail-merger.ts'
 
 interface ArrivalComponents {
   readonly held: HeldSessions
-  readonly estates: OrphanedMessages
+  readonly orphans: OrphanedMessages
   readonly waits: ArrivalWaits
   readonly commits: CommitWaiters
 }
@@ -101,7 +101,7 @@ export class SessionArrivals implements ArrivingSessions {
     if (staged === undefined) throw new Error(`the session ${clientId} was not staged`)
     this.#staged.delete(clientId)
     const { journal } = this.#services
-    const { held, estates, waits } = this.#components
+    const { held, orphans, waits } = this.#components
     const { record, subscriptions, queue, received, known, will, sent } = staged
     const marks = record.tails ?? []
     const own = marks.find(
@@ -115,18 +115,18 @@ export class SessionArrivals implements ArrivingSessions {
       sent,
     )
     if (own !== undefined) {
-      // Messages for the session's earlier stay here may still arrive, unseen by later owners, so the earlier
-      // watermarks apply.
+      // The session is returning. Messages routed to its earlier stay on this node may still arrive, and later owners
+      // never saw them, so the watermarks of that stay apply.
       session.history.floors = replaced?.history.floors
       session.history.loosenTails()
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
     }
     this.#openGaps(session, staged, own !== undefined)
-    closePassed(session, marks)
+    closeFinishedTails(session, marks)
     const arrival = waits.remember(session, known)
     journal.atomically(() => {
       // An unrelated session with the same client id is replaced; its shared-subscription messages are redistributed.
-      if (own === undefined && replaced !== undefined) estates.add(replaced, replaced.orphanedMessages())
+      if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
       journal.activateStaged(session.record())
       // If the session returned before its tail from this node was sent, merge that tail in.
       const places = new TailMerger(session, own)
@@ -134,10 +134,10 @@ export class SessionArrivals implements ArrivingSessions {
         const { publication } = message
         if (publication !== undefined) places.follow({ ...message, publication })
       }
-      estates.leave(session, places.left)
+      orphans.leave(session, places.left)
     })
     waits.hold(session, arrival)
-    replaced?.withdraw() // Only after the new session is in the routes, so that their common filters are never withdrawn.
+    replaced?.withdraw() // withdrawn after the new session is routed, so that the filters they share never leave the routes
     held.put(session)
     held.wentOffline(session)
     this.#takeOver(session, staged.pendingForwards)
@@ -147,7 +147,7 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /**
-   * Records what this node received but the old owner had not. A session that was still routed here has missed nothing.
+   * Records the messages that this node received but the old owner had not. A session still routed here has no gaps.
    */
   #openGaps(session: Session, { record, origin }: StagedSession, isRouted: boolean): void {
     const gaps = new IngressGaps(record.gaps)
@@ -168,7 +168,7 @@ export class SessionArrivals implements ArrivingSessions {
   restored(session: Session, { known: noted, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
     const known = noted.length === 0 ? noted : [...noted, ...(rest?.ids ?? []).map(id => ({ id }))]
     const { waits } = this.#components
-    closePassed(session, session.tails)
+    closeFinishedTails(session, session.tails)
     if (session.tails.length > 0) waits.hold(session, waits.remember(session, known))
     else if (known.length > 0) {
       waits.remember(session, known)
@@ -177,8 +177,8 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /**
-   * Notes that the sessions staying here have all messages of this node's previous incarnation. Call before any tail
-   * arrives.
+   * Records that every session that is not departing has received all messages of this node's previous incarnation.
+   * Call before any tail arrives.
    */
   outlived(incarnation: Incarnation | undefined): void {
     for (const session of this.#components.held.byId.values())

@@ -1,6 +1,6 @@
 /**
- * The parts received so far of a session that another node is handing over. They are also on disk, but otherwise
- * invisible.
+ * The parts received so far of a session that is migrating to this node. They are also on disk, but receive no messages
+ * and no client.
  *
  * Invariant: all parts are valid for a session, and the messages are sorted by position.
  */
@@ -44,13 +44,13 @@ export class StagedSession {
    */
   static restore(stored: StoredSession, origin: StagedOrigin, inflightMax: number): StagedSession {
     const staged = new StagedSession(stored.session, origin)
-    staged.subscriptions.push(...stored.subscriptions)
-    staged.queue.push(...stored.queue)
+    for (const subscription of stored.subscriptions) staged.subscriptions.push(subscription)
+    for (const entry of stored.queue) staged.queue.push(entry)
     const held = heldFrom(stored.session.tails ?? [])
     for (const { position } of stored.queue.slice(0, inflightMax))
       if (position < held) staged.sent.add(position)
-    staged.received.push(...stored.received)
-    staged.known.push(...stored.known)
+    for (const record of stored.received) staged.received.push(record)
+    for (const record of stored.known) staged.known.push(record)
     staged.will = stored.will
     return staged
   }
@@ -61,8 +61,8 @@ export class StagedSession {
     if (part.type === 'received') return part.packetId > 0
     if (part.type === 'debt')
       return (
-        this.pendingForwards.length < limits.debtsMax &&
-        this.#pendingForwardBytes + part.debt.frame.length <= limits.debtBytesMax
+        this.pendingForwards.length < limits.pendingForwardsMax &&
+        this.#pendingForwardBytes + part.debt.frame.length <= limits.pendingForwardBytesMax
       )
     return part.type !== 'entry' || part.entry.position > (this.queue.at(-1)?.position ?? -1)
   }

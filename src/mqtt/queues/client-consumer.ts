@@ -45,8 +45,10 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
     this.client = client
     this.subscriptionIdentifiers = subscriptionIdentifiers
     this.#filter = filter
-    this.#deliveries = session.work =
-      session.work instanceof SessionDeliveries ? session.work : new SessionDeliveries(session)
+    this.#deliveries = session.queueDeliveries =
+      session.queueDeliveries instanceof SessionDeliveries
+        ? session.queueDeliveries
+        : new SessionDeliveries(session)
     this.start = filter.sinceMs === undefined ? undefined : { sinceMs: filter.sinceMs }
     // The other half of the in-flight window is left for ordinary subscriptions.
     this.credit = Math.max(1, Math.floor(client.inflightMax / 2))
@@ -101,8 +103,8 @@ function attemptProperty(attempt: number): Uint8Array {
 }
 
 /**
- * Maps a PUBACK code to its meaning. A message that is too large for this client is retried, since another client may
- * accept it.
+ * Maps a PUBACK reason code to an outcome. Undefined means that the message is too large for this client; it is
+ * retried, since another client may accept it.
  */
 function outcomeOf(reasonCode: number = reason.packetTooLarge): Outcome {
   if (reasonCode < 0x80) return 'done'

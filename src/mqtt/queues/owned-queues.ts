@@ -5,6 +5,7 @@
  * any other, and stays until it migrates or fails over. Invariant: a partition is open here only while this node owns
  * its session.
  */
+import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { mix32, TopicHasher } from '../../core/interest-hash.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -24,7 +25,6 @@ import type { Item } from './queue-consumers.ts'
 import { QueueDispatcher } from './queue-dispatcher.ts'
 import { QueueSession } from './queue-session.ts'
 
-const NEVER_EXPIRES = 0xffff_ffff
 const RECONCILE_INTERVAL_MS = 1000
 const ROUTED_MS = 10_000
 const SUBSCRIPTION_OPTIONS = {
@@ -69,7 +69,7 @@ interface OwnedPartition {
   declaration: QueueDeclaration
   /** True once every linked node routes to the partition. */
   isRouted: boolean
-  /** Only the latest announcement of the filters may set `isRouted`. */
+  /** Number of times the filters were announced. Only the latest announcement may set `isRouted`. */
   announcementCount: number
 }
 
@@ -171,7 +171,7 @@ export class OwnedQueues {
     if (sessions.isDraining) return
     for (const part of queues.parts.values()) {
       if (sessions.sessions.has(queueClientId(part.name))) continue
-      const isFirst = this.#isFirst(part)
+      const isFirst = this.#isPreferredOwner(part)
       if (!isFirst && this.#lookedUp.has(part.name)) continue
       this.#lookedUp.add(part.name)
       this.#claim(part.name, isFirst)
@@ -285,7 +285,7 @@ export class OwnedQueues {
     })
   }
 
-  /** Closes the partition and detaches its dispatcher. A session with a client is not migrated. */
+  /** Closes the partition and detaches its dispatcher, because a session that has a client cannot migrate. */
   #detach(name: string, session: QueueSession): void {
     if (this.#open.has(name)) this.#close(name)
     if (session.client !== undefined) session.detach()
@@ -310,10 +310,10 @@ export class OwnedQueues {
   }
 
   /**
-   * Rendezvous hashing: all nodes that see the same members agree. Successive partitions go to successive nodes in the
-   * ranking.
+   * True if this node should create the partition. With rendezvous hashing, all nodes that see the same members agree;
+   * successive partitions go to successive nodes in the ranking.
    */
-  #isFirst({ name: own, part }: QueueDeclaration): boolean {
+  #isPreferredOwner({ name: own, part }: QueueDeclaration): boolean {
     const { candidates, nodeId } = this.#ports
     const name = queueOfPartition(own)
     const nodes = candidates()

@@ -14,7 +14,7 @@ import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
 import { willRecord } from './will.ts'
 
-/** The sweep normally ends a session within a second of its expiry. */
+/** How long past its expiry a session counts as overdue. The sweep normally ends it within a second. */
 const OVERDUE_MS = 2000
 
 type HeldServices = Pick<MqttServices, 'ownership' | 'clock' | 'timeline' | 'events' | 'stats'>
@@ -87,7 +87,7 @@ export class HeldSessions implements SessionHolder {
     this.#isStopped = true
   }
 
-  /** Before the node serves, it could not publish the wills of expired sessions. */
+  /** True while the node is serving and not suspended. Otherwise it could not publish expired sessions' wills. */
   get mayExpire(): boolean {
     return this.#isServing && !this.#isStopped && this.#services.ownership.mayAcknowledge()
   }
@@ -97,7 +97,7 @@ export class HeldSessions implements SessionHolder {
     this.#expiry.check()
   }
 
-  /** Must be called when a session is left without a client: it frees memory, and has the session expire in time. */
+  /** Must be called when a session is left without a client. Compacts the session and registers it for expiry. */
   wentOffline(session: Session): void {
     session.compact()
     this.#expiry.watch(session)
@@ -106,20 +106,20 @@ export class HeldSessions implements SessionHolder {
   /** Cancels a pending CONNACK, because of a takeover, a later CONNECT or the end of the session. */
   cancelConnect(clientId: ClientId): void {
     const session = this.#pending.cancel(clientId)
-    if (session !== undefined) this.clientGone(session)
+    if (session !== undefined) this.markOffline(session)
   }
 
   /** Marks the session offline. Its expiry and will delay count from the original disconnect time. */
-  clientGone(session: Session): void {
+  markOffline(session: Session): void {
     session.disconnectedAtMs ??= this.#services.timeline.now()
-    session.keepRecord()
+    session.saveRecord()
     this.resumeWill(session)
     this.wentOffline(session)
   }
 
-  /** Ends the session's connection because a later one takes its place (0x8E). */
+  /** Closes the session's connection with 0x8E Session taken over, because a later CONNECT replaces it. */
   replaceClient(session: Session): void {
-    this.#dropClient(session, 'a later CONNECT with the same client id came')
+    this.#dropClient(session, 'taken over by a later CONNECT with the same client id')
   }
 
   /** Closes the session's current or pending connection (0x8E Session taken over) for a migration to another node. */
@@ -149,7 +149,7 @@ export class HeldSessions implements SessionHolder {
     this.#wills.sessionEnded(session.clientId)
     this.#orphans.add(session, orphaned)
     if (why !== undefined)
-      this.#services.events?.tell({ kind: 'session-ended', clientId: session.clientId, why })
+      this.#services.events?.record({ kind: 'session-ended', clientId: session.clientId, why })
   }
 
   /** Ends an expired session that the sweep has not reached yet, as happens when very many expire together. Ownership is kept. */
@@ -157,7 +157,7 @@ export class HeldSessions implements SessionHolder {
     const session = this.#byId.get(clientId)
     if (session?.disconnectedAtMs === undefined || session.departure !== undefined) return
     const offlineMs = this.#services.timeline.now() - session.disconnectedAtMs
-    // The interval that means "never" is 136 years.
+    // 0xFFFFFFFF, which means "never", needs no special case: it is 136 years.
     if (offlineMs < session.expiryIntervalSeconds * 1000 + OVERDUE_MS) return
     this.#services.stats.sessionsExpired++
     this.end(session, 'expired')
@@ -191,8 +191,8 @@ export class HeldSessions implements SessionHolder {
     const session = this.#byId.get(clientId)
     if (session?.will === undefined) return
     this.#wills.cancel(clientId)
-    session.client?.loseWill('its will was published while this node was considered dead')
-    session.keepWill(undefined)
+    session.client?.closeWithoutWill('its will was published while this node was considered dead')
+    session.saveWill(undefined)
   }
 
   /** Schedules the will of an offline client, with the delay counted from its disconnect time. */
@@ -202,7 +202,7 @@ export class HeldSessions implements SessionHolder {
     const goneSeconds = Math.max(0, this.#services.timeline.now() - disconnectedAtMs) / 1000
     const delaySeconds = Math.max(0, will.delaySeconds - goneSeconds)
     this.#wills.connectionLost(session, { ...will, delaySeconds })
-    if (!this.#wills.isPending(session.clientId)) session.keepWill(undefined)
+    if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
   }
 
   unclaimed(): readonly Session[] {
@@ -228,7 +228,7 @@ export class HeldSessions implements SessionHolder {
     if (client === undefined) return
     client.takeOver(detail)
     session.disconnectedAtMs = this.#services.timeline.now()
-    if (!this.#wills.isPending(clientId)) session.keepWill(undefined)
+    if (!this.#wills.isPending(clientId)) session.saveWill(undefined)
   }
 }
 

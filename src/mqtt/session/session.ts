@@ -57,14 +57,14 @@ export class Session implements LocalDelivery {
   /** False for a restored session until this incarnation has claimed its ownership. */
   isClaimed: boolean
   #client: SessionClient | undefined
-  /** Seconds after the disconnection; 0 = ends with the connection. */
+  /** Seconds for which the session outlives its connection; 0 ends it with the connection. */
   expiryIntervalSeconds = 0
   disconnectedAtMs: number | undefined
   readonly subscriptions: SessionSubscriptions
   /** True if the session's state and all changes to it are written to the journal. */
   isJournaled = false
   #queue: DeliveryQueue | undefined
-  /** Where the next queue continues after `compact` dropped an empty one: positions are never reused. */
+  /** The first position of the next queue, after `compact` has dropped an empty one. Positions are never reused. */
   #nextPosition = 0
   #publications: ClientPublications | undefined
   /** Set while the session is migrating away; deliveries are then queued for the new owner. */
@@ -75,9 +75,9 @@ export class Session implements LocalDelivery {
   /** The will of the current connection, or of the last one while its delay runs. */
   will: Will | undefined
   #isEnded = false
-  #rights = SessionRights.ofUnknown
-  /** The client's durable-queue consumers; undefined until it consumes from a queue. */
-  work: QueueDeliveries | undefined
+  #rights = SessionRights.unidentified
+  /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
+  queueDeliveries: QueueDeliveries | undefined
   /** Messages below this position were queued under another user or ACL, and are authorized again before sending. */
   #reauthorizeBelow = 0
   readonly #services: SessionServices
@@ -120,9 +120,9 @@ export class Session implements LocalDelivery {
 
   /** Sets the identity of the connecting client and its own ACL, if any. An empty username means anonymous. */
   identify(username = '', ownRules?: Grant['rules']): void {
-    if (this.#rights.areOf(username, ownRules)) return
+    if (this.#rights.isForIdentity(username, ownRules)) return
     this.#setRights(SessionRights.of(this.clientId, this.#services.access.policy, username, ownRules))
-    // Delivery checks topics only, so a filter that the client's own ACL now refuses has to go.
+    // Delivery checks only topics, so subscriptions that the client's own ACL now refuses must be removed.
     if (typeof ownRules === 'object')
       for (const [text, { filter }] of [...this.subscriptions])
         if (!this.rights.maySubscribe(filter)) this.subscriptions.remove(text)
@@ -139,7 +139,6 @@ export class Session implements LocalDelivery {
     this.#reauthorizeBelow = this.#queue?.nextPosition ?? 0
   }
 
-  /** The client's permissions. */
   get rights(): SessionRights {
     return this.#rights
   }
@@ -206,7 +205,7 @@ export class Session implements LocalDelivery {
   }
 
   /** Stores `record()`, if the session is journaled. */
-  keepRecord(): void {
+  saveRecord(): void {
     if (this.isJournaled) this.#services.journal.putSession(this.record())
   }
 
@@ -241,7 +240,7 @@ export class Session implements LocalDelivery {
   }
 
   /** Sets the will of the current connection, and stores it if the session is journaled. */
-  keepWill(will: Will | undefined): void {
+  saveWill(will: Will | undefined): void {
     this.will = will
     if (!this.isJournaled) return
     if (will === undefined) this.#services.journal.deleteWill(this.clientId)
@@ -277,7 +276,7 @@ export class Session implements LocalDelivery {
   deliver(publication: Publication, match: LocalMatch, from?: NodeId): void {
     if (match.qos > 0) {
       if (this.#history?.takes(publication, match, from) === false) return
-      if (match.group === undefined && !this.takesWill(publication)) return
+      if (match.group === undefined && !this.recordWill(publication)) return
     }
     this.#deliver(publication, match, match.retainAsPublished && publication.retain)
   }
@@ -286,9 +285,9 @@ export class Session implements LocalDelivery {
    * Records a will and returns false if it is a duplicate; returns true for any other message. Must be called in the
    * same journal batch that enqueues the message.
    */
-  takesWill({ id, qos }: Publication): boolean {
+  recordWill({ id, qos }: Publication): boolean {
     if (!isReserved(id) || qos === 0 || !this.isJournaled || this.#isEnded) return true
-    return this.history.takesWill(id)
+    return this.history.recordWill(id)
   }
 
   deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
@@ -302,7 +301,7 @@ export class Session implements LocalDelivery {
     this.#deliver(publication, match, true)
   }
 
-  /** Whether retained messages can follow without overrunning the client or its queue. */
+  /** True if another retained message can be sent without overrunning the client or its queue. */
   get canTakeRetained(): boolean {
     const { client } = this
     return client !== undefined && client.canSendAcknowledged() && this.queuedCount < client.inflightMax
@@ -323,7 +322,7 @@ export class Session implements LocalDelivery {
   /** Sends waiting messages, as far as flow control allows. */
   pump(): void {
     this.#send()
-    this.#services.slow.relieved(this)
+    this.#services.slow.onQueueShrunk(this)
     if (this.client !== undefined && this.#queue?.isLow === true) this.#services.reader.read(this)
   }
 
@@ -339,7 +338,7 @@ export class Session implements LocalDelivery {
       const message = queue.peek()
       if (message === undefined || !client.canSendAcknowledged()) return
       const { publication } = message
-      const mustBeCommitted = message.qos === 2 || client.takesKeptAlone
+      const mustBeCommitted = message.qos === 2 || client.requiresCommit
       if (mustBeCommitted && message.storeSequence > this.#services.journal.committed) {
         // If sent before the commit, the message could be delivered again as a new one after a crash.
         client.awaitStore()
@@ -373,7 +372,7 @@ export class Session implements LocalDelivery {
     const message = this.#queue?.inflight(packetId)
     if (message === undefined) return true
     if (message.qos !== qos || message.publication === undefined) return false
-    this.#history?.keepKnown(message)
+    this.#history?.saveDeliveredId(message)
     this.#complete(message)
     return true
   }
@@ -384,7 +383,7 @@ export class Session implements LocalDelivery {
     if (message === undefined) return false
     if (message.qos !== 2) return undefined
     if (message.publication !== undefined) {
-      this.#history?.keepKnown(message)
+      this.#history?.saveDeliveredId(message)
       this.#queue?.release(message)
       if (this.isJournaled) this.#services.journal.release(this.clientId, message.position)
     }
@@ -408,13 +407,13 @@ export class Session implements LocalDelivery {
     this.unload()
   }
 
-  /** Reduces the memory of a session whose client is offline. It behaves as before. */
+  /** Reduces the memory use of an offline session, without changing its behaviour. */
   compact(): void {
     this.subscriptions.pack()
     const queue = this.#queue
     if (queue === undefined || queue.isReading || !this.#isDormant) return
     if (queue.size > 0) queue.unload(0)
-    else if (this.work === undefined) {
+    else if (this.queueDeliveries === undefined) {
       this.#nextPosition = queue.nextPosition
       this.#queue = undefined
     }
@@ -470,7 +469,7 @@ export class Session implements LocalDelivery {
 
   /** Stores a message of a migration tail at its final position. */
   protected insert(record: QueuedRecord): void {
-    this.#reauthorizeBelow = Math.max(this.#reauthorizeBelow, record.position + 1) // it was queued elsewhere
+    this.#reauthorizeBelow = Math.max(this.#reauthorizeBelow, record.position + 1) // the message was authorized on another node
     const storeSequence = this.isJournaled ? this.#services.journal.enqueue(this.clientId, record) : 0
     const { position, target, publication } = record
     const queue = this.#messages()
@@ -481,7 +480,7 @@ export class Session implements LocalDelivery {
   }
 
   #deliver(publication: Publication, match: LocalMatch, retain: boolean): void {
-    if (this.#isEnded) return // while the same publication was being delivered to others
+    if (this.#isEnded) return // the session ended while this publication was being delivered to other sessions
     const qos = Math.min(publication.qos, match.qos) as QoS
     if (qos > 0) {
       this.#enqueue(publication, match, qos, retain)
@@ -517,10 +516,10 @@ export class Session implements LocalDelivery {
     this.pump()
   }
 
-  /** Sends a new QoS 1 message without putting it on the waiting list. Returns false if `#send` has to decide. */
+  /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
   #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
     const client = this.#client
-    if (client === undefined || message.qos !== 1 || client.takesKeptAlone || !this.isClient) return false
+    if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
     if (!queue.isClear || queue.inflightCount >= client.inflightMax) return false
     if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
     queue.addSent(message)

@@ -27,7 +27,7 @@ interface WillOwner {
   readonly expiryIntervalSeconds: number
   /** The will currently stored for the session. */
   readonly will: Will | undefined
-  keepWill(will: undefined): void
+  saveWill(will: undefined): void
   readonly rights: Pick<SessionRights, 'mayWrite'>
 }
 
@@ -81,8 +81,8 @@ export class WillScheduler {
   }
 
   /**
-   * Cancels a pending will after a reconnect or migration. The coordination store's copy is left to the session's new
-   * holder.
+   * Cancels a pending will after a reconnect or migration. The new connection or owner updates the coordination store's
+   * copy.
    */
   cancel(clientId: ClientId): void {
     this.#pending.get(clientId)?.timer.cancel()
@@ -96,7 +96,7 @@ export class WillScheduler {
     this.cancel(clientId)
     const { owner, will, token } = pending
     this.#publishOf(owner, will)
-    if (owner.will?.publication === will.publication) owner.keepWill(undefined)
+    if (owner.will?.publication === will.publication) owner.saveWill(undefined)
     this.#keep(clientId, token, undefined)
   }
 
@@ -107,9 +107,7 @@ export class WillScheduler {
     await this.#publications.publishAndWait(this.#messageOf(will))
   }
 
-  /**
-   * Delayed wills stay in the journal and the coordination store, for the next incarnation or the leader to publish.
-   */
+  /** Cancels the timers. Delayed wills stay stored, for the next incarnation or the leader to publish. */
   stop(): void {
     for (const clientId of [...this.#pending.keys()]) this.cancel(clientId)
   }

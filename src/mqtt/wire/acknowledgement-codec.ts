@@ -1,4 +1,4 @@
-import { reason } from '../reason-codes.ts'
+import { malformed, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import { readVarint, walkProperties } from './properties.ts'
 
@@ -34,7 +34,7 @@ export function readAcknowledgement(
   return (reasonCode << 16) | packetId
 }
 
-/** True if the error code is valid for the type [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */
+/** True if the type allows this non-zero code [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */
 function isCodeOf(type: number, reasonCode: number): boolean {
   if (type === packetType.pubrel || type === packetType.pubcomp)
     return reasonCode === reason.packetIdentifierNotFound
@@ -74,8 +74,4 @@ export function writeAcknowledgement(
   bytes[at + 3] = packetId & 0xff
   if (length === 5) bytes[at + 4] = reasonCode
   return at + length
-}
-
-function malformed(detail: string): PacketFault {
-  return { reasonCode: reason.malformedPacket, detail }
 }

@@ -34,13 +34,13 @@ import type { PromotedReplicas } from '../../core/ports/replication/store-replic
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
-import { Drain, type ForwardBacklog } from '../drain/drain.ts'
+import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
 import { replacedNamesOf, spooledNamesOf, withoutFailoverSuffix } from './offline-node-status.ts'
 import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
 import { SessionListings } from './session-listings.ts'
 
-/** Timeout for the other members to confirm that they no longer route to a drained node; then it asks again. */
+/** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
 const CONFIRM_TIMEOUT_MS = 5000
 
 export interface ControlContext {
@@ -49,6 +49,7 @@ export interface ControlContext {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
+  readonly shedding?: DrainPorts['shedding']
   readonly coordinationStore: CoordinationStore
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly coordinator: Coordinator
@@ -81,7 +82,7 @@ export class BrokerControl implements NodeControl {
     this.#drain = new Drain({
       ...context,
       ownership: coordinator.ownership,
-      backlog: () => backlogOf(context.forwarder.peers.queues(), context.clients.estateCount),
+      backlog: () => backlogOf(context.forwarder.peers.queues(), context.clients.orphanedCount),
       confirmNoTraffic: heard =>
         context.interest.whenApplied('all', CONFIRM_TIMEOUT_MS, isApplied => {
           if (isApplied) context.forwarder.whenFlushed(() => heard(true))
@@ -132,7 +133,8 @@ export class BrokerControl implements NodeControl {
   }
 
   /**
-   * Drains until the drain completes, stalls or times out, and resolves with its status. The node does not accept clients again afterwards.
+   * Drains until the drain completes, stalls or times out, and resolves with its status. Once the drain has started,
+   * the node does not accept clients again.
    */
   drainWithin(options: DrainOptions, timeoutMs: number): Promise<DrainStatus> {
     return new Promise(resolve => {
@@ -268,9 +270,9 @@ export class BrokerControl implements NodeControl {
   }
 }
 
-/** `estateCount`: orphaned shared-subscription messages, which usually go to group members on other nodes. */
-function backlogOf(queues: readonly ForwardQueueStatus[], estateCount: number): ForwardBacklog {
-  let messagesForMembers = estateCount
+/** `orphanedCount`: orphaned shared-subscription messages, which usually go to group members on other nodes. */
+function backlogOf(queues: readonly ForwardQueueStatus[], orphanedCount: number): ForwardBacklog {
+  let messagesForMembers = orphanedCount
   let messagesForGone = 0
   for (const { presence, waiting, outboxMessages } of queues) {
     if (presence === 'member') messagesForMembers += Math.max(waiting, outboxMessages)

@@ -51,7 +51,7 @@ export class SimLeader {
     const context = { store: this.store, clock, timeline, keys, random, logger: this.logger }
     this.duties = new LeaderDuties({
       ...context,
-      signs: {
+      liveness: {
         isLive: (life, incarnation) => this.#live.has(keys.member(life, incarnation)),
         liveIncarnation: life => {
           const lives = [...this.#live.values()].filter(other => other.nodeId === life)
@@ -69,7 +69,7 @@ export class SimLeader {
     })
   }
 
-  /** Pass `incarnation` to re-register an earlier one. */
+  /** Registers the node as a member. Pass `incarnation` to re-register an earlier incarnation. */
   async join(incarnation?: Incarnation): Promise<this> {
     const { keys, clock } = this.#cluster
     this.leaseId = (await this.#cluster.settled(this.store.grantLease(LEASE_TTL_MS))).leaseId
