@@ -11,7 +11,8 @@ import { metadataOf } from './message-metadata.ts'
 
 /** A longer client id is left out of the record, because the stored `publisher` field has a 16-bit length. */
 const PUBLISHER_LENGTH_MAX = 8192
-const FIXED_FIELDS = 6
+/** Finds the record in encoded metadata. It runs for every message sent, and is several times faster than splitting. */
+const RECORD = /^\0[^ ]* ([^,]*),([^,]*),(.),(.),([^,]*),([^,]*),(.*)$/s
 
 type Origin = Pick<ConnectorMessage, 'id' | 'enqueuedUs' | 'qos' | 'retain' | 'stamp' | 'publisher'>
 
@@ -28,15 +29,14 @@ export function stableId(queueId: string, { id }: Publication): string | undefin
 
 /** A message that an older release enqueued has no record, so its fields are derived from the stored publication. */
 export function decodeOrigin(publication: Publication, queueId: string, position: number): Origin {
-  const metadata = metadataOf(publication)
-  if (metadata.origin === undefined) {
+  const fields = RECORD.exec(publication.publisher)
+  if (fields === null) {
     const { qos, retain } = publication
     const id = stableId(queueId, publication) ?? `${queueId}-p${position.toString(36)}`
-    return { id, enqueuedUs: metadata.enqueuedUs, qos, retain, stamp: undefined, publisher: undefined }
+    const { enqueuedUs } = metadataOf(publication)
+    return { id, enqueuedUs, qos, retain, stamp: undefined, publisher: undefined }
   }
-  const fields = metadata.origin.split(',')
-  const [id = '', enqueuedUs, qos, retain, time, origin] = fields
-  const publisher = fields.slice(FIXED_FIELDS).join(',')
+  const [, id = '', enqueuedUs, qos, retain, time, origin, publisher] = fields
   return {
     id,
     enqueuedUs: Number(enqueuedUs),
