@@ -11,7 +11,7 @@ const vendors = [
   { names: 'fastify', only: '^src/admin/' },
   { names: 'yargs', only: '^src/cli/' },
   { names: 'mqtt-packet', only: '^src/mqtt/|^sim/clients/' },
-  { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-sink\\.ts$' },
+  { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
   { names: 'zod', only: '^src/(config|admin|connectors)/|^sim/convergence/scenario\\.ts$' },

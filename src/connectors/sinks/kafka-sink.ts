@@ -1,8 +1,9 @@
 /** Produces one record per message with an idempotent producer and `acks=all`. The key is the MQTT topic. */
-import { compatibilityPartitioner, findErrorBy, Producer, type MessageToProduce } from '@platformatic/kafka'
+import { compatibilityPartitioner, findErrorBy, type MessageToProduce } from '@platformatic/kafka'
 import type { ConnectorMessage, Destination, DriverContext } from '../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { readTls } from '../read-tls.ts'
+import { KafkaProducer } from './kafka-producer.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
 import type { KafkaSink } from './sink-types.ts'
 
@@ -35,7 +36,7 @@ export async function open(sink: KafkaSink, context: DriverContext): Promise<Des
     timeoutMs,
   } = sink
   const password = passwordFile === undefined ? undefined : await context.readSecret(passwordFile)
-  const producer = new Producer({
+  const producer = new KafkaProducer({
     clientId: `grapevine-${sink.name}`,
     bootstrapBrokers: brokers.map(address => {
       const { hostname, port } = new URL(`kafka://${address}`)
