@@ -79,6 +79,7 @@ const backlogScenario: Scenario = {
     { key: 'quarterMib', title: 'RSS at 0.25 GB', unit: 'MiB' },
     { key: 'fullMib', title: 'at 1 GB', unit: 'MiB' },
     { key: 'peakMib', title: 'peak while sending', unit: 'MiB' },
+    { key: 'sentPerSecond', title: 'sent', unit: '/s', better: 'higher' },
     { key: 'lost', title: 'lost', unit: '' },
   ],
   budgets: [{ kind: 'at-most', value: 50 }],
@@ -92,9 +93,9 @@ const backlogScenario: Scenario = {
       }
       const quarterMib = await mibAt(BACKLOG_BYTES / 4)
       const fullMib = await mibAt(BACKLOG_BYTES)
-      const { peakMib, lost } = await drain(node, destination, appended)
+      const { peakMib, sentPerSecond, lost } = await drain(node, destination, appended)
       return {
-        metrics: { growthMib: fullMib - quarterMib, quarterMib, fullMib, peakMib, lost },
+        metrics: { growthMib: fullMib - quarterMib, quarterMib, fullMib, peakMib, sentPerSecond, lost },
         ...faultOf(lost),
       }
     }),

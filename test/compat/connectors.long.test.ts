@@ -56,8 +56,12 @@ describe('a connector in a cluster with a member that runs cd82b21', function ()
 
   const untilReplicated = (...members: NodeProcess[]) =>
     until('every node has an in-sync replica', async () => {
-      const texts = await Promise.all(members.map(async one => (await fetch(`${one.adminUrl}/metrics`)).text()))
-      return texts.every(text => /^grapevine_store_copy_in_sync 1$/m.test(text) && /^grapevine_stand_ins 0$/m.test(text))
+      const texts = await Promise.all(
+        members.map(async one => (await fetch(`${one.adminUrl}/metrics`)).text()),
+      )
+      return texts.every(
+        text => /^grapevine_store_copy_in_sync 1$/m.test(text) && /^grapevine_stand_ins 0$/m.test(text),
+      )
     })
 
   before(async () => {

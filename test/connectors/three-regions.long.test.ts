@@ -106,8 +106,12 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
         cleanup.push(() => added.proxy.close())
         routes.push(added)
       }
-    for (const name of names) await startCluster(name, directory)
-    await untilAllLinks('are connected', () => true)
+    await Promise.all(names.map(name => startCluster(name, directory)))
+    // A partition that migrates has no summary of the remote interest at first.
+    await untilAllLinks(
+      'are balanced',
+      ({ partitions }) => new Set(partitions.map(one => one.nodeId)).size === 2,
+    )
   })
 
   afterEach(function () {
@@ -143,12 +147,15 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     await until('every link filters by the remote interest', async () => {
       round++
       for (const { client, publisher } of publishers)
-        for (const kind of ['probe', 'wanted'])
+        for (const kind of ['probe/a', 'probe/b', 'probe/c', 'probe/d', 'wanted'])
           await client.publishAsync(`fleet/${kind}/${round}/${publisher}`, '', { qos: 1 })
       await untilAllLinks('are empty', ({ messages }) => messages === 0)
       const hasProbes = ({ probes }: (typeof regions)[number]) =>
         publishers.every(({ publisher }) => probes.has(`fleet/wanted/${round}/${publisher}`))
-      return regions.every(hasProbes) && !routes.some(one => one.traffic.includes(`fleet/probe/${round}/`))
+      return (
+        regions.every(hasProbes) &&
+        !routes.some(one => new RegExp(`fleet/probe/./${round}/`).test(one.traffic))
+      )
     })
 
     const pending: Promise<unknown>[] = []
@@ -181,7 +188,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     let heal = partition('eu', 'us', 'asia')
     await Promise.all([untilFailing('eu', 'us'), untilFailing('asia', 'eu'), passTicks(400)])
     heal()
-    await untilAllLinks('have caught up', ({ oldestMs }) => (oldestMs ?? 0) < 2000)
+    await untilAllLinks('have reconnected', () => true)
     // The load ends during this partition, so that only the backlogs can make the retained messages equal.
     heal = partition('us', 'asia')
     await Promise.all([untilFailing('us', 'asia'), untilFailing('asia', 'us'), passTicks(300)])

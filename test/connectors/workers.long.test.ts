@@ -108,9 +108,17 @@ describe('connectors on nodes with two workers', function () {
   })
 
   it('keep the backlog of a sink through a crash, and report all its partitions', async () => {
-    await untilConnector(eu, 'lake', ({ partitions }) => new Set(partitions.map(one => one.nodeId)).size === 2)
+    await untilConnector(
+      eu,
+      'lake',
+      ({ partitions }) => new Set(partitions.map(one => one.nodeId)).size === 2,
+    )
     for (const id of clientIds) await (await connect(eu, id)).publishAsync(`lake/${id}`, 'x', { qos: 1 })
-    await untilConnector(eu, 'lake', ({ messages, state }) => messages === clientIds.length && state === 'failing')
+    await untilConnector(
+      eu,
+      'lake',
+      ({ messages, state }) => messages === clientIds.length && state === 'failing',
+    )
     const metrics = await (await fetch(`${eu.adminUrl}/metrics`)).text()
     assert.equal(metrics.match(/^grapevine_connector_up\{.*connector="lake".* 0$/gm)?.length, 4)
 

@@ -25,7 +25,9 @@ export function renderConnector(view: ConnectorView): string {
       'totals',
       `${sent} sent, ${rejected} rejected, ${dropped} dropped, ${expired} expired, ${failures} failed attempts`,
     ],
-    ...(view.definition.type === 'mqtt' ? [['inbound', `${imported} imported, ${importsDropped} dropped`]] : []),
+    ...(view.definition.type === 'mqtt'
+      ? [['inbound', `${imported} imported, ${importsDropped} dropped`]]
+      : []),
     ...(lastError === null ? [] : [['last error', `${dateTime(lastError.atMs)} UTC: ${lastError.text}`]]),
     ...view.partitions.map(one => [
       `partition ${one.partition ?? 0}`,
