@@ -3,8 +3,9 @@
  * be truncated.
  *
  * One write is in flight at a time. Deltas produced meanwhile go into the next write, ahead of the rest of a snapshot.
- * A snapshot writes only the segments that changed since the previous one. Invariant: the stored base and log equal,
- * without a gap, what this node announced up to the end of the log, unless the writer has started over.
+ * A snapshot writes only the segments that changed since the previous one. Invariant: the stored snapshot and log
+ * together equal this node's announced interest at the end of the log. After a failed write, the writer deletes its
+ * records and starts again with a new snapshot.
  */
 import { limits } from '../src/core/limits.ts'
 import type { Clock } from '../src/core/ports/clock.ts'

@@ -124,7 +124,7 @@ export class PartWriter {
     }
   }
 
-  /** Writes at most 65,535 node ids. */
+  /** Writes a count and the node ids. Throws if there are more than 65,535. */
   nodes(nodes: readonly NodeId[]): void {
     this.uint16(nodes.length)
     for (const nodeId of nodes) this.text(nodeId)

@@ -21,8 +21,9 @@ const PARTS_MAX = 255
 export interface FeedBase {
   /** The interest at the snapshot's sequence. Later changes are in the log. */
   readonly summary: InterestSummary
-  /** The snapshot's pattern set, and the number of values in that set. */
+  /** Identifies the records that hold the snapshot's patterns: `p/<patternSet>/…`. */
   readonly patternSet: number
+  /** Number of values stored under that prefix, so that a reader can detect a missing one. */
   readonly patternValues: number
 }
 

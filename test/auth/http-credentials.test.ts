@@ -142,7 +142,7 @@ describe('HttpCredentials', () => {
     assertDown(await verdictOn(source, device), /cannot be reached \(ECONNREFUSED\)/)
   })
 
-  it('applies onFailure to every kind of failure', async () => {
+  it('applies onFailure to a 5xx status, a redirect and a body without a JSON result', async () => {
     for (const answer of [
       { status: 503 },
       { status: 500 },

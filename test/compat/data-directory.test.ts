@@ -68,7 +68,7 @@ for (const release of readdirSync(dataDirectories)) {
       })
     })
 
-    it('drains the outbox once node-1 returns, which also has the retained messages', async () => {
+    it('delivers the outbox messages and the retained messages on node-1 once it is back', async () => {
       await withMesh(directory, 2, async ([, port = 0]) => {
         await finds(port, 'away', expected.away)
         await findsRetained(port, expected.retained)

@@ -88,7 +88,7 @@ describe('FrameWriter', () => {
     assert.ok(sizes.filter(size => size > 60_000).length >= 38, sizes.join())
   })
 
-  it('joins pieces with the same head into frames and preserves order, however they are interleaved', () => {
+  it('preserves the bytes and order of pieces and whole frames, however they are interleaved', () => {
     const source = Uint8Array.from({ length: 100_000 }, (_, i) => i * 7)
     const heads = [Uint8Array.of(1), Uint8Array.of(2, 2)] as const
     const step = fc.oneof(

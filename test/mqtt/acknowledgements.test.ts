@@ -107,7 +107,7 @@ describe('PUBACK', () => {
     assert.equal(client.of('disconnect')[0]?.reasonCode, 0x93)
   })
 
-  it('is awaited for at most Receive Maximum publishes of a 3.1.1 client, which is then paused until half are acknowledged', async () => {
+  it('must be sent before a 3.1.1 client with Receive Maximum unacknowledged publishes is read again', async () => {
     const harness = new MqttHarness({ receiveMax: 4 })
     wantRemotely(harness.remote, 'node-1', ['a'])
     const client = await harness.connect('c', {}, 4)

@@ -22,7 +22,7 @@ describe('the data directory', () => {
     assert.equal((await readMarker(directory))?.['node'], 'n')
   })
 
-  it('is refused if it has data and an empty marker', async () => {
+  it('is refused if it has a foreign file and an empty grapevine.json', async () => {
     await writeFile(join(directory, 'grapevine.json'), '')
     await writeFile(join(directory, 'photo.jpg'), 'x')
     await assert.rejects(claimDataDir(directory, identity), { code: 'DATA_DIR_FOREIGN' })

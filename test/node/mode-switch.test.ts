@@ -98,9 +98,9 @@ describe('switching the subscription mode', () => {
         await assertMode(world, to)
       }).timeout(60_000)
 
-      const fate = phase === 'stop-old' ? 'completes it' : 'aborts it'
+      const fate = phase === 'stop-old' ? 'completes' : 'is aborted'
       for (const who of ['the leader', 'another node'] as const) {
-        it(`${from} → ${to}: ${who} dies in ${phase}, and the cluster ${fate}`, async () => {
+        it(`${from} → ${to}: ${who} dies in the ${phase} phase, and the switch ${fate}`, async () => {
           const [world, [first]] = await switching(from)
           const isLeader = who === 'the leader'
           const victim = world.live.find(({ coordinator }) => coordinator.leadership.isLeading === isLeader)

@@ -94,7 +94,7 @@ export interface RetainedPayloads {
   keepsHere(topic: string, payloadBytes: number): boolean
   /** Called when an entry is stored here, with or without its payload. Not called for deletions. */
   changed(entry: RetainedEntry): void
-  /** Called with a complete message whose payload is placed on other nodes, before the payload is discarded here. */
+  /** Called after an entry is stored here without its payload, which is placed on other nodes. `entry` still has the payload. */
   passing(entry: RetainedEntry): void
   /** Calls `done` once, possibly synchronously, with the payload, or undefined if no reachable node has it. */
   fetch(entry: RetainedEntry, done: (payload: Uint8Array | undefined) => void): void

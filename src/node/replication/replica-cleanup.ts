@@ -90,7 +90,10 @@ export class ReplicaCleanup {
       )
   }
 
-  /** True if no record names the replica. Removes it from a retired node's record. Rejects with COORDINATION_UNAVAILABLE. */
+  /**
+   * True if the node's replica record lists neither this replica nor its `disk`, or if the node is retired and this call
+   * has cleared the record's replicas. Rejects with COORDINATION_UNAVAILABLE.
+   */
   async #isUnreferenced({ nodeId, name, disk }: HostedReplica): Promise<boolean> {
     const { store, keys, random } = this.#context
     const { entry } = await store.get(keys.replicaRecord(nodeId))

@@ -169,7 +169,7 @@ export class Region {
     return this.brokers.flatMap(broker => broker.connectors.here())
   }
 
-  /** The node that runs the cluster's first connector, and another. */
+  /** `owner` is the first node that runs a connector; `other` is a different node. */
   get roles(): { owner: SimNode; other: SimNode } {
     const { nodes } = this.world
     const owner = nodes.find(({ broker }) => (broker?.connectors.here().length ?? 0) > 0) as SimNode

@@ -33,7 +33,7 @@ function clusterOf(
 describe('Offline nodes', () => {
   const named = (cluster: Cluster): string[] => offlineNodeStatus(cluster).map(({ nodeId }) => nodeId)
 
-  it('are listed once regardless of their workers, and are forgotten with all of them', () => {
+  it('are listed once, although messages are spooled for each of their workers', () => {
     const cluster = clusterOf({ a: 'a' }, ['b', 'b.w1', 'b.w2'])
     assert.deepEqual(named(cluster), ['b'])
     assert.deepEqual(spooledNamesOf('b', cluster), ['b', 'b.w1', 'b.w2'])
