@@ -36,7 +36,7 @@ export class RequestWorker<Request extends object, Answer> {
   async request(request: Request): Promise<Answer> {
     return await new Promise<Answer>((resolve, reject) => {
       const onExit = (): void => reject(new RunFailure(`${this.#script} exited without responding`))
-      if (this.#child.exitCode !== null) return onExit()
+      if ((this.#child.exitCode ?? this.#child.signalCode) !== null) return onExit()
       this.#child.once('exit', onExit)
       this.#child.once('message', message => {
         this.#child.off('exit', onExit)

@@ -133,7 +133,7 @@ export const defaultSizes = '20000000,50000000,100000000'
 /** Parses the flag values in `given`. Throws CONFIG_INVALID listing every error. */
 export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   const faults: string[] = []
-  const workload = readParameters(workloadParameters, given, faults)
+  const workload = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
   const bounds = readParameters(limitParameters, given, faults)
   const memory = readParameters(memoryParameters, given, faults)
   const run = readParameters(runParameters, given, faults)
@@ -149,6 +149,18 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
     memory,
     run,
     sizes: [...new Set(others)].sort((a, b) => a - b),
+  }
+}
+
+/** Lowers the default numbers of distinct filters to what a small workload can contain. */
+function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, string>): Workload {
+  const subscriptions = workload.clients * workload.subscriptionsPerClient
+  const fitted = (flag: string, count: number, share: number): number =>
+    given.has(flag) || share === 0 ? count : Math.min(count, Math.max(1, Math.round(subscriptions * share)))
+  return {
+    ...workload,
+    wildcardFilters: fitted('wildcard-filters', workload.wildcardFilters, workload.wildcardShare),
+    sharedGroups: fitted('shared-groups', workload.sharedGroups, workload.sharedShare),
   }
 }
 
@@ -190,7 +202,7 @@ export function contradictions(workload: Workload): string[] {
   for (const [countFlag, count, shareFlag, share] of kinds) {
     const theirs = Math.round(subscriptions * share)
     if (share > 0 && count === 0) faults.push(`--${countFlag}: 0, though --${shareFlag} is ${share}`)
-    else if (share > 0 && count > theirs)
+    else if (share > 0 && count > Math.max(1, theirs))
       faults.push(`--${countFlag}: ${count} exceeds the number of such subscriptions, ${theirs}`)
   }
   return faults

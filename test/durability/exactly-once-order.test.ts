@@ -105,6 +105,6 @@ describe('QoS 2 delivery to a persistent session', () => {
       retain: false,
     })
     await harness.settle()
-    assert.equal(harness.forwarder.forwarded[0]?.acceptance?.sendAfter ?? 0, 0)
+    assert.deepEqual(harness.forwarder.forwarded.map(({ acceptance }) => acceptance?.sendAfter ?? 0), [0])
   })
 })

@@ -230,7 +230,9 @@ describe('a node with workers', function () {
         { filesMax: 200 },
       ).untilReady()
       const publisher = await connectClient('publisher')
-      for (const name of names(200 * workers)) await connectClient(name).catch(() => undefined)
+      let refused = 0
+      for (const name of names(200 * workers)) await connectClient(name).catch(() => refused++)
+      assert.ok(refused > 0, 'no client was refused')
       await node.until(() => /may have 200 files open.*ulimit -n/.test(node.stderr))
       // Enough data to make the local store open new files.
       for (let i = 1; i <= 100; i++)

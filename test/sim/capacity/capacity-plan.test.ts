@@ -45,6 +45,7 @@ describe('capacityPlan', () => {
       'wildcard-share': '0.6',
       'shared-share': '0.6',
       'shared-groups': '0',
+      'wildcard-filters': '50000',
     }
     assert.throws(
       () => plan(flags),
@@ -55,6 +56,11 @@ describe('capacityPlan', () => {
         error.message.includes('--shared-groups: 0, though --shared-share is 0.6') &&
         error.message.includes('--wildcard-filters: 50000 exceeds the number of such subscriptions, 24'),
     )
+  })
+
+  it('lowers the default numbers of distinct filters to fit a small workload', () => {
+    const { wildcardFilters, sharedGroups } = plan({ clients: '100000', 'subscriptions-per-client': '3' }).workload
+    assert.deepEqual([wildcardFilters, sharedGroups], [3000, 300])
   })
 
   it('sorts the additional sizes and omits duplicates and the client count of the workload', () => {
