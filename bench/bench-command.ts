@@ -18,11 +18,11 @@ const knownPeers: readonly BrokerPeer[] = [mosquitto, aedes, nats, flashmq]
 
 /** The unparsed arguments of `grapevine bench`. */
 export interface BenchArguments {
-  /** Scenario ids; none means all. */
+  /** Scenario ids or group names; an empty list selects all scenarios. */
   scenarios: readonly string[]
   seconds: string
   repeat: string
-  /** Names of peers, comma-separated, or `none`. */
+  /** Comma-separated names of the brokers to compare against, or `none`. */
   against: string
   mqtt: string
   /** File for the JSON report, or `-` to print only the JSON on standard output. */

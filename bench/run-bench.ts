@@ -13,9 +13,9 @@ export interface BenchOptions {
   scenarios: readonly Scenario[]
   subject: BrokerPeer
   peers: readonly BrokerPeer[]
-  /** The baseline, measured with the brokers in scenarios that request it. */
+  /** The stub server used as a baseline in scenarios whose `against` is `bare` or `both`. */
   reference: BrokerPeer
-  /** The etcd for scenarios that need no broker or start their own nodes. */
+  /** The etcd server started for scenarios whose `against` is `etcd`. */
   coordination: BrokerPeer
   /** Length of the measured window of one run. */
   seconds: number
@@ -75,7 +75,7 @@ export async function runBench(options: BenchOptions): Promise<BenchReport> {
   }
 }
 
-/** Returns the participants that the scenarios need, with the subject first. */
+/** Returns the servers that the selected scenarios need, each with its role; Grapevine, if needed, is first. */
 function participants(options: BenchOptions): [BrokerEntry['role'], BrokerPeer][] {
   const { scenarios, subject, peers, reference, coordination } = options
   const competing = scenarios.some(({ against }) => against === 'brokers' || against === 'both')

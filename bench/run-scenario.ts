@@ -11,7 +11,7 @@ import { medians } from './report/statistics.ts'
 import { singleRun, type SingleRunOptions } from './single-run.ts'
 import type { Scenario } from './scenarios/scenario.ts'
 
-/** A broker that is installed, started successfully and was probed. */
+/** A broker or other server that is available for scenarios, with its role and capabilities. */
 export interface Entrant {
   peer: BrokerPeer
   role: BrokerEntry['role']
@@ -28,7 +28,7 @@ export interface ScenarioSettings {
   onProgress: (line: string) => void
 }
 
-/** An entrant's participation in one scenario. */
+/** One row of a scenario's results: an entrant, with one fsync policy if the scenario compares several. */
 interface Contestant {
   entrant: Entrant
   label: string

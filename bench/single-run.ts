@@ -18,7 +18,7 @@ export interface SingleRunOptions {
   version: ProtocolVersion
   timing: LoadTiming
   signal: AbortSignal
-  /** Null where processes cannot be pinned. */
+  /** The CPU cores for the broker and the load process; null if pinning is unavailable. */
   cores: { broker: number; load: number } | null
 }
 
@@ -77,7 +77,7 @@ export async function withBroker<T>(
   }
 }
 
-/** Returns a function that reports the cores used since now by processes other than this one and its descendants, minus `leftOutSeconds`. */
+/** Returns a function giving the mean cores used since now outside this process tree, less `leftOutSeconds` of CPU. */
 function watchOthers(): (leftOutSeconds: number) => number {
   const used = () => machineCpuSeconds() - cpuSecondsOf(process.pid)
   const startedAt = performance.now()

@@ -1,8 +1,4 @@
-/**
- * Session ownership for this node: claims sessions, migrates them to other nodes, and detects those taken over.
- *
- * Components are constructed in dependency order; each enforces its own rules.
- */
+/** Session ownership for this node: claims sessions, migrates them to other nodes, and detects those taken over. */
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../src/core/ids.ts'
 import type { Member } from '../src/core/ports/membership.ts'
 import type {
@@ -40,7 +36,7 @@ interface OwnershipContext extends CoordinatorPorts {
   readonly fateOf: ContestContext['fateOf']
 }
 
-/** Time limit for verifying stored sessions against the coordination store at startup. */
+/** How long each startup check of stored or staged sessions is retried while the coordination store is unavailable. */
 const VERIFY_TIMEOUT_MS = 30_000
 
 export class ClusterOwnership {
@@ -170,7 +166,7 @@ export class ClusterOwnership {
     this.handoff.onMembersChanged(members)
   }
 
-  /** Resolves when pending releases have been sent. */
+  /** Stops migrations and claims. Resolves when pending releases have been sent or given up. */
   close(): Promise<void> {
     this.handoff.close()
     this.#handoffOwner.close()

@@ -25,9 +25,9 @@ export interface CoordinatorPorts {
   readonly epochMemory?: EpochMemory
 }
 
-/** `leaseTtlMs` is the longest lease of any node in the cluster, and so how long other nodes are waited for. */
+/** `leaseTtlMs` is the longest lease TTL in the cluster; it also sets how long this node waits for absent nodes. */
 export interface CoordinatorOptions extends NodeLeaseOptions {
-  /** Silence after which a node whose replica is hosted here counts as failed. Defaults to the lease TTL. */
+  /** How long a node may be silent before its replica here is promoted. Defaults to the lease TTL. */
   readonly standInAfterMs?: number | undefined
   /** True if this node is replicated. Its lease is then shortened to expire when failover is due. */
   readonly isCopied?: boolean | undefined

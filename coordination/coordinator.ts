@@ -62,7 +62,7 @@ export interface CoordinatorListener {
   onFailed?(error: GrapevineError): void
 }
 
-/** For nodes without a disk: they remember no epoch and accept any coordination store. */
+/** For nodes without a disk, which remember no epoch and so cannot detect a replaced store at startup. */
 const NO_EPOCH_MEMORY: EpochMemory = { load: () => Promise.resolve(undefined), save: () => {} }
 
 export class Coordinator implements SessionOwnership {
@@ -74,7 +74,7 @@ export class Coordinator implements SessionOwnership {
   readonly unseen: UnseenIncarnations
   /** The cluster's subscription mode. Known once the node has joined. */
   readonly mode: ModeFollower
-  /** Each incarnation's interest in the coordination store, used in subscription mode `etcd`. */
+  /** Each incarnation's subscription filters in the coordination store, used in subscription mode `etcd`. */
   readonly routes: RouteRecords
   readonly duties: LeaderDuties
   readonly copies: ReplicationCoordinator
@@ -177,7 +177,7 @@ export class Coordinator implements SessionOwnership {
       },
     })
 
-    // Connect the listeners that lead from earlier components to later ones.
+    // These listeners refer to components constructed after their event source, so they are attached last.
     store.onRegressed(() => epoch.onRegressed())
     epoch.onReplaced(reason => presence.onStoreReplaced(reason))
     epoch.onClaimed(() => copies.epochChanged())
@@ -220,7 +220,7 @@ export class Coordinator implements SessionOwnership {
     this.promises.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#store, this.#registration.key)
-    // Start after membership: a node that joins between the two reads then counts as absent until the next event.
+    // Started after membership, so a node that joins between the two reads briefly counts as absent.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.copies.records.start()
@@ -264,7 +264,7 @@ export class Coordinator implements SessionOwnership {
     if (this.#isJoined) this.#load.set(load)
   }
 
-  /** Publishes this node's health problems to the other members; empty means healthy. */
+  /** Publishes this node's health problems to the other members; an empty string means healthy. */
   setHealth(health: string): void {
     if (this.#isJoined) this.presence.describe({ health })
   }
@@ -296,7 +296,7 @@ export class Coordinator implements SessionOwnership {
     return [...known].filter(nodeId => !live.has(nodeId))
   }
 
-  /** True if a member holds an in-sync or promoted replica of that node. Promoted replicas do not host replicas. */
+  /** True if a live member, other than a promoted replica, hosts an in-sync or promoted replica of that node. */
   hasReplicaOnMember(nodeId: NodeId): boolean {
     const keepers = this.copies.records.replicaHostsOf(nodeId)
     return this.members.some(member => member.standIn === undefined && keepers.includes(member.nodeId))
@@ -341,9 +341,9 @@ export class Coordinator implements SessionOwnership {
   }
 
   /**
-   * Leaves the cluster, removing the member key and leadership immediately. Idempotent; never rejects. `isDrained`: no
-   * session remains on this disk, so nobody need wait for the node. `hasMoved`: all sessions have migrated, so failover
-   * is not urgent.
+   * Leaves the cluster and gives up the member key and leadership. Idempotent; never rejects. `isDrained`: no session
+   * remains on this disk, so no node need wait for its return. `hasMoved`: all sessions have migrated, so failover is
+   * not urgent.
    */
   async leave(isDrained = false, hasMoved = false): Promise<void> {
     this.#isJoined = false
@@ -376,7 +376,7 @@ export class Coordinator implements SessionOwnership {
     }
   }
 
-  /** Writes this node's own death record. If the store does not respond, the leader records the death instead. */
+  /** Records this node as drained and retired. If the write fails, the leader records an ordinary death. */
   async #noteDrained(): Promise<void> {
     const { store, clock } = this.#ports
     const key = this.#keys.dead(this.#options.nodeId, this.incarnation)

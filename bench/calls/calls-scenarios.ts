@@ -2,17 +2,17 @@ import { RequestWorker } from '../request-worker.ts'
 import type { Metric, Scenario } from '../scenarios/scenario.ts'
 import type { CallsResponse, CallsRequest } from './calls-protocol.ts'
 
-/** Reference match times, published for another broker: 10,000 subscriptions, on a machine with 16 threads. */
+/** Match times published for another broker, measured with 10,000 subscriptions on a machine with 16 threads. */
 const published = { publishedExactNs: 148, publishedWildcardNs: 212 }
 
 interface CallsInit extends Pick<Scenario, 'id' | 'title' | 'description' | 'metrics' | 'budgets'> {
   readonly group?: string
   readonly request: CallsRequest
-  /** Reference figures that are not measured here. */
+  /** Published figures that are added to the measured metrics for comparison. */
   readonly known?: Readonly<Record<string, number>>
 }
 
-/** Builds a scenario that measures CPU time in a fresh process on the broker's core. */
+/** Builds a scenario that runs a microbenchmark in a fresh process on the broker's core. */
 function callsScenario({ request, known = {}, ...described }: CallsInit): Scenario {
   return {
     ...described,

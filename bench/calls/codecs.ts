@@ -5,7 +5,7 @@ import { PublishDecoder } from '../../src/mqtt/wire/publish-decoder.ts'
 import { PublishEncoder } from '../../src/mqtt/wire/publish-encoder.ts'
 import { nanosecondsPerCall } from './measured-calls.ts'
 
-/** Returns the nanoseconds to decode and encode a PUBLISH of 256 B, and its frame between nodes. */
+/** Returns the CPU nanoseconds to decode and encode a PUBLISH with a 256 B payload, and its inter-node frame. */
 export function codecFigures(calls: number): Record<string, number> {
   const topic = 'site/2/sensor/temperature'
   const payload = Buffer.alloc(256, 'x')

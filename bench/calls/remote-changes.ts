@@ -30,7 +30,7 @@ function fillNode(node: RemoteNodeInterest, bloom: CountingBloom): void {
   node.setKnown(true)
 }
 
-/** Returns the changes applied per CPU second, including frame decoding. Each node in turn adds and removes new filters. */
+/** Returns the filter additions and removals applied to the index per CPU second, including frame decoding. */
 export function measureChanges(index: HashedRemoteIndex, nodes: number, count: number): number {
   const hasher = new TopicHasher('bench')
   const messages: { readonly node: RemoteNodeInterest; readonly message: Uint8Array }[] = []

@@ -22,12 +22,12 @@ const store = await EtcdCoordinationStore.connect({ endpoints: [url], clock, ran
 const memberKey = keys.member(nodeId, incarnation)
 const claims = await standaloneClaims({ store, clock, random, keys, nodeId, incarnation })
 
-/** Claims a session as a node does, in a batch. */
+/** Claims a session through the production `SessionClaims`, which batches claims. */
 function claimBatched(clientId: string): Promise<ClaimAnswer> {
   return claims.claim({ clientId, cleanStart: false, expiryIntervalSeconds: 3600, will: undefined })
 }
 
-/** Claims a session with the same writes and comparisons, but in its own transaction. */
+/** The unbatched baseline: claims a new session in a transaction of its own. */
 async function claimSingle(clientId: string): Promise<ClaimAnswer> {
   const key = keys.session(clientId)
   const value = encodeOwnership({

@@ -17,9 +17,9 @@ export interface ClaimResult {
   p50: number
   p99: number
   curve: [percentile: number, ms: number][]
-  /** Cores this process used. */
+  /** Mean number of CPU cores that the claim process used during the measurement. */
   cores: number
-  /** CPU time of this process since it started. */
+  /** CPU time of the claim process since it started. */
   cpuSeconds: number
   /** Mean claims per batch; 0 if no batch was sent. */
   perBatch: number

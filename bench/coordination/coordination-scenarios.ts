@@ -73,7 +73,7 @@ async function measureLowLoad(context: RunContext): Promise<Measurement> {
   })
 }
 
-/** Session ownership against a real etcd. */
+/** Benchmarks of session claim throughput and latency against a real etcd. */
 export const coordinationScenarios: readonly Scenario[] = [
   {
     id: 'coordination-claims',

@@ -17,7 +17,7 @@ interface StandaloneClaimsComponents {
   readonly incarnation: number
 }
 
-/** Returns the claims of a registered node without sessions or peers, so that only the coordination store costs time. */
+/** Registers a member key and returns a `SessionClaims` with stubbed peers and sessions, to time only the store. */
 export async function standaloneClaims(components: StandaloneClaimsComponents): Promise<SessionClaims> {
   const { store, keys, nodeId, incarnation } = components
   await store.transact({

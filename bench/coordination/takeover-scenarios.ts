@@ -5,9 +5,9 @@ import type { Scenario } from '../scenarios/scenario.ts'
 const payloadBytes = 256
 
 /**
- * The pause between takeovers, long enough for a session's migration tail to arrive. With a shorter pause, tails pile
- * up beyond what two cores can carry and sessions move back before their tail has arrived. The scenario would then
- * measure a backlog instead of takeovers.
+ * The pause between takeovers, long enough for the messages that follow a session's snapshot to finish migrating. With
+ * a shorter pause, these transfers pile up and sessions move back before they have fully arrived. The scenario would
+ * then measure a backlog instead of takeovers.
  */
 const pauseMs = (queued: number): number => (queued > limits.snapshotMessagesMax ? 300 : 20)
 
@@ -55,7 +55,7 @@ function takeover(queued: number, sessions: number): Scenario {
   }
 }
 
-/** Takeovers of sessions whose owner is still running. */
+/** Benchmarks of taking over a session from a node that is still running. */
 export const takeoverScenarios: readonly Scenario[] = [
   takeover(1, 100),
   takeover(100, 50),

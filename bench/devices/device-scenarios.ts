@@ -37,7 +37,7 @@ export function deviceMeasurement({ qos }: DeviceSpec, result: DeviceResult): Me
   }
 }
 
-/** `factor` is the target for deliveries per CPU second, relative to Mosquitto. */
+/** Builds a device scenario. `factor` is the required ratio of deliveries per CPU second to Mosquitto's. */
 function deviceScenario(
   id: string,
   title: string,
@@ -99,5 +99,5 @@ function overTls(scenario: Scenario): Scenario {
   }
 }
 
-/** Thousands of connections with one small packet per read, as a fleet sends them. */
+/** Benchmarks of IoT fleet traffic: thousands of connections that each send one small packet at a time. */
 export const deviceScenarios: readonly Scenario[] = [...overTcp, manyTopics, ...overTcp.map(overTls)]

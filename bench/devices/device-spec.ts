@@ -12,9 +12,9 @@ export interface DeviceSpec {
   qos: 0 | 1
   /** Number of topics that each publisher cycles through. */
   topicsPerDevice: number
-  /** Packets per second of all senders at the fixed rate. */
+  /** Total packets per second of all senders during the fixed-rate phase. */
   ratePerSecond: number
-  /** If set, subscribers have persistent sessions, and this many per second reconnect to the next node during the fixed rate. */
+  /** If set, subscriber sessions persist, and this many per second move to the next node in the fixed-rate phase. */
   reconnectsPerSecond?: number
 }
 
@@ -32,7 +32,7 @@ export interface DevicePhase {
 }
 
 export interface DeviceResult {
-  /** The two halves of the time at the fixed rate. */
+  /** The first and second half of the fixed-rate phase. */
   fixed: readonly [DevicePhase, DevicePhase]
   saturated: DevicePhase
   /** Delivery latency during the fixed-rate phase. */

@@ -18,16 +18,16 @@ import { stampedPublish } from '../load/publish-batch.ts'
 import { createReceiveBuffer } from '../load/receive-buffer.ts'
 import { Subscriber } from '../load/subscriber.ts'
 
-/** Maximum deliveries in flight at saturation. A broadcast is always allowed two messages in flight. */
+/** Maximum deliveries in flight at saturation. It is raised if needed to keep two broadcast messages in flight. */
 const window = 1000
-/** Limit on the saturation phase, so that a long run is a soak test of the fixed rate only. */
+/** Maximum duration of the saturation phase, so that a long run extends only the fixed-rate phase. */
 const saturationMsMax = 10_000
-/** Messages are sent from a 1 ms timer. Any delay beyond this counts as latency, so that a stall is not omitted. */
+/** Tolerated lateness of the 1 ms send timer. Any further delay counts as latency, to avoid coordinated omission. */
 const timerSlackMs = 2
 /** Time without a delivery after which the outstanding ones count as lost. */
 const stallMs = { qos0: 2000, qos1: 15_000 }
 
-/** Drives device traffic through a broker, at a fixed rate and then at saturation. One instance, one run. */
+/** Drives device traffic through a broker, at a fixed rate and then at saturation. An instance runs only once. */
 export class Devices {
   readonly #spec: DeviceSpec
   readonly #target: DeviceTarget

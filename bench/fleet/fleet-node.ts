@@ -10,7 +10,7 @@ import { launcherPath } from '../peers/grapevine.ts'
 const READY_TIMEOUT_MS = 300_000
 const POLL_MS = 100
 
-/** One `grapevine start` process with default settings and `sessions.onStop: keep`. It keeps its ports and data across restarts. */
+/** One `grapevine start` process with `sessions.onStop: keep`. It keeps its ports and data across restarts. */
 export class FleetNode {
   readonly name: string
   readonly mqttPort: number

@@ -17,9 +17,9 @@ type FleetEvent = (typeof fleetEvents)[number]
 
 export interface FleetResult {
   readonly event: 'fill' | FleetEvent
-  /** Duration of the fill, or from the signal until the node is ready again. */
+  /** Duration of the fill, or time from stopping the node until it is ready again. Absent for `death`. */
   readonly seconds?: number
-  /** From the signal until the first and the last returning client had its message. */
+  /** Time from stopping the node until the first reconnecting client had its message; likewise for the last. */
   readonly firstClientSeconds?: number | undefined
   readonly lastClientSeconds?: number | undefined
   /** Returning clients that were never served, or found their session or message missing. */
@@ -34,7 +34,7 @@ export interface FleetResult {
 export interface FleetOptions {
   readonly sessions: number
   readonly signal: AbortSignal
-  /** `share` runs from 0 to 1 within each event. */
+  /** Reports the completed fraction of an event, from 0 to 1. */
   onProgress(event: FleetResult['event'], share: number): void
   onResult(result: FleetResult): void
 }
@@ -46,7 +46,7 @@ const CONCURRENT_CLIENTS = 200
 const RETRY_MS = 500
 /** A client that is not served within this time is counted as lost. */
 const CLIENT_PATIENCE_MS = 300_000
-/** Lets acknowledgements and replication finish before an event. */
+/** Wait before each event, so that acknowledgements and replication can finish. */
 const SETTLE_MS = 3000
 
 /** Rejects if a process cannot be started or `signal` aborts. Leaves no processes or files behind. */
@@ -131,7 +131,7 @@ class Fleet {
       return {}
     }
     await node.start()
-    // Only one session in RETURNING_EVERY moves away per event, and a node returns empty from a failover.
+    // A restart keeps nearly all sessions and a failover leaves none, so half of them separates the two cases.
     return {
       seconds: secondsSince(startMs),
       failedOver: (await node.sessionCount()) < this.#options.sessions / 2,

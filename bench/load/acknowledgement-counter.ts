@@ -12,7 +12,7 @@ export class AcknowledgementCounter implements LoadReceiver {
     connection.receiver = this
   }
 
-  /** Waits for `count` more PUBACKs. Throws the error that `fault` returns, or `BrokerFault` on timeout. */
+  /** Waits for `count` more PUBACKs. Throws if the polled `fault` returns an error, or `BrokerFault` on timeout. */
   async next(count: number, fault: () => BrokerFault | undefined): Promise<void> {
     this.#target = count
     await new Promise<void>((resolve, reject) => {

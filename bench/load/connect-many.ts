@@ -20,7 +20,7 @@ export async function forEachConcurrently<T>(
   return results
 }
 
-/** Opens `count` clients, and subscribes each if `subscribe` is given. */
+/** Opens `count` connections with limited concurrency, and calls `subscribe`, if given, for each. */
 export async function connectMany(
   count: number,
   options: (index: number) => LoadConnectionOptions,

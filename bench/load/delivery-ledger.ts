@@ -10,7 +10,7 @@ export interface DeliveryTotals {
 export interface Ledger {
   /** Number of first deliveries so far. */
   readonly delivered: number
-  /** Returns how many deliveries of this publisher have arrived or are known to be lost. A closed loop waits on this. */
+  /** Returns how many deliveries of this publisher's messages have arrived or are known to be lost. */
   settled(publisher: number): number
   deliver(subscriber: number, publisher: number, sequence: number): void
   /** Returns the totals of a finished run in which `awaited` deliveries were expected. */

@@ -18,9 +18,9 @@ export interface FlowSpec {
   subscribers: number
   /** True if subscribers use clean sessions. Publishers always do. */
   cleanSession: boolean
-  /** Maximum unacknowledged messages, and maximum undelivered messages, per publisher. */
+  /** In a closed loop, the per-publisher limit on unacknowledged messages and on undelivered messages. */
   window: number
-  /** Total messages per second of all publishers; null selects a closed loop. */
+  /** Total messages per second of all publishers; null for a closed loop, which sends as fast as `window` allows. */
   ratePerSecond: number | null
 }
 
@@ -36,7 +36,7 @@ export interface LoadTarget {
   subscribers?: { port: number; pid: number }
   /** Number of users; a client's index selects its user. If absent, clients are anonymous. */
   users?: number
-  /** The broker's worker count. If set, a publisher and subscriber with the same index get the same worker. */
+  /** The broker's worker count. If set, client ids are chosen so that equal indexes map to the same worker. */
   workers?: number
 }
 

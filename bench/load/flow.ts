@@ -31,7 +31,7 @@ const sleepMs = 2
 /** Longest wait for in-flight messages after publishing has stopped. */
 const drainMs = 15_000
 
-/** Drives one stream of messages through a broker and measures it. One instance, one run. */
+/** Drives one stream of messages through a broker and measures it. An instance runs only once. */
 export class Flow {
   readonly #spec: FlowSpec
   readonly #target: LoadTarget
@@ -137,7 +137,7 @@ export class Flow {
     })
   }
 
-  /** Waits until nothing is in flight. Messages that the broker withholds for `stallMs` count as lost. */
+  /** Waits until nothing is in flight, for at most `drainMs`. */
   async #drain(): Promise<void> {
     const deadline = performance.now() + drainMs
     await this.#turns(now => now > deadline || this.#publishers.every(publisher => publisher.idle))

@@ -6,7 +6,7 @@ import { createReceiveBuffer } from './receive-buffer.ts'
 
 export interface IdleClientsSpec {
   clients: number
-  /** Part of the client ids and topics, so that a second group of clients gets its own sessions. */
+  /** Group name used in the client ids and topics, so that each group of clients gets its own sessions. */
   crowd: string
   cleanSession: boolean
 }

@@ -1,6 +1,6 @@
 import { build } from 'hdr-histogram-js'
 
-/** Milliseconds at the usual percentiles, and the curve for the report. */
+/** Latency percentiles in milliseconds over `count` samples, and a percentile curve for the report's chart. */
 export interface LatencySummary {
   count: number
   p50Ms: number
@@ -34,7 +34,7 @@ export class LatencyRecorder {
   #sentAt = Number.NaN
   #count = 0
 
-  /** Only messages sent at or after `from` and before `to` count (milliseconds of `performance.now()`). */
+  /** Records only messages sent at or after `from` and before `to`, both in `performance.now()` milliseconds. */
   measure(from: number, to: number): void {
     this.#from = from
     this.#to = to

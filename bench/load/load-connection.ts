@@ -10,7 +10,7 @@ import {
 import { PacketScanner, type PacketSink } from './packet-scanner.ts'
 import type { ReceiveBuffer } from './receive-buffer.ts'
 
-/** The broker refused or ended something that the measurement needs. The message is reported as the run's fault. */
+/** The broker refused a request, closed a connection or stalled. The message is reported as the run's fault. */
 export class BrokerFault extends Error {
   override readonly name = 'BrokerFault'
 }
@@ -29,7 +29,7 @@ export interface LoadConnectionOptions {
   receive: ReceiveBuffer
   /** Payload size of every PUBLISH that this connection will receive. */
   payloadBytes: number
-  /** Called at most once, when the connection ends before `close` was called. */
+  /** Called at most once, if the connection ends before `close`; a pending request rejects instead. */
   onFault: (fault: BrokerFault) => void
 }
 
@@ -41,7 +41,7 @@ export interface LoadReceiver {
   onChunkEnd(): void
 }
 
-/** One MQTT client of the load generator: a socket, a scanner and the handshakes. */
+/** One MQTT client of the load generator. It handles CONNECT and SUBSCRIBE, and passes messages to `receiver`. */
 export class LoadConnection implements PacketSink {
   receiver: LoadReceiver | undefined
   onPingResponse: (() => void) | undefined
@@ -106,7 +106,7 @@ export class LoadConnection implements PacketSink {
   }
 
   /**
-   * Subscribes to one filter and waits for SUBACK. `barrier` overrides the broker's configured barrier (MQTT 5 only).
+   * Subscribes to one filter and waits for SUBACK. `barrier` overrides the broker's SUBACK barrier (MQTT 5 only).
    * Throws `BrokerFault` unless `qos` is granted.
    */
   async subscribe(filter: string, qos: 0 | 1 | 2, barrier?: SubackBarrier): Promise<void> {

@@ -33,5 +33,5 @@ export interface LoadResults {
   'idle-close': null
 }
 
-/** `fault` describes broker misbehaviour. Any other failure ends the load process. */
+/** A load process's reply. `fault` describes broker misbehaviour; any other failure ends the process. */
 export type LoadResponse = { result: LoadResults[keyof LoadResults] } | { fault: string }

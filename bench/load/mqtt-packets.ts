@@ -38,7 +38,7 @@ export interface ConnectOptions {
   user?: string | undefined
 }
 
-/** CONNECT without will; keep-alive 0, so that idle clients need no pings. */
+/** Encodes a CONNECT with no will and with keep-alive 0, so that idle clients need no pings. */
 export function encodeConnect({ version, clientId, cleanSession, user }: ConnectOptions): Buffer {
   const flags = (cleanSession ? 0x02 : 0x00) | (user === undefined ? 0x00 : 0xc0)
   const expiry = version === 5 && !cleanSession ? Buffer.from([5, 0x11, 0, 0, 0x0e, 0x10]) : Buffer.from([0])

@@ -5,21 +5,21 @@ import { stampBytes } from './publish-batch.ts'
 export interface PacketSink {
   /** Called once the last byte of a PUBLISH has arrived. `packetId` is 0 at QoS 0. */
   onPublish(qos: number, packetId: number, publisher: number, sequence: number, sentAt: number): void
-  /** PUBACK, PUBREC, PUBREL or PUBCOMP, by packet type. */
+  /** Called for PUBACK, PUBREC, PUBREL and PUBCOMP; `type` is the MQTT packet type. */
   onAcknowledgement(type: number, packetId: number): void
-  /** Any other packet; `bytes` is a copy of the whole packet. */
+  /** Called for every other packet except PUBLISH; `bytes` is a copy of the whole packet. */
   onControl(type: number, bytes: Buffer): void
 }
 
-/** Longest packet prefix that can be carried across a chunk boundary: headers, topic, properties and stamp. */
+/** Maximum bytes of a packet that is split across reads to buffer: for a PUBLISH, up to the payload's stamp. */
 const carryBytesMax = 4096
 
 /**
  * Scans a byte stream packet by packet and decodes only what the measurement needs. Payload sizes are known, so the
- * stamp is located from the packet's end without parsing the topic or properties. Payloads are skipped; only a packet
- * prefix split by a chunk boundary is copied.
+ * stamp (see `stampBytes`) is located from the packet's end without parsing the properties. The rest of the payload is
+ * skipped; only a packet prefix split across reads is copied.
  *
- * Throws on malformed MQTT, which is the broker's fault and invalidates the run.
+ * Throws on a malformed length or an unexpected packet size, which invalidates the run.
  */
 export class PacketScanner {
   readonly #sink: PacketSink
@@ -27,7 +27,7 @@ export class PacketScanner {
   /** Allocated lazily, because most of many thousands of connections never see a split packet. */
   #carry: Buffer | undefined
   #carried = 0
-  /** Remaining bytes of the current PUBLISH, whose stamp is saved in the fields below. */
+  /** Payload bytes still to skip in the current PUBLISH, whose decoded values are saved in the fields below. */
   #skip = 0
   #qos = 0
   #packetId = 0
@@ -41,7 +41,7 @@ export class PacketScanner {
     this.#payloadBytes = payloadBytes
   }
 
-  /** `view` covers the same memory as `bytes`. Only the first `length` bytes are valid. */
+  /** Scans the first `length` bytes of one read. `view` must cover the same memory as `bytes`. */
   scan(bytes: Uint8Array, view: DataView, length: number): void {
     let at = 0
     while (at < length) {

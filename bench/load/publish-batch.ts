@@ -71,7 +71,7 @@ export class PublishBatch {
   }
 }
 
-/** Returns one PUBLISH in a buffer of its own. `sent` counts the client's earlier packets. The topic must be ASCII. */
+/** Encodes one PUBLISH with an ASCII topic. `sent`, the client's packet count so far, sets the packet identifier. */
 export function stampedPublish(
   {
     version,

@@ -11,16 +11,16 @@ export interface PublisherInit {
   ledger: Ledger
   /** Deliveries expected per message. */
   copies: number
-  /** Maximum unacknowledged messages, and maximum undelivered messages. */
+  /** In a closed loop, the limit on unacknowledged messages and on undelivered messages. */
   window: number
   /** Called when something was received and the window may have room. */
   wake: () => void
 }
 
 /**
- * One publishing client. In a closed loop it sends whenever a quarter of its window is free, which keeps writes
- * batched. At a fixed rate it stamps each message with its due time, so a broker stall counts against every delayed
- * message (no coordinated omission).
+ * One publishing client. In a closed loop it waits until a quarter of its window, or one full batch, is free, which
+ * keeps writes batched. At a fixed rate it stamps each message with its due time, so a broker stall counts against
+ * every delayed message (no coordinated omission).
  */
 export class Publisher implements LoadReceiver {
   readonly #init: PublisherInit
@@ -45,7 +45,7 @@ export class Publisher implements LoadReceiver {
     return this.#unacknowledged === 0 && this.#awaited <= 0
   }
 
-  /** Sends as much as the window allows. */
+  /** Sends one batch if the socket is writable and enough of the window is free. */
   pumpClosedLoop(now: number): void {
     const { connection, window, batch } = this.#init
     if (connection.blocked) return
@@ -54,7 +54,7 @@ export class Publisher implements LoadReceiver {
     this.#send(Math.min(free, batch.capacity), now, 0)
   }
 
-  /** Sends the messages that are due: message n at `start + n * intervalMs`, and none at or after `end`. */
+  /** Sends up to one batch of due messages. Message n is due at `start + n * intervalMs`, if that is before `end`. */
   pumpFixedRate(now: number, start: number, intervalMs: number, end: number): void {
     if (this.#init.connection.blocked) return
     // The epsilon keeps a rounding error from making one extra message due at the end.

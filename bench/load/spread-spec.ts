@@ -5,7 +5,7 @@ import type { SubackBarrier } from './mqtt-packets.ts'
 export interface SpreadSpec {
   /** The prefix of every topic; unique per request to one cluster. */
   prefix: string
-  /** If absent, the nodes' configured barrier applies. */
+  /** The SUBACK barrier to request. If absent, the nodes' configured barrier applies. */
   barrier?: SubackBarrier
   /** Subscriptions per second in the whole cluster. Each has a distinct filter, and every fourth has a wildcard. */
   changesPerSecond: number
@@ -20,7 +20,7 @@ export interface SpreadTarget {
 
 export interface SpreadResult {
   changes: number
-  /** Number of barriers that timed out. */
+  /** Number of SUBSCRIBEs that failed, for example because the SUBACK barrier timed out. */
   refused: number
   /** Time from when a SUBSCRIBE was due to its SUBACK. */
   suback: LatencySummary

@@ -8,13 +8,13 @@ import type { SpreadResult, SpreadSpec, SpreadTarget } from './spread-spec.ts'
 
 const payloadBytes = 64
 
-/** A probe that has not arrived this long after the last one counts as missed. */
+/** How long to wait for outstanding probe messages at the end of a run before counting them as missed. */
 const lossTimeoutMs = 2000
 
-/** One in this many changes is a wildcard filter. */
+/** One in this many subscriptions uses a wildcard filter. */
 const wildcardEvery = 4
 
-/** Subscribes at each broker in turn and publishes probes at the others. Single use; its clients stay until `close`. */
+/** Subscribes at each broker in turn and publishes probes at the others. Runs once; clients stay until `close`. */
 export class Spread {
   readonly #spec: SpreadSpec
   readonly #target: SpreadTarget
@@ -22,7 +22,7 @@ export class Spread {
   readonly #latency = new LatencyRecorder()
   readonly #receive = createReceiveBuffer()
   readonly #probes: { sent: number; missed: number }[]
-  /** Outstanding probes: `change × probesAfterMs.length + place` → the brokers at which they were published. */
+  /** Undelivered probes: `subscription index × probesAfterMs.length + delay index` → the publishing brokers. */
   readonly #awaited = new Map<number, Set<number>>()
   readonly #laterProbes: Promise<void>[] = []
   #subscribers: LoadConnection[] = []

@@ -19,7 +19,7 @@ export interface TakeoverTarget {
 export interface TakeoverResult {
   /** Time from CONNECT to a CONNACK with Session Present 1. */
   latency: LatencySummary
-  /** Counts of the queued messages, which are drained at the end of the run. */
+  /** Queued messages received when the sessions are drained at the end of the run; `lost` counts the rest. */
   delivered: number
   lost: number
 }

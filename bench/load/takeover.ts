@@ -69,7 +69,7 @@ export class Takeover {
     return await LoadConnection.open(this.#client(session, broker))
   }
 
-  /** Returns options that ignore faults, since takeovers close connections. A real failure shows at the next one. */
+  /** Returns a session's connection options. Connection loss is ignored, since every takeover causes one. */
   #client(session: number, broker: 0 | 1): LoadConnectionOptions {
     const { ports, version } = this.#target
     const { payloadBytes } = this.#spec

@@ -14,7 +14,7 @@ export interface WorkSpec {
   /** The name of an existing queue that matches `bench/work`. */
   queue: string
   publishers: number
-  /** With 0, the messages stay in the queue, and only the figures for appending are meaningful. */
+  /** Number of consumers. With 0, the queue is not drained, and only the append figures are meaningful. */
   consumers: number
   payloadBytes: number
   /** Maximum unacknowledged messages per publisher. */
@@ -36,7 +36,7 @@ export interface WorkResult {
 const lossTimeoutMs = 5000
 const topic = 'bench/work'
 
-/** Throws `BrokerFault` when the broker refuses or disconnects. */
+/** Fills the queue for `measureMs`, then drains it. Throws `BrokerFault` if the broker refuses or disconnects. */
 export async function runWork(spec: WorkSpec, target: LoadTarget, timing: LoadTiming): Promise<WorkResult> {
   const { publishers, consumers, payloadBytes, window } = spec
   const receive = createReceiveBuffer()

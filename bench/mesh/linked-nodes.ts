@@ -15,9 +15,9 @@ const pollMs = 50
 export type NodePair = readonly [StartedNode, StartedNode]
 
 /**
- * Runs `use` with two node processes on the run's etcd, once each knows the other's interest, and stops them
- * afterwards. The first is pinned to the broker core, and the second as `secondOn` says. `configuration` overrides the
- * defaults. `hasThird` adds a third node on the load generator's core.
+ * Runs `use` with two node processes on the run's etcd, once they are linked and know each other's subscriptions, and
+ * stops them afterwards. The first is pinned to the broker core, and the second to the core named by `secondOn`.
+ * `configuration` overrides the defaults. `hasThird` adds a third node on the load generator's core.
  */
 export async function withTwoNodes(
   { broker, cores, signal }: RunContext,

@@ -9,7 +9,7 @@ import { withTwoNodes } from './linked-nodes.ts'
 const spec: FlowSpec = { ...pairs, qos: 1, window: acknowledgedWindow, cleanSession: false }
 const inSyncWithinMs = 20_000
 
-/** Compares the same flow through one of two nodes without and with replication. */
+/** Compares the QoS 1 throughput of persistent sessions on one node without and with a replica on a second node. */
 export const replicationScenario: Scenario = {
   id: 'mesh-copies',
   title: 'Session replication, QoS 1',
@@ -42,7 +42,7 @@ export const replicationScenario: Scenario = {
   },
 }
 
-/** Compares filling and draining a durable queue on its own node without and with replication. */
+/** Compares the cost of filling and draining a durable queue without and with a replica on a second node. */
 export const queueReplicationScenario: Scenario = {
   id: 'queue-copies',
   title: 'Durable queue replication',

@@ -1,4 +1,4 @@
-/** A histogram of the time until a change is applied on all nodes, summed over the nodes since their start. */
+/** Histogram of the time a subscription change takes to reach all nodes, summed over the nodes since their start. */
 export interface SpreadCounts {
   /** Upper bounds of the buckets, in ms. `counts` has one more entry, for the unbounded last bucket. */
   bounds: number[]

@@ -9,17 +9,17 @@ import type { SpreadResponse, SpreadCounts, SpreadRequest } from './spread-proto
 const nodeCount = 20
 const changesPerSecond = 20
 
-/** Time by which a subscription must be known everywhere. A message missed later is a false negative. */
+/** Time after SUBACK by which a subscription is expected to have reached all nodes. */
 const settledMs = 100
 
-/** Time without a newly applied change after which none is considered in flight. */
+/** Propagation counts as finished once the histogram has not changed for this long. */
 const quietMs = 500
 
-/** Duration of the idle CPU measurement, whose rate is subtracted. */
+/** How long idle CPU use is measured; it is subtracted from the CPU cost of the subscription changes. */
 const idleMs = 3000
 
 interface Cluster {
-  /** Runs the load. `measured` is called before the clients disconnect, which removes all their subscriptions at once. */
+  /** Runs the subscription load. `measured` is called before the clients disconnect and so unsubscribe. */
   spread(spec: Omit<SpreadSpec, 'changesPerSecond'>, measured?: () => Promise<void>): Promise<SpreadResult>
   counts(): Promise<SpreadCounts>
 }

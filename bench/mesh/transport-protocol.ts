@@ -7,7 +7,7 @@ import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
  */
 export type TransportCodec = 'packets' | 'frames' | 'none' | 'lone' | 'echo'
 
-/** Requests to a transport process, sent one at a time. Each except `send` is answered when it completes. */
+/** Requests to a transport process, sent one at a time. `send` is answered as soon as sending has started. */
 export type TransportRequest =
   | { kind: 'address' }
   /** Answered when the link is up. */

@@ -9,7 +9,7 @@ export interface StartOptions {
   directory: string
   /** Aborting the signal stops the broker. */
   signal: AbortSignal
-  /** Whether to optimize a peer's settings for throughput or for latency. */
+  /** Whether to tune the broker's settings for throughput or for latency. */
   tuneFor: 'throughput' | 'latency'
   /** The fsync policy for session writes, if the broker has one. */
   storageSync?: StorageSync
@@ -21,9 +21,9 @@ export interface RunningBroker {
   readonly pid: number
   /** The broker's MQTT port on 127.0.0.1. */
   readonly port: number
-  /** MQTT over TLS, if the broker was started with a certificate. */
+  /** The TLS listener's port; usable only if the broker was started with a certificate. */
   readonly tlsPort?: number
-  /** Forces a garbage collection so that memory can be compared. Does nothing for brokers without a collector. */
+  /** Requests a garbage collection so that memory can be compared. Does nothing except for Node.js brokers. */
   collectGarbage(): void
   /** Returns the exit status, if the broker has exited, and the tail of its output. Empty if there is neither. */
   exitOutput(): string
@@ -33,7 +33,7 @@ export interface RunningBroker {
 /** A broker that the bench can run. */
 export interface BrokerPeer {
   readonly name: string
-  /** Returns the installed version, or what to install. */
+  /** Returns the installed version or, if the broker is missing, installation advice. */
   check(): { version: string } | { missing: string }
   /** One line with the settings that affect the results. */
   readonly settings: string

@@ -36,7 +36,7 @@ async function probeConnack(port: number): Promise<IConnackPacket | undefined> {
   })
 }
 
-/** Publishes to a group and then to a plain filter. The second message ends the wait if the first never arrives. */
+/** True if a shared subscription delivers. A second message, to a plain filter, shortens the wait if it does not. */
 async function deliversToGroup(port: number): Promise<boolean> {
   const answer = await exchangePackets<boolean>(port, 4, (packet, send, finish) => {
     if (packet.cmd === 'connack') {

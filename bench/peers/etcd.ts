@@ -4,7 +4,7 @@ import type { BrokerPeer } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
 import { launch } from './launch.ts'
 
-/** A single etcd member with default settings on free loopback ports, run through the broker interface. */
+/** A single etcd member on free loopback ports, wrapped as a `BrokerPeer` so that the bench can start and stop it. */
 export const etcd: BrokerPeer = {
   name: 'etcd',
   settings: 'one member, default settings: every write is fsynced before it is acknowledged',
@@ -30,7 +30,7 @@ export const etcd: BrokerPeer = {
       ['--initial-cluster', `bench=${peerUrl}`],
       ['--log-level', 'error'],
     ].flat()
-    // `launch` takes no environment, so the variable is set through `env`.
+    // `launch` takes no environment, so the `env` command sets the variable that lets etcd run on any architecture.
     const command = 'env'
     const withEnvironment = [`ETCD_UNSUPPORTED_ARCH=${process.arch}`, 'etcd', ...args]
     const isReady = async (): Promise<boolean> => await isHealthy(url)

@@ -5,7 +5,7 @@ import type { BrokerPeer } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
 import { launch } from './launch.ts'
 
-/** FlashMQ from PATH. */
+/** The FlashMQ broker, run from PATH for comparison. */
 export const flashmq: BrokerPeer = {
   name: 'flashmq',
   settings:

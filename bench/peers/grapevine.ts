@@ -35,11 +35,11 @@ export const grapevine: BrokerPeer = {
 
 export interface NodeStart extends Pick<StartOptions, 'core' | 'directory' | 'signal' | 'certificate'> {
   id: string
-  /** Configuration merged over the identity, listener, access and log settings. */
+  /** Configuration sections; each replaces the bench's default section of the same name. */
   configuration: object
 }
 
-/** A node in a process of its own, ready on free loopback ports. */
+/** A running Grapevine node in its own process, listening on loopback. */
 export interface StartedNode extends RunningBroker {
   readonly adminUrl: string
   readonly dataDir: string

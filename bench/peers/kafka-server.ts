@@ -29,7 +29,7 @@ export class KafkaServer {
     this.process = process
   }
 
-  /** `libs`: the folder with Kafka's JAR files. */
+  /** Formats a temporary data directory and starts Kafka. `libs` is the directory with Kafka's JAR files. */
   static async start(libs: string, security?: KafkaSecurity): Promise<KafkaServer> {
     const [plain = '', controller, sasl = '', mtls = ''] = (await freePorts(4)).map(
       port => `127.0.0.1:${port}`,
@@ -62,7 +62,7 @@ export class KafkaServer {
     await promisify(execFile)('java', [...java, ...format], { cwd: directory })
     const server = new ServerProcess(['java', ...java, 'kafka.Kafka', file], {
       cwd: directory,
-      // The Maven artifact has no logging backend, so Kafka prints nothing.
+      // Poll for readiness: the Maven artifact has no logging backend, so Kafka prints nothing.
       isReady: () =>
         withAdmin(plain, async admin => (await admin.metadata({ forceUpdate: true })).brokers.size > 0),
       killSignal: 'SIGKILL',

@@ -5,11 +5,11 @@ import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
 import { launch } from './launch.ts'
 
-/** Debian puts daemons into a directory that is on root's PATH only. */
+/** Debian installs Mosquitto in /usr/sbin, which is only on root's PATH. */
 const daemonPath = '/usr/sbin/mosquitto'
 const command = existsSync(daemonPath) ? daemonPath : 'mosquitto'
 
-/** Eclipse Mosquitto from PATH. */
+/** The Eclipse Mosquitto broker, run from /usr/sbin or PATH for comparison. */
 export const mosquitto: BrokerPeer = {
   name: 'mosquitto',
   settings:
@@ -35,7 +35,7 @@ export async function startMosquitto(
   const [port = 0, tlsPort = 0] = await freePorts(2)
   const file = join(directory, `mosquitto-${port}.conf`)
   const lines = [
-    // Started by root, Mosquitto would change to a user who cannot read the key.
+    // `user root`: when started by root, Mosquitto would otherwise switch to a user who cannot read the key.
     ...(certificate === undefined
       ? []
       : [

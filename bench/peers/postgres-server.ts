@@ -10,7 +10,7 @@ import { ServerProcess } from './server-process.ts'
 /** The uid and gid of `nobody`, used under root because PostgreSQL refuses to run as root. */
 const NOBODY = 65_534
 
-/** The columns that docs/CONNECTORS.md asks for. */
+/** Column definitions of a PostgreSQL sink's table, as documented in docs/CONNECTORS.md. */
 export const SINK_COLUMNS = `id text PRIMARY KEY, time timestamptz NOT NULL, topic text NOT NULL, payload bytea NOT NULL,
   qos smallint NOT NULL, retain boolean NOT NULL, client_id text, properties jsonb`
 
@@ -30,7 +30,7 @@ export class PostgresServer {
     return spawnSync('initdb', ['--version'], { env: environment() }).status === 0
   }
 
-  /** `tls`: the server's certificate and key, in PEM. */
+  /** Starts a server in a temporary directory. `tls` is the server's certificate and key, in PEM. */
   static async start(tls?: { readonly cert: string; readonly key: string }): Promise<PostgresServer> {
     const [port = 0] = await freePorts(1)
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-postgres-'))

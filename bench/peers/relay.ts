@@ -3,7 +3,7 @@ import type { BrokerPeer } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
 import { collectingNodeArgs, launch } from './launch.ts'
 
-/** Bare Node sockets (relay-process.ts): the upper bound for the load generator and the lower bound for memory per client. */
+/** A stub server (relay-process.ts) that shows the load generator's top rate and the memory of a bare socket. */
 export const relay: BrokerPeer = {
   name: 'bare sockets',
   settings: 'not a broker: a Node server that answers with constants and copies bytes',

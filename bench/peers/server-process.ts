@@ -13,7 +13,7 @@ interface ServerOptions extends SpawnOptions {
   readonly killSignal: NodeJS.Signals
 }
 
-/** The destination of a sink, in a child process that can be killed and started again on the same data. */
+/** A server such as Kafka or PostgreSQL, in a child process that can be killed and restarted on the same data. */
 export class ServerProcess {
   readonly #command: readonly [string, ...string[]]
   readonly #options: ServerOptions
@@ -24,7 +24,7 @@ export class ServerProcess {
     this.#options = options
   }
 
-  /** Rejects with the server's output if it does not become ready. */
+  /** Starts the server and waits until it is ready. Rejects with its output if it exits or times out first. */
   async start(): Promise<void> {
     const [program, ...args] = this.#command
     const { isReady, ...options } = this.#options

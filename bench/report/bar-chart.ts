@@ -5,9 +5,9 @@ export interface Bar {
   value: number
   /** The formatted value. */
   text: string
-  /** A line below the bar; may be empty. */
+  /** Text shown below the bar; may be empty. */
   note: string
-  /** Lowest and highest of the runs. */
+  /** The lowest and highest value among the runs. */
   range: [number, number]
   /** The CSS class that sets the bar's colour. */
   colour: string
@@ -19,8 +19,8 @@ const barGap = 8
 const noteHeight = 18
 
 /**
- * Horizontal bars as inline SVG. Lengths are percentages and text keeps its size, so that the same chart fits a
- * phone and a wide screen. The thin line over a bar spans the runs.
+ * Renders horizontal bars as inline SVG. Lengths are percentages and text keeps its size, so that the same chart fits a
+ * phone and a wide screen. A thin line over each bar shows its `range`.
  */
 export function barChart(title: string, bars: readonly Bar[]): string {
   const longest = Math.max(...bars.map(({ range, value }) => Math.max(range[1], value)), Number.MIN_VALUE)

@@ -30,7 +30,7 @@ export interface Machine {
 
 export interface BrokerEntry {
   name: string
-  /** `store` is the etcd used by claims and nodes. `own` stands for processes that a scenario starts itself. */
+  /** `subject`: Grapevine. `peer`: another broker. `reference`: the stub. `store`: etcd. `own`: scenario-started. */
   role: 'subject' | 'peer' | 'reference' | 'store' | 'own'
   settings: string
   version?: string
@@ -68,7 +68,7 @@ export interface ContestantResult {
   runs: RunReport[]
   /** The median of each metric over the runs without a fault; empty if there are none. */
   median: Record<string, number>
-  /** The subject's first metric divided by each peer's, by the peer's label. */
+  /** For Grapevine: its value of the scenario's first metric divided by each peer's, keyed by the peer's label. */
   ratios: Record<string, number>
   /** True if the load process was saturated and the broker was not, so the result understates the broker. */
   loadBound: boolean

@@ -10,7 +10,7 @@ const judgedRoles = {
   own: 'own',
 } as const
 
-/** Checks a scenario's results against a budget. The first contestant that is not a peer is judged. */
+/** Checks a budget against the first result whose role `judgedRoles` names for this kind of scenario. */
 export function judgeBudget(
   scenario: Scenario,
   budget: Budget,

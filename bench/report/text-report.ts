@@ -31,7 +31,7 @@ export function scenarioText(scenario: ScenarioReport): string {
   ].join('\n')
 }
 
-/** The closing lines: the budgets, and which brokers are missing. */
+/** Formats the report's closing summary: the budget verdicts, and the brokers that could not be run. */
 export function summaryText(report: BenchReport): string {
   const budgets = report.scenarios.flatMap(({ id, budgets }) =>
     budgets.map(({ text, measured, verdict }) => [`  ${id}`, text, measured, verdict]),

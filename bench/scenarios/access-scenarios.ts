@@ -13,7 +13,7 @@ import type { Measurement, RunContext, Scenario } from './scenario.ts'
 
 const users = 1000
 const rulesPerUser = 10
-/** Number of broker processes compared, because performance varies between processes. */
+/** Number of fresh pairs of nodes compared, because performance varies between processes. */
 const rounds = 2
 const logins = 2000
 /** The password hash iterations that `grapevine passwd` uses. */
@@ -61,7 +61,7 @@ async function writeAccess(directory: string): Promise<{ passwordFile: string; a
     'topic readwrite bench/topic',
     `topic readwrite bench/topic-${index}`,
   ])
-  // Rules for anonymous clients come first.
+  // In the ACL file, rules before the first `user` line apply to anonymous clients.
   await writeFile(aclFile, `topic readwrite bench/#\n${rules.join('\n')}\n`)
   return { passwordFile, aclFile }
 }

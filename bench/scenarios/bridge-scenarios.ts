@@ -86,7 +86,7 @@ const linkScenario: Scenario = {
         core?: number,
       ): Promise<StartedNode> => {
         const urls = [`mqtt://127.0.0.1:${via.port}`]
-        // The load starts right after SUBACK, which does not wait for interest to cross the link.
+        // `interest: false` forwards everything, since SUBACK does not wait for a subscription to cross the link.
         const link = { name: other, type: 'link', urls, filters: ['bench/#'], interest: false }
         const configuration = {
           node: { id, cluster: id, dataDir: join(directory, id) },
@@ -118,7 +118,7 @@ const linkScenario: Scenario = {
 
 type Place = { directory: string; core: number | null; signal: AbortSignal }
 
-/** The bridging broker has a core to itself; the remote Mosquitto shares the other with the load generator. */
+/** Runs the flow over a bridge. The source broker has its own core; the remote Mosquitto shares the load's. */
 function measureBridge(
   context: RunContext,
   startSource: (place: Place, remotePort: number) => Promise<RunningBroker>,

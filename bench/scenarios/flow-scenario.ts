@@ -18,9 +18,9 @@ const accounts: readonly Metric[] = [
   { key: 'loadCores', title: 'load', unit: 'cores' },
 ]
 
-/** Small messages in flight per publisher: enough to keep both cores busy, few enough for every broker's queues. */
+/** QoS 0 messages in flight per publisher: enough to keep both cores busy, few enough for every broker's queues. */
 const smallWindow = 1024
-/** The window at QoS ≥ 1. Peers gain nothing from a larger one, and Grapevine's default Receive Maximum is 1024. */
+/** Messages in flight per publisher at QoS ≥ 1. Other brokers gain nothing from more. */
 export const acknowledgedWindow = 250
 
 /** 10 publishers, each to a subscriber of its own. */
@@ -39,8 +39,8 @@ export type FlowScenarioInit = Pick<Scenario, 'id' | 'title' | 'description'> &
   Partial<Pick<Scenario, 'budgets' | 'against' | 'storageSyncs'>> & { spec: FlowSpec }
 
 /**
- * A scenario made of one stream of messages. The closed loop is compared by deliveries per second (its latencies are
- * those of full windows), a fixed rate by p99.
+ * Builds a scenario from one message flow. A closed loop is compared by deliveries per second, since its latency only
+ * reflects full windows; a fixed rate is compared by p99 latency.
  */
 export function flowScenario({ spec, ...init }: FlowScenarioInit): Scenario {
   const shared = spec.shape === 'shared'

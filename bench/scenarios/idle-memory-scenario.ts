@@ -21,7 +21,7 @@ const metrics: Scenario['metrics'] = [
   { key: 'rssAfterMib', title: 'RSS with clients', unit: 'MiB' },
 ]
 
-/** Scenarios for the RSS, after garbage collection, of idle clients with a session and one subscription each. */
+/** Scenarios that measure the RSS per idle client with one subscription, and the RSS of a node without clients. */
 export const idleMemoryScenarios: readonly Scenario[] = [
   idleMemory('idle-memory', 'Memory of idle clients', true, [{ kind: 'at-most', value: 3 }]),
   idleMemory('idle-memory-persistent', 'Memory of idle clients, persistent sessions', false),
@@ -75,7 +75,7 @@ function idleMemory(
   }
 }
 
-/** Returns the RSS in KiB once it is stable, after garbage collection if the broker supports it. */
+/** Samples the RSS in KiB, requesting garbage collection, until it is stable or `samplesMax` is reached. */
 export async function stableRss(broker: Pick<RunningBroker, 'pid' | 'collectGarbage'>): Promise<number> {
   let last = Number.POSITIVE_INFINITY
   for (let look = 0; look < samplesMax; look++) {

@@ -4,7 +4,7 @@ import type { RunContext } from './scenario.ts'
 
 /** Warm-up flows per process. V8 needs a few seconds of load to reach full speed. */
 const warmUps = 3
-/** Number of interleaved turns, because the machine's speed can change from second to second. */
+/** Number of times both nodes are measured in alternation, because the machine's speed varies over seconds. */
 const turns = 6
 
 /** Each node's CPU nanoseconds per delivered message in one turn. */
@@ -16,7 +16,7 @@ export interface Turn {
 
 type Node = Pick<LoadTarget, 'port' | 'pid'>
 
-/** How the second node differs. Each of its `processes` needs its own warm-up. */
+/** Load options that apply only to the second node, and its number of `processes`, each of which needs a warm-up. */
 type Difference = Pick<LoadTarget, 'users' | 'workers'> & { readonly processes?: number }
 
 /** Sends the same flow alternately through two nodes that run at the same time. */

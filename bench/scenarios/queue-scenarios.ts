@@ -74,12 +74,12 @@ function queueScenario(sync: StorageSync, atLeast: number): Scenario {
 /** Number of nodes. Each has an equal share of the publishers and consumers. */
 const nodes = 3
 const spread = { ...workSpec, publishers: 12, consumers: 12 }
-/** Number of clusters compared in turn, because performance varies between processes. */
+/** Number of fresh clusters of each size that are measured, because performance varies between processes. */
 const rounds = 3
-/** Passes per cluster. Each process sees only a third of the messages, so it needs more warm-up. */
+/** Fill-and-drain passes per cluster. All but the last are warm-up, as each process sees only part of the load. */
 const passes = 3
 
-/** Uses the workers of one machine as the nodes. They receive clients as nodes behind a load balancer would. */
+/** Compares a partitioned queue's CPU cost with a single node's. The workers of one machine serve as the nodes. */
 const partitionsScenario: Scenario = {
   ...{ id: 'queue-partitions', title: `A durable queue on ${nodes} nodes`, group: 'queues', against: 'own' },
   description:

@@ -22,7 +22,7 @@ export type Budget = { metric?: string } & (
   | { kind: 'at-most'; value: number }
 )
 
-/** One run against one broker. */
+/** The result of one run of a scenario. */
 export interface Measurement {
   metrics: Record<string, number>
   /** Latency in milliseconds by percentile, where it is measured. */
@@ -38,7 +38,7 @@ export interface RunContext {
   load: LoadGenerator
   target: LoadTarget
   timing: LoadTiming
-  /** The cores and the abort signal for processes that the scenario starts. */
+  /** The CPU cores to which the scenario pins its own processes; null if pinning is unavailable. */
   cores: { broker: number; load: number } | null
   signal: AbortSignal
 }
@@ -60,18 +60,18 @@ export interface Scenario {
   beside?: BrokerPeer
   /** Returns installation advice if another required program is missing; the scenario is then skipped. */
   missing?: () => string | undefined
-  /** Open files that broker and load process each need. */
+  /** File descriptors needed per process. The scenario is skipped if the hard limit is lower. */
   openFiles?: number
   /**
    * What the bench starts. `brokers`: the subject and its peers. `bare`: only bare sockets. `both`: all of these.
    * `etcd`: only an etcd. `own`: nothing, because the scenario starts its own processes.
    */
   against: 'brokers' | 'bare' | 'both' | 'etcd' | 'own'
-  /** The table label when the contestant is not a broker. Default: `etcd` or `grapevine nodes`. */
+  /** Overrides the label of the result row, which defaults to the name of the server that the bench started. */
   contestant?: string
-  /** The peers' tuning goal. Default: throughput. */
+  /** Tunes the other brokers for latency. Default: for throughput. */
   tuneFor?: 'latency'
-  /** The subject is measured once for each of these fsync policies. */
+  /** Grapevine is measured once for each of these fsync policies. */
   storageSyncs?: readonly StorageSync[]
   /** Runs one measurement. Throws `RunFailure` if the broker misbehaves. */
   measure(context: RunContext): Promise<Measurement>

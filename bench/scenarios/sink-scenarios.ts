@@ -119,7 +119,7 @@ async function fill(
   ).appended
 }
 
-/** Opens the destination and waits for an empty backlog. The time counts from the last poll that saw it full, which excludes the backoff. */
+/** Opens the destination and waits for an empty backlog. Timing starts at the last poll that saw the full backlog. */
 async function drain(node: StartedNode, destination: BenchDestination, appended: number) {
   const sample = () => ({ atMs: performance.now(), cpuSeconds: cpuSecondsOf(node.pid) })
   const opening = destination.open()

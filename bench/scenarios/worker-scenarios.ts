@@ -5,7 +5,7 @@ import { runInterleaved, type Turn } from './interleaved.ts'
 import type { Scenario } from './scenario.ts'
 import { withWorkers } from './with-workers.ts'
 
-/** Number of broker processes compared, because performance varies between processes. */
+/** Number of fresh pairs of nodes compared, because performance varies between processes. */
 const rounds = 2
 const workers = 2
 

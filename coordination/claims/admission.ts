@@ -11,7 +11,7 @@ export class Admission {
     this.#waitingMax = waitingMax
   }
 
-  /** Takes a free slot, after which the caller must call `leave`. If it returns false, call `wait`. */
+  /** Takes a slot if one is free; the caller must then call `leave`. If it returns false, call `wait`. */
   tryEnter(): boolean {
     if (this.#slotsInUse >= this.#slotsMax) return false
     this.#slotsInUse++

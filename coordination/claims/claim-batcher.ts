@@ -39,12 +39,12 @@ interface BatchEntry {
   readonly transaction: CoordinationTransaction
 }
 
-/** Operations per batch. With the outer comparison this stays below etcd's limit of 128. */
+/** Maximum operations per batch. With the outer comparison this stays below etcd's limit of 128. */
 export const OPERATIONS_MAX = 120
 const BYTES_MAX = 512 * 1024
 /** Enough to keep the store busy while this node processes earlier responses. */
 export const BATCHES_UNDER_WAY_MAX = 8
-/** While a batch is in flight, this many waiting operations justify the fixed cost of another. */
+/** While a batch is in flight, another is sent only once this many operations are waiting. */
 const EXTRA_BATCH_MIN = 40
 
 export class ClaimBatcher {
@@ -108,7 +108,7 @@ export class ClaimBatcher {
     return this.#waiting.length >= batchMin && this.#inFlight < BATCHES_UNDER_WAY_MAX
   }
 
-  /** Returns the next batch; empty if every waiting client id already has an operation in flight. */
+  /** Dequeues the next batch. Skips client ids with an operation in flight, and fails expired operations. */
   #take(): BatchEntry[] {
     const nowMs = this.#clock.now()
     const batch: BatchEntry[] = []

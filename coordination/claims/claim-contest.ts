@@ -1,10 +1,10 @@
 /**
- * Runs one claim to completion: swaps the record if it has no live owner, otherwise asks the owner, rereads and swaps.
- * Bounded by a deadline and by the number of lost races.
+ * Runs one claim to completion: a compare-and-swap of the session record, after asking a live owner for consent. It is
+ * bounded by a deadline and by the number of lost races.
  *
- * Invariant: `claimed` is returned only if the record was seen with this contest's nonce in the lease generation that
- * wrote it. Every swap compares the record's revision and the claimant's member key and, unless the owner consented,
- * requires the owner's member key to be absent.
+ * Invariant: `claimed` is returned only if the write was confirmed and the lease was not lost since. Every swap
+ * compares the record's revision and the claimant's member key; a swap from a dead owner also requires that owner's
+ * member key to be absent.
  */
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -43,13 +43,13 @@ export interface ContestContext {
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
   isAwaitingOwners(): boolean
   /**
-   * Status of a node that is not registered. `over`: it is retired and no state remains. `goes-on`: a member holds its
-   * replica and will fail over.
+   * Status of an unregistered node. `over`: it is retired and no state remains. `goes-on`: a member holds its replica
+   * and will promote it. Otherwise undefined.
    */
   fateOf(nodeId: NodeId): 'over' | 'goes-on' | undefined
   /** True if the node's replica has been promoted but there is no link to it yet. */
   isArriving(nodeId: NodeId): boolean
-  /** True if this node has state for that session. */
+  /** True if this node stores state for the client's session. */
   isHeld(clientId: ClientId): boolean
   /** True if the coordination store is too full for new persistent sessions. */
   isNearlyFull(): boolean
@@ -63,7 +63,7 @@ export interface ContestContext {
   ): Promise<ConsentAnswer>
 }
 
-/** The session state and origin that a successful swap gives this node besides ownership. */
+/** The session state that becomes usable on this node if a swap succeeds. */
 interface Gain {
   readonly resumableToken: FencingToken | undefined
   readonly isTransferred: boolean
@@ -283,7 +283,7 @@ export class ClaimContest {
     if (outcome.outcome === 'unknown') this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
     const revision = outcome.outcome === 'done' ? outcome.result.revision : await this.#readBack(nonce)
     if (revision === undefined) return 'unavailable'
-    // The lease was lost since the write, so another node may own the session. Claim again, keeping migrated state.
+    // The lease was lost during the swap, so another node may own the session. Claim again, keeping migrated state.
     if (this.#context.generation() !== startedIn) {
       this.#unsettled = new Map([...this.#unsettled, [nonce, gain]])
       return this.#rereadAndRefuse('contended')
@@ -304,7 +304,7 @@ export class ClaimContest {
     return this.#context.self().epoch === this.#epoch
   }
 
-  /** Returns the `Gain` of replacing the observed record. This node's last ownership stays resumable across retries. */
+  /** Returns the session state that this node may resume if its swap replaces the observed record. */
   #gain(kind: ClaimKind, owner: StoredOwnership | undefined): Gain {
     if (kind === 'consented') {
       const isTransferred = !this.#request.cleanStart && this.#context.isStaged(this.#request.clientId)
@@ -331,7 +331,7 @@ export class ClaimContest {
     const isRace = observation.modRevision !== this.#observation.modRevision
     if (isRace) this.#racesLost++
     if (isRace && this.#observation.wasRead) this.#context.stats.racesLost++
-    // A wrong guess (no owner, or a dead owner) is not a race, so retry without backoff.
+    // The first attempt assumes that there is no record, so its failure is retried without backoff.
     this.#skipsBackoff = !isRace || this.#racesLost === 1
     this.#observation = observation
   }

@@ -10,7 +10,7 @@ export interface OwnedRecord {
   modRevision: number
   /** The expiry interval stored in the record. */
   expirySeconds: number
-  /** True if a will may be stored under this incarnation. */
+  /** True if the coordination store may hold a will for the session under this node's incarnation. */
   hasWill: boolean
   /** Bytes that the stored or in-flight will counts against the will budget. */
   willBytes: number

@@ -20,7 +20,7 @@ export type OwnerLostPolicy = 'wait' | 'fresh'
 export interface StoredDeath {
   /** Time of the death, in wall clock ms. */
   readonly atMs: number
-  /** True if the node left with nothing on its disk. */
+  /** True if the node shut down with no session state left on its disk. */
   readonly drained: boolean
 }
 

@@ -52,7 +52,7 @@ export async function reclaim(
   return lost
 }
 
-/** Returns false if another node owns the session. */
+/** Restores one session's record and will. Returns false if the stored record has a newer token. */
 async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: OwnedRecord): Promise<boolean> {
   const { batcher, clock, random, keys, nodeId } = context
   const key = keys.session(clientId)
@@ -98,7 +98,7 @@ async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: Ow
     // A backup may contain a will that has since been published or discarded.
     else if (!owned.hasWill) success.push({ type: 'delete', key: willKey })
     if (owner !== undefined && !isOwn) {
-      // The session has since left that owner, whose will was dealt with at the time.
+      // A restored record may name a former owner, whose will was handled when the session left it.
       const oldWillKey = keys.will(owner.node, owner.incarnation, clientId)
       if (oldWillKey !== willKey) success.push({ type: 'delete', key: oldWillKey })
     }

@@ -42,10 +42,10 @@ interface Change {
   waiting: ((isKept: boolean) => void)[]
 }
 
-/** Outcome of one write attempt. */
+/** Outcome of one write attempt. `kept`: stored. `again`: the comparison failed, so retry at once. */
 type Attempt = 'kept' | 'not-owned' | 'again' | 'unavailable'
 
-/** Timeout for callers that await a change. */
+/** How long a caller waits for a change while the store is unavailable; also each operation's send deadline. */
 const WAIT_MS = 3000
 
 export class ClaimRewrites {

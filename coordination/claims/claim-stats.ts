@@ -14,13 +14,13 @@ export interface ClaimStats {
   racesLost: number
   /** Sessions taken from a dead owner with loss of state (`sessions.onOwnerLost: fresh`). */
   sessionsLost: number
-  /** Batches sent, operations in them, and batches that reached a size limit. */
+  /** Store transactions sent by the claim batcher; the next two count their operations and the full batches. */
   batches: number
   batchedOperations: number
   fullBatches: number
   /** Batches of unknown outcome. */
   unknownBatches: number
-  /** Keys put or deleted by batches that succeeded, and bytes of keys and values. */
+  /** Keys put or deleted by successful batched operations; `bytesWritten` sums their keys and values. */
   writes: number
   bytesWritten: number
   /** Expiry or will updates dropped because too many were pending. */
@@ -58,7 +58,7 @@ export function newClaimStats(): ClaimStats {
   }
 }
 
-/** Counts what a transaction has put and deleted. */
+/** Adds the puts and deletes among `operations` to the write counters. */
 export function countWrites(stats: ClaimStats, operations: readonly CoordinationOperation[]): void {
   for (const operation of operations) {
     if (operation.type !== 'put' && operation.type !== 'delete') continue

@@ -38,7 +38,7 @@ export interface Swap {
 
 /**
  * Builds a claim's nested transaction. On success it swaps the record, stores the will, deletes the previous owner's
- * will if the session continues, and writes a `lost/` key if that owner is dead. On failure it reads what the next
+ * will if `dropsWillOf` says so, and writes a `lost/` key if that owner is dead. On failure it reads what the next
  * attempt needs.
  */
 export function swapTransaction(keys: CoordinationKeys, swap: Swap): CoordinationTransaction {
@@ -81,8 +81,8 @@ export function firstClaim(
 }
 
 /**
- * True if the claim deletes the previous owner's will: a live owner handles that will itself, and a resumed session
- * replaces it. If the session ended with its dead owner, the will stays for the leader to publish [MQTT-3.1.2-8].
+ * True if the claim deletes the previous owner's will: a live owner handles that will itself, and a session resumed on
+ * the same node replaces it. Otherwise the will stays for the leader to publish [MQTT-3.1.2-8].
  */
 function dropsWillOf(owner: StoredOwnership, { self, request, kind }: Swap): boolean {
   if (kind === 'consented') return true

@@ -27,7 +27,7 @@ export class FailoverWaits {
     return this.#isClosed
   }
 
-  /** Resolves when the claim is worth retrying, at the latest after `withinMs`. */
+  /** Resolves when the node's failover ends, at the latest `withinMs` after the first waiter's call. */
   of(nodeId: NodeId, withinMs: number): Promise<void> {
     const known = this.#waits.get(nodeId)
     if (known !== undefined) return known.over

@@ -19,7 +19,7 @@ export class OwnedSessions {
   readonly claiming = new Set<ClientId>()
   readonly #records = new Map<ClientId, OwnedRecord>()
 
-  /** `keptWillBytesMax` limits the wills that this node keeps in the coordination store; see `WillBudget`. */
+  /** `keptWillBytesMax` limits the bytes of wills that this node keeps in the coordination store. */
   constructor(logger: Logger, keptWillBytesMax?: number) {
     this.wills = new WillBudget(keptWillBytesMax, logger, this.stats)
   }

@@ -77,7 +77,7 @@ export class OwnershipCheck {
       const taken = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list())
       // `findTakenSessions` misses sessions that this incarnation has not claimed: any `lost/` key names an earlier one.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
-      // Sessions that migrated meanwhile stay until their migration tail is complete.
+      // List again: a session that migrated during the read must be kept until its migration has finished.
       const left = claims.unclaimed().map(({ clientId }) => clientId)
       return [...taken, ...left.filter(clientId => superseded.has(clientId))]
     }
@@ -103,7 +103,7 @@ export class OwnershipCheck {
     this.#publishedWills = []
   }
 
-  /** Returns the superseded sessions. One that an earlier incarnation on this disk claimed again takes that token. */
+  /** Returns the superseded sessions. If a dead incarnation on this disk reclaimed one, its newer token is adopted. */
   async #readBack(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
     const { registration } = this.#components
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>

@@ -14,7 +14,7 @@ export interface RecordObservation {
   readonly modRevision: number
   /** Undefined if the record is missing or malformed. */
   readonly owner: StoredOwnership | undefined
-  /** False if this is the initial guess and nothing was read. */
+  /** False for `UNSEEN`, the placeholder used before the record has been read. */
   readonly wasRead: boolean
   /** True if the owner's member key and death record were read with the record. */
   readonly isOwnerKnown: boolean

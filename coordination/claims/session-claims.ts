@@ -53,9 +53,7 @@ interface ClaimsContext extends Pick<ContestContext, 'ask' | 'isStaged' | 'mayTa
   readonly isSettling?: () => boolean
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
   readonly isAwaitingOwners?: () => boolean
-  /**
-   * Whether an unregistered node is retired (`over`) or will fail over (`goes-on`). If omitted, that is never known.
-   */
+  /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). Optional. */
   readonly fateOf?: ContestContext['fateOf']
   /** True if the node's replica has been promoted but there is no link to it yet. If omitted, always false. */
   readonly isArriving?: ContestContext['isArriving']
@@ -181,8 +179,8 @@ export class SessionClaims {
   }
 
   /**
-   * Implements `SessionOwnership.claimAtOnce`: a synchronous first claim attempt, for a session with no will and no
-   * expiry interval, if the store supports synchronous transactions.
+   * Implements `SessionOwnership.claimAtOnce`: a synchronous claim for a session with no will and no expiry interval,
+   * if the store supports it. On undefined, the caller must use `claim`.
    */
   claimAtOnce(request: ClaimRequest): FencingToken | undefined {
     const { clientId, cleanStart, will, expiryIntervalSeconds } = request
@@ -256,8 +254,8 @@ export class SessionClaims {
    * Rewrites records after the store was restored or emptied; call `start` first. Covers owned sessions and their
    * wills, and unclaimed or migrating sessions on disk, all under their existing tokens. A session already handed over
    * is written only if the store has an older record of it. Returns the sessions that other nodes now own, for the
-   * caller to surrender, except migrating ones, whose migration detects that itself. Rejects with
-   * COORDINATION_UNAVAILABLE; safe to retry.
+   * caller to surrender, except those that are migrating or being claimed. Rejects with COORDINATION_UNAVAILABLE; safe
+   * to retry.
    */
   async reclaimAll(): Promise<ClientId[]> {
     const willOf = (clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined =>
@@ -267,7 +265,7 @@ export class SessionClaims {
     const isGiven = (clientId: ClientId): boolean => given.has(clientId)
     const kept = this.#unowned([...this.#held.unclaimed(), ...leaving])
     const moving = new Set(leaving.map(({ clientId }) => clientId))
-    // A claim in progress will be refused because the epoch changed, and says nothing about the owner.
+    // A claim in progress is refused anyway because the epoch changed, so its session is not reported as taken.
     const begun = new Set(
       [...this.#owned.claiming].filter(clientId => this.#owned.get(clientId) === undefined),
     )
@@ -284,7 +282,7 @@ export class SessionClaims {
     return [...this.#held.unclaimed()].filter(session => !isClaimed(session))
   }
 
-  /** Sends the pending releases. */
+  /** Ends failover waits and record rewrites, then sends the pending releases. */
   close(): Promise<void> {
     this.#failoverWaits.close()
     this.#rewrites.close()
@@ -312,7 +310,7 @@ export class SessionClaims {
     return { status: 'refused', reason }
   }
 
-  /** Yields records for sessions held but not claimed here, so they do not appear unowned. Their wills stay local. */
+  /** Yields records for the sessions that this node stores but has not claimed. Their wills are not included. */
   *#unowned(sessions: Iterable<OwnedSession>): Iterable<readonly [ClientId, OwnedRecord]> {
     for (const { clientId, token } of sessions) {
       const expirySeconds = this.#held.expiryOf(clientId) ?? 0
@@ -321,7 +319,7 @@ export class SessionClaims {
     }
   }
 
-  /** Returns the current will of an owned session, encoded to be stored again. */
+  /** Re-encodes an owned session's stored will, if it has one, and updates the will budget. */
   #willOf(clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined {
     const kept = owned.hasWill ? this.#held.willOf(clientId) : undefined
     if (kept === undefined) return undefined
@@ -367,8 +365,8 @@ export class SessionClaims {
   }
 
   /**
-   * Stores a new expiry interval. The write is awaited only if the record has expiry 0: another node could take such a
-   * session from a dead owner immediately, although the client was told that it persists.
+   * Stores a new expiry interval. The write is awaited only if the record has expiry 0: if this node then died, another
+   * could start the session afresh, although the client was told that it persists.
    */
   async #changeExpiry(clientId: ClientId, owned: OwnedRecord, seconds: number): Promise<boolean> {
     if (seconds === this.#rewrites.expiryOf(clientId, owned)) return true

@@ -14,12 +14,12 @@ import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 
 /**
  * Outcome of an outgoing migration. `kept`: no node took the session, and any swap still in flight will fail. `moved`:
- * another node owns it. `ended`: it has no owner. `unknown`: the store did not respond or was just replaced.
+ * another node owns it. `ended`: it has no owner. `unknown`: undecided, e.g. the store is down or was just replaced.
  */
 export type MigrationOutcome =
   { readonly outcome: 'kept' | 'ended' | 'unknown' } | { readonly outcome: 'moved'; readonly to: NodeId }
 
-/** Origins of a session that arrived with its state. The client may have reconnected before that state was activated. */
+/** `how` values of a migrated session's record; `reconnect` if the client reconnected before activation. */
 const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
 
 interface OutcomePorts {
@@ -79,7 +79,7 @@ export class SessionOutcomes {
     return read === 'unknown' ? { outcome: read } : outcomeOf(read.record, this.#nodeId)
   }
 
-  /** Returns the token under which this node owns a staged session, or undefined if the swap never happened. May reject. */
+  /** Returns this node's token for a staged session if the record shows it migrated here from `from`. May reject. */
   async tokenOfStaged(clientId: ClientId, from: StagedOrigin): Promise<FencingToken | undefined> {
     const key = this.#keys.session(clientId)
     const get = { compare: [], success: [{ type: 'get', key } as const], failure: [] }

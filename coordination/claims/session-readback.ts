@@ -26,7 +26,7 @@ const PAGE_RETRY_MS = 15_000
 
 /** Result of checking sessions stored by earlier incarnations against their records. */
 export interface ReadBack {
-  /** Sessions that another node owns, or none does. The caller discards them. */
+  /** Sessions whose record is missing or has another token, except `renewed`. The caller discards them. */
   readonly superseded: ClientId[]
   /** Sessions that this node still owns, each with its newer token. */
   readonly renewed: readonly OwnedSession[]
@@ -46,8 +46,8 @@ interface ReadBackContext {
 }
 
 /**
- * Compares sessions with their records, using read-only transactions. `isRenewal` tells whether a record with a newer token is this
- * node's own claim on the stored state, whose token never reached the disk. Rejects with COORDINATION_UNAVAILABLE.
+ * Compares sessions with their records, using read-only transactions. `isRenewal` tells whether a record with a newer
+ * token is this node's own claim, whose token never reached the disk. Rejects with COORDINATION_UNAVAILABLE.
  */
 export async function readBack(
   context: ReadBackContext,
@@ -81,8 +81,8 @@ export async function readBack(
 }
 
 /**
- * True if no record was written since the claim that created its token. That is the usual case, and the store can confirm it without
- * sending any record. Revisions of different epochs are not comparable.
+ * True if every record is still at its token's revision, the usual case, which the store confirms without sending any
+ * record. False if a token is from another epoch, since its revision is not comparable.
  */
 async function areUnchanged(context: ReadBackContext, page: readonly OwnedSession[]): Promise<boolean> {
   const { keys, memberKey, epoch } = context

@@ -52,7 +52,7 @@ export class SessionReleases {
     this.#keys = keys
   }
 
-  /** Returns false if too many releases are pending; the record then stays until the session is claimed again. */
+  /** Schedules the record's deletion. Returns false, leaving the record in place, if too many are pending. */
   add(clientId: ClientId, release: Release): boolean {
     const waiting = this.#waiting.get(clientId)
     if (waiting !== undefined && compareTokens(waiting.token, release.token) >= 0) return true
@@ -117,7 +117,7 @@ export class SessionReleases {
     this.#isRunning = false
   }
 
-  /** Returns false if the store did not respond. */
+  /** Sends one batch of deletes. Returns false, and requeues the batch, if it is not known to have been applied. */
   async #sendBatch(): Promise<boolean> {
     const batch = this.#take()
     this.#inFlight = batch

@@ -10,8 +10,8 @@ interface Waiting {
 }
 
 /**
- * FIFO queue of callers waiting for a local store sequence to be committed. One timer serves all of them, because
- * sequences and deadlines increase together.
+ * FIFO queue of callers waiting for the local store to commit a write sequence number. One timer serves all of them,
+ * because sequence numbers and deadlines increase together.
  */
 export class CommitQueue {
   readonly #clock: Clock

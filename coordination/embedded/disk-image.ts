@@ -3,7 +3,7 @@ import type { Store, StoreOperation } from '../../src/core/ports/storage/store.t
 import type { RevisionEvents } from './event-history.ts'
 import { corrupt, decodeEntry, decodeRevision, encodeEntry, encodeRevision } from './persisted-entry.ts'
 
-/** Holds an upper bound on all revisions ever assigned. */
+/** Key of the persisted upper bound on all revisions ever assigned. */
 const REVISION_KEY = 'coordination/revision'
 const ENTRY_PREFIX = 'coordination/key/'
 /** Revisions reserved in advance, so that writes that are not persisted need not update the bound. */
@@ -41,7 +41,7 @@ export class DiskImage {
     this.#revisionsUpTo = revision
   }
 
-  /** The lowest revision no key can have had. Keys that were not persisted count as deleted in it. */
+  /** A revision above all assigned so far. After a restart, unpersisted keys count as deleted at this revision. */
   get nextRevision(): number {
     return this.#revisionsUpTo + 1
   }

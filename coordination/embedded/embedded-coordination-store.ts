@@ -24,7 +24,7 @@ export interface EmbeddedCoordinationOptions {
   readonly store: Store
   readonly clock: Clock
   readonly random: Random
-  /** A call whose commit takes longer settles as unknown or unavailable. Default 3000. */
+  /** How long a call waits for its commit before it fails or reports an unknown outcome. Default 3000. */
   readonly timeoutMs?: number
 }
 
@@ -43,7 +43,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   readonly #disk: DiskImage
   readonly #watches: WatchHub
   readonly #commits: CommitQueue
-  /** Sequence of the last batch appended here, and the revisions of the uncommitted batches. */
+  /** Sequence number of the last batch appended to the local store. */
   #appended = 0
   readonly #uncommitted: { sequence: number; revision: number }[] = []
   /** Revision up to which changes have been passed to the disk image. */
@@ -178,7 +178,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     return `${(this.#random.uint32() & 0x7fffffff) + 1}${String(this.#random.uint32()).padStart(10, '0')}`
   }
 
-  /** Appends the persistent part of the state's changes since the last call to the local store. */
+  /** Appends the changes since the last call to the local store, omitting leased and volatile keys. */
   #persist(): void {
     const revision = this.#state.revision
     if (revision === this.#followedRevision) return
@@ -199,7 +199,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     this.#uncommitted.push({ sequence: this.#appended, revision })
   }
 
-  /** Calls `settle` asynchronously, once everything appended before this call is committed. */
+  /** Calls `settle` asynchronously, once everything appended so far is committed or the wait has failed. */
   #whenCommitted(settle: (failure: CommitFailure | undefined) => void): void {
     if (this.#fault !== undefined) {
       void Promise.resolve().then(() => settle('failed'))
@@ -243,7 +243,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     this.#isNotifyScheduled = true
     queueMicrotask(() => {
       this.#isNotifyScheduled = false
-      // If writes are now waiting for the disk, their commit notifies watchers of everything before them.
+      // If writes are now waiting for the disk, watchers are notified when they commit.
       if (this.#uncommitted.length === 0) this.#notify(this.#state.revision)
     })
   }

@@ -1,6 +1,6 @@
 import type { CoordinationEvent } from '../../src/core/ports/coordination-store.ts'
 
-/** An event, with the `isVolatile` flag of the operation that caused it. */
+/** A watch event. A put carries the `isVolatile` flag of its operation. */
 export type StateEvent = CoordinationEvent & { readonly isVolatile?: boolean }
 
 /** The events of one transaction. */

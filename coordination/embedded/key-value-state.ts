@@ -15,7 +15,7 @@ import { SortedKeys } from './sorted-keys.ts'
 const NONE: readonly Plan[] = []
 const PUT: CoordinationOperationResult = { type: 'put' }
 
-/** Compact form of an entry. There is one per client, and a value takes a third of the memory as a string. */
+/** An entry as held in memory. There is one per client, so the value is a string: a third of the memory of bytes. */
 interface KeptEntry extends Omit<CoordinationEntry, 'key' | 'value'> {
   /** The value's bytes as a Latin-1 string, one character per byte. */
   readonly value: string
@@ -103,7 +103,7 @@ export class KeyValueState {
     this.#leases.grant(leaseId, ttlMs, nowMs)
   }
 
-  /** Returns false if the lease has expired or never existed. An overdue lease is alive until `expireLeases`. */
+  /** Restarts the lease's TTL. Returns false for an unknown lease; an overdue one is alive until `expireLeases`. */
   keepAlive(leaseId: string, nowMs: number): boolean {
     return this.#leases.extend(leaseId, nowMs)
   }

@@ -17,7 +17,7 @@ export class LeaseTable {
     return this.#leases.has(leaseId)
   }
 
-  /** Returns false if there is no such lease. */
+  /** Restarts the lease's TTL at `nowMs`. Returns false if there is no such lease. */
   extend(leaseId: string, nowMs: number): boolean {
     const lease = this.#leases.get(leaseId)
     if (lease === undefined) return false

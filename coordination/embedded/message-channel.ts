@@ -3,7 +3,7 @@ import { deserialize, serialize } from 'node:v8'
 
 const HEAD_BYTES = 4
 
-/** Ordered messages between two processes on one machine. Messages sent in the same tick share one frame. */
+/** Ordered messages between two processes on one machine. Messages sent synchronously share one frame. */
 export class MessageChannel<Sent, Received> {
   readonly #socket: Socket
   #waiting: Sent[] = []

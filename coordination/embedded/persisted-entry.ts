@@ -10,7 +10,7 @@ export function encodeRevision(revision: number): Uint8Array {
   return bytes
 }
 
-/** Throws STORE_CORRUPT naming `storeKey`. */
+/** Decodes the output of `encodeRevision`. Throws STORE_CORRUPT, naming `storeKey`, if it is malformed. */
 export function decodeRevision(storeKey: string, bytes: Uint8Array): number {
   if (bytes.byteLength !== 8) throw corrupt(storeKey)
   return revisionAt(storeKey, bytes, 0)
@@ -26,7 +26,7 @@ export function encodeEntry({ createRevision, modRevision, value }: Coordination
   return bytes
 }
 
-/** Throws STORE_CORRUPT naming `storeKey`. */
+/** Decodes the output of `encodeEntry`. Throws STORE_CORRUPT, naming `storeKey`, if it is malformed. */
 export function decodeEntry(storeKey: string, key: string, bytes: Uint8Array): CoordinationEntry {
   if (bytes.byteLength < HEADER_BYTES) throw corrupt(storeKey)
   const createRevision = revisionAt(storeKey, bytes, 0)

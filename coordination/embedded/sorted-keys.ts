@@ -2,7 +2,7 @@ const BLOCK_KEYS_MAX = 512
 
 /**
  * A set of strings sorted by their UTF-8 bytes, as etcd sorts keys. It is split into bounded blocks, so an insertion
- * among millions moves at most a few hundred references.
+ * among millions usually moves only a few hundred references.
  */
 export class SortedKeys {
   /** Non-empty sorted blocks; all keys of a block precede those of the next. */

@@ -14,8 +14,8 @@ interface Watching {
 }
 
 /**
- * Notifies the watchers of a `KeyValueState` up to a revision that its owner chooses (durable, or delivered). A watcher
- * that has fallen behind the history is reset.
+ * Delivers the changes of a `KeyValueState` to watchers, up to the revision passed to `notify`. A watcher whose next
+ * changes have been compacted is reset with the current entries.
  */
 export class WatchHub {
   readonly #state: KeyValueState
@@ -26,7 +26,7 @@ export class WatchHub {
     this.#state = state
   }
 
-  /** Adds a watcher. Call `start` once, when its first reset may be delivered. */
+  /** Adds a watcher and snapshots its prefix. Call `start` once, to deliver the snapshot and later changes. */
   add(prefix: string, watcher: CoordinationWatcher): CoordinationWatch & { start(): void } {
     const watching: Watching = { prefix, watcher, notifiedRevision: undefined, closed: false }
     const entries = this.#state.range(prefix)
@@ -69,7 +69,7 @@ export class WatchHub {
     this.#watching.clear()
   }
 
-  /** `changes` are those between the two revisions, if the caller already has them. */
+  /** Sends one watcher its changes after `notifiedRevision` up to `revision`, or a reset if they were compacted. */
   #notifyOne(
     watching: Watching,
     notifiedRevision: number,

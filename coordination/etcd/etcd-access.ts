@@ -5,8 +5,8 @@ import { decodePem, decodeText } from '../../src/core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../src/core/errors.ts'
 
 /**
- * Paths of the PEM files and the password file. All are optional; certificate and key, and user and password, are
- * pairs.
+ * Paths of the PEM files and the password file, and the user name. `certFile` and `keyFile` take effect only together,
+ * as do `username` and `passwordFile`.
  */
 export interface EtcdAccessFiles {
   readonly caFile?: string | undefined

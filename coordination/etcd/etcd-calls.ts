@@ -71,7 +71,7 @@ export class EtcdCalls {
     return this.#unlessClosed(this.#attempt(call, 'notSent'))
   }
 
-  /** Settles the calls in flight, and resolves when their sockets are free: by their deadlines at the latest. */
+  /** Settles the calls in flight as closed, and resolves once the underlying gRPC calls have ended. */
   async close(): Promise<void> {
     this.#isClosed = true
     for (const settle of this.#inFlight.values()) settle('closed')
@@ -79,8 +79,8 @@ export class EtcdCalls {
   }
 
   /**
-   * Settles the call early if the store is closed. Racing against one shared promise would retain every response until
-   * then.
+   * Resolves to `closed` early if the store is closed. `Promise.race` against one shared promise would instead retain
+   * every response until the store closes.
    */
   #unlessClosed<T>(answer: Promise<T>): Promise<T | 'closed'> {
     return new Promise((resolve, reject) => {
@@ -89,7 +89,7 @@ export class EtcdCalls {
     })
   }
 
-  /** Tries the endpoints in turn. Resends after an unknown outcome only if `repeatable` says so. Never rejects. */
+  /** Tries the endpoints in turn. Resends after an unknown outcome only if `repeatable` is `unknown`. Never rejects. */
   async #attempt<T>(call: Call<T>, repeatable: 'notSent' | 'unknown'): Promise<Answer<T>> {
     const endMs = this.#clock.now() + this.#timeoutMs
     const attemptMs = repeatable === 'unknown' ? this.#attemptMs : this.#timeoutMs

@@ -11,8 +11,8 @@ type CallOptions = NonNullable<Parameters<Etcd3['kv']['txn']>[1]>
 const EMPTY = Buffer.alloc(0)
 
 /**
- * etcd3's client plus two calls with our own codecs: transactions, where etcd3's codec took half of a claim's time, and
- * the status, of which etcd3 does not decode every field.
+ * etcd3's client plus two calls with custom codecs: `transact`, because etcd3's codec took half of a claim's time, and
+ * `status`, because etcd3 does not decode all its fields.
  */
 export class EtcdClient extends Etcd3 {
   readonly #callOptions: CallOptions
@@ -23,7 +23,7 @@ export class EtcdClient extends Etcd3 {
     this.#callOptions = callOptions
   }
 
-  /** `request` comes from `encodeTxnRequest`. Rejects like etcd3's own calls. */
+  /** Sends a transaction encoded by `encodeTxnRequest`. Rejects with etcd3's error types. */
   transact(request: Buffer, callOptions: CallOptions): Promise<CoordinationTransactionResult> {
     return this.#call('KV', 'Txn', request, decodeTxnResponse, callOptions)
   }

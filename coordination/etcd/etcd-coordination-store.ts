@@ -79,7 +79,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
 
   /**
    * Resolves once an endpoint has served a linearizable read. Throws ETCD_UNREACHABLE if none does in time,
-   * ETCD_REFUSED if etcd denies access or is not trusted, and ETCD_UNSUPPORTED if it is older than 3.4.
+   * ETCD_REFUSED for a fault in TLS, credentials or endpoints, and ETCD_UNSUPPORTED if etcd is older than 3.4.
    */
   static async connect(options: EtcdCoordinationOptions): Promise<EtcdCoordinationStore> {
     const store = new EtcdCoordinationStore(options)

@@ -33,7 +33,7 @@ const TOKEN_EXPIRED_TEXTS = [
   'revision of auth store is old',
   'revision in header is old',
 ]
-/** Replaces etcd's own error text, on which etcd3 would retry the call forever. */
+/** Substituted for those error texts, because etcd3 would retry a call forever on etcd's own text. */
 const TOKEN_EXPIRED = 'etcdserver: the auth token expired'
 
 /**
@@ -67,7 +67,7 @@ export class EtcdEndpoint {
     return { url: this.url, tls: this.#tls, token: this.#token }
   }
 
-  /** Obtains a token if there is none. Await it before every call. Rejects like a call. */
+  /** Obtains an auth token if credentials are configured and none is cached. Await it before every call. */
   authenticate(deadline: number): Promise<void> {
     const auth = this.#auth
     if (auth === undefined || this.#token !== undefined) return Promise.resolve()
@@ -119,7 +119,7 @@ export class EtcdEndpoints {
     return this.all[this.#current] as EtcdEndpoint
   }
 
-  /** Moves to the next endpoint after a call through `endpoint` failed, unless that has already happened. */
+  /** Moves to the next endpoint after a call to `endpoint` failed, unless `endpoint` is no longer the current one. */
   moveOnFrom(endpoint: EtcdEndpoint): void {
     if (endpoint !== this.current || this.all.length === 1) return
     this.#current = (this.#current + 1) % this.all.length

@@ -187,7 +187,7 @@ export function etcdFault(error: unknown): EtcdFault {
   return { kind: isRefusal ? 'refused' : 'unknown', name, reason, isStanding }
 }
 
-/** Returns the error as one line without gRPC and OpenSSL boilerplate, followed by advice. */
+/** Returns the error as one line without gRPC and OpenSSL boilerplate, followed by advice if there is any. */
 export function faultReason(error: unknown): string {
   const message = errorMessage(error)
   // This store's own errors are already formatted.

@@ -7,7 +7,7 @@ import { etcdRequest, type EtcdTarget } from './etcd-request.ts'
 import { ProtobufReader } from './protobuf-reader.ts'
 import { encodeLeaseRequest } from './txn-request.ts'
 
-/** A request to the thread to cover one lease. Times are `process.hrtime` in ms, which all threads share. */
+/** Asks the thread to renew a lease if the main thread stalls. `atMs` is `process.hrtime` in ms, shared by threads. */
 interface Order extends LeaseCover {
   readonly atMs: number
   readonly target: EtcdTarget
@@ -28,7 +28,7 @@ interface LeaseThreadContext {
 /** Protobuf field number of the TTL in a LeaseKeepAliveResponse. The field is absent if the lease has expired. */
 const TTL_FIELD = 3
 
-/** A `LeaseStandby` in a worker thread. The thread starts with the first `cover`, and connects to etcd only when a renewal is due. */
+/** Renews the lease from a worker thread, which starts with the first `cover` and connects only to renew. */
 export class LeaseThread implements LeaseStandby {
   readonly #context: LeaseThreadContext
   #thread: { readonly worker: Worker; readonly port: MessagePort } | undefined
@@ -66,7 +66,7 @@ export class LeaseThread implements LeaseStandby {
   #start(): void {
     const { port1: port, port2: workerData } = new MessageChannel()
     try {
-      // The thread runs from source text, because loading a TypeScript module would double its memory.
+      // The thread runs from source text, because loading a TypeScript module would double the thread's memory.
       const source = `(${String(renewWhenDue)})(require('node:worker_threads').workerData, ${String(etcdRequest)}, ${String(sharedNow)})`
       const worker = new Worker(source, {
         ...{ eval: true, execArgv: [], env: {}, workerData, transferList: [workerData] },

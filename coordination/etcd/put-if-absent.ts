@@ -7,7 +7,7 @@ import { encodeAuthenticateRequest, encodeLeaseRequest, encodeTxnRequest } from 
 /** Timeout for each call to etcd. */
 const TIMEOUT_MS = 2000
 
-/** Creates a key that expires after `ttlMs`, unless it exists, without loading the etcd client. Rejects if no endpoint responds. */
+/** Creates a key with a TTL unless it exists, without loading the etcd client. Rejects if all endpoints fail. */
 export async function putIfAbsent(
   endpoints: readonly string[],
   { tls, auth }: EtcdAccess,
@@ -15,7 +15,7 @@ export async function putIfAbsent(
 ): Promise<void> {
   const putThrough = async (url: string): Promise<void> => {
     let target: EtcdTarget = { url, tls }
-    /** Returns a reader at field 2 of the response, which follows the header. */
+    /** Makes one call and returns a reader at the response's field 2: the auth token or the lease id. */
     const call = async (method: string, request: Uint8Array): Promise<ProtobufReader> => {
       const reader = new ProtobufReader(await etcdRequest(target, method, request, TIMEOUT_MS))
       while (reader.field() !== 2) reader.skip()

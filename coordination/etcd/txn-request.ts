@@ -19,7 +19,7 @@ const DELIMITED = 2
  * Encodes a transaction as etcd's TxnRequest in protobuf.
  *
  * A node claims tens of thousands of sessions per second, and a general encoder allocates about thirty objects for
- * each. This one allocates none: it writes backwards, so each part's length is known when its prefix is written.
+ * each. This one avoids that by writing backwards, so each part's length is known when its prefix is written.
  */
 export function encodeTxnRequest(transaction: CoordinationTransaction): Buffer {
   const writer = new BackwardWriter()
@@ -121,7 +121,7 @@ class BackwardWriter {
     this.#tag(field, DELIMITED)
   }
 
-  /** Wraps everything written since `length` was `end` as a message in that field. */
+  /** Prepends a tag and length, making the bytes written since `this.length` was `end` a nested message in `field`. */
   head(field: number, end: number): void {
     this.#varint(this.length - end)
     this.#tag(field, DELIMITED)

@@ -53,7 +53,7 @@ export class LeaderCompaction {
     this.#size = undefined
   }
 
-  /** Compacts if due. Throws TermOver, or COORDINATION_UNAVAILABLE before anything was changed. */
+  /** If due, reads the store's size and compacts. Throws TermOver, or COORDINATION_UNAVAILABLE if a read fails. */
   async step(term: LeaderTerm): Promise<void> {
     const { store, clock, keys } = this.#context
     const nowMs = clock.now()
@@ -69,7 +69,7 @@ export class LeaderCompaction {
     await this.#compact(term, last.revision)
   }
 
-  /** Compacts up to `revision`. A failure waits for the next interval; a persistent refusal is logged only once. */
+  /** Compacts up to `revision`. A failure is retried in the next interval; a persistent refusal is logged only once. */
   async #compact(term: LeaderTerm, revision: number): Promise<void> {
     try {
       await this.#context.store.compact(revision)

@@ -55,7 +55,7 @@ interface DeathsContext {
 
 /** A node that only lost its lease re-registers within this time if it can reach the store. */
 export const RETURN_GRACE_MS = 3000
-/** Bound for `#missed` and `#ends`. Evicted incarnations are rediscovered from the records that name them. */
+/** Maximum entries in `#missed` and in `#ends`. Evicted incarnations are rediscovered from session records. */
 const MISSED_MAX = 1024
 const FAILOVER_CHECK_INTERVAL_MS = 1000
 
@@ -116,11 +116,11 @@ export class LeaderDeaths {
     return note !== undefined && !this.#context.liveness.isLive(nodeId, incarnation) ? note : undefined
   }
 
-  /** Timeline ms from which the incarnation is not expected back, so its sessions and wills may be processed. */
+  /** Timeline ms at which the wait for a dead incarnation's return ends and its sessions and wills may be processed. */
   graceEndMs({ nodeId, incarnation, sinceMs, isDrained }: DeathRecord): number {
     const isSucceeded = (this.#context.liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isDrained || isSucceeded) return sinceMs
-    // Replication shortens the lease, but failover waits for a node that is only paused. Its wills and sessions wait as well.
+    // A replicated node's lease is short and may expire during a mere pause, so wait while its failover is pending.
     const { liveness, timeline, failoverGraceMs = 0 } = this.#context
     const heldMs = Math.min(sinceMs + failoverGraceMs, timeline.now() + FAILOVER_CHECK_INTERVAL_MS)
     return Math.max(sinceMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
@@ -139,7 +139,7 @@ export class LeaderDeaths {
     if (!this.#missed.has(key) && !this.#notes.has(key)) remember(this.#missed, key, ref)
   }
 
-  /** Writes pending death records and deletes those of incarnations that returned. Throws like `LeaderTerm.write`. */
+  /** Writes pending death records and deletes those of returned incarnations. Throws like `LeaderTerm.write`. */
   async update(term: LeaderTerm): Promise<void> {
     if (!this.#isKnown) return
     for (const [key, ref] of [...this.#missed]) {

@@ -48,9 +48,9 @@ export class LeaderDuties {
   #members: readonly IncarnationRef[] = []
   #term: LeaderTerm | undefined
   #tidied: Census | undefined
-  /** Death records whose sessions, and then leftover wills, have all been processed in this term. */
+  /** Death records (`key@revision`) whose leftover wills have been processed in this term. */
   readonly #searched = new Set<string>()
-  /** Death records whose wills have been prioritized in this term. */
+  /** Death records (`key@revision`) whose buckets with wills were moved to the front of the sweep in this term. */
   readonly #prioritized = new Set<string>()
 
   constructor(context: DutiesContext) {
@@ -84,7 +84,7 @@ export class LeaderDuties {
     return { sessionsOfNode, countedAtMs, store: this.#compaction.size, dead }
   }
 
-  /** Takes the current members. Every node tracks disappearances, because it may become leader. */
+  /** Notes which members have disappeared. Every node does so, because it may become leader. */
   onMembersChanged(lives: readonly IncarnationRef[]): void {
     for (const ref of this.#members) {
       if (!this.#context.liveness.isLive(ref.nodeId, ref.incarnation)) this.#deaths.vanished(ref)
@@ -136,7 +136,7 @@ export class LeaderDuties {
     }
   }
 
-  /** Runs the next due duty. Returns false if none is due. */
+  /** Runs one round of the due duties. Returns true if the sweep processed a bucket. */
   async #step(term: LeaderTerm): Promise<boolean> {
     await this.#wills.recover(term)
     await this.#deaths.update(term)
@@ -152,7 +152,7 @@ export class LeaderDuties {
     return isBusy
   }
 
-  /** Sweeps buckets with wills first, so that wills do not wait for a pass over all sessions. */
+  /** Moves buckets with dead nodes' wills to the front of the sweep, so that wills do not wait for a full pass. */
   async #prioritizeWills(term: LeaderTerm): Promise<void> {
     for (const [name, note] of this.#pendingDeaths(this.#prioritized)) {
       this.#sweep.advance(await this.#leftovers.clientsWithWills(term, note))
@@ -168,7 +168,7 @@ export class LeaderDuties {
     }
   }
 
-  /** Returns the death records past their grace period that are not in `done`, each with its name in that set. */
+  /** Returns `[key@revision, record]` for each death record past its grace period that is not in `done`. */
   #pendingDeaths(done: ReadonlySet<string>): readonly (readonly [string, DeathRecord])[] {
     const nowMs = this.#context.timeline.now()
     return [...this.#deaths.notes]

@@ -2,10 +2,10 @@
  * Garbage-collects the keys of dead incarnations in the coordination store.
  *
  * `lost/` keys tell a returning incarnation what it no longer owns; they are deleted once a newer incarnation of the
- * node is registered, which fences it. Its `relies/` key is deleted after that, once `mayTakeFrom` is true. The death
- * record is deleted when no session record, will or such key remains. A node that never returns thus leaves one death
- * record, one `relies/` key and its last `lost/` keys; nothing grows with time or restarts. Invariant: it acts only on
- * a complete census that started after the death was recorded.
+ * node is registered, which fences it. The death record and `relies/` key follow once no session record or will remains
+ * and `mayTakeFrom` is true; a drained node needs no newer incarnation. A node that never returns thus leaves one death
+ * record, one `relies/` key and its last `lost/` keys. Invariant: it acts only on a complete census that started after
+ * the death.
  */
 import { limits } from '../../src/core/limits.ts'
 import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
@@ -31,7 +31,7 @@ export interface HousekeepingStats {
 
 /** Pause between transactions of `limits.coordinationTransactionOpsMax` deletes: 1,280 keys per second. */
 const PAUSE_MS = 100
-/** Attempts at `mayTakeFrom` before waiting for the next census. */
+/** How often `mayTakeFrom` is polled before the cleanup is left until the next census. */
 const CHECK_ATTEMPTS = 5
 
 export class LeaderHousekeeping {

@@ -1,9 +1,8 @@
 /**
  * Handles a dead incarnation's wills whose sessions another node took before the leader processed them.
  *
- * A claim that resumes the session deletes the will itself; one that abandons the session leaves it. Such a will is
- * published if it was due before the client reconnected or the client requested Clean Start, which ended the session
- * [MQTT-3.1.2-8]. Otherwise the client returned in time and the will is discarded [MQTT-3.1.3-9].
+ * Such a will is published if it was due before the client reconnected or the client requested Clean Start, which ended
+ * the session [MQTT-3.1.2-8]. Otherwise the client returned in time and the will is discarded [MQTT-3.1.3-9].
  */
 import type { ClientId } from '../../src/core/ids.ts'
 import type { CoordinationEntry, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
@@ -33,7 +32,7 @@ export class LeaderLeftovers {
     this.#context = context
   }
 
-  /** Processes all leftover wills and returns how many wills remain for the sweep. Throws like `LeaderTerm.write`. */
+  /** Handles the wills of sessions the dead incarnation no longer owns. Returns how many of its wills remain. */
   async run(term: LeaderTerm, note: DeathRecord): Promise<number> {
     const { store, keys, wills } = this.#context
     const { entries } = await term.read(store.range(keys.willsOf(note.nodeId, note.incarnation)))
@@ -95,7 +94,7 @@ export class LeaderLeftovers {
     if (!isInTime) return { compare, operations: [], will }
     return { compare, operations: [{ type: 'delete', key: will.key }], will: undefined }
   }
-  /** When the client reconnected, on the timeline: the death plus the wall clock difference, capped at now. */
+  /** Timeline ms of the client's reconnect, estimated from the wall clock times of the death and of the new claim. */
   #returnedMs({ atMs, sinceMs }: DeathRecord, record: StoredOwnership): number {
     return Math.min(this.#context.timeline.now(), sinceMs + record.sinceMs - atMs)
   }

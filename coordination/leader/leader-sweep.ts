@@ -39,7 +39,7 @@ export interface Census {
   readonly startedAtMs: number
   /** When the pass ended, in wall clock ms. */
   readonly endedAtMs: number
-  /** Session counts per owning incarnation, keyed by the key its death record has or would have. */
+  /** Session counts per owning incarnation, live or dead, keyed by `keys.dead(node, incarnation)`. */
   readonly sessions: ReadonlyMap<string, number>
   /** Session counts per node. */
   readonly sessionsOfNode: ReadonlyMap<string, number>
@@ -76,7 +76,7 @@ const FAILOVER_RECHECK_MS = 5000
 
 /** Value of the `lost/` key of a session that the leader ended. */
 const ENDED = new TextEncoder().encode('{"by":"leader"}')
-/** Time allowed for a pending restart or failover before the leader reads all session records. */
+/** How long the full scan after a death is postponed while the node's failover is pending. */
 const RECOVERY_MS = 60_000
 
 export class LeaderSweep {
@@ -90,7 +90,7 @@ export class LeaderSweep {
   #earliestMs = Infinity
   /** Death records already seen in this term. */
   readonly #noted = new Set<string>()
-  /** Dead incarnations whose node is expected to restart or fail over, and when to check that it has. */
+  /** Deaths whose full scan is postponed for a pending failover, each with the timeline ms at which to reconsider. */
   readonly #postponed = new Map<DeathRecord, number>()
   #cursor = 0
   /** Buckets the census pass still has to read; 0 if none is running. */
@@ -127,8 +127,8 @@ export class LeaderSweep {
   }
 
   /**
-   * Marks every bucket as due after the death's grace period, unless the node was drained or has a successor to expire its sessions.
-   * Only the wills are urgent then (`advance`), and other records wait for the census. Death records already seen are ignored.
+   * Schedules a scan of every bucket for the end of the death's grace period, or later if a failover is pending. No
+   * scan is needed if the node was drained or is live again. Death records already seen are ignored.
    */
   onNote(note: DeathRecord): void {
     const name = `${note.key}@${note.modRevision}`
@@ -173,7 +173,7 @@ export class LeaderSweep {
     return true
   }
 
-  /** True if the node is live again, or if this incarnation or a later one left holding nothing. */
+  /** True if the node is live again, or if this incarnation or a later one was drained. */
   #needsNoScan({ nodeId, incarnation }: DeathRecord): boolean {
     const { deaths, liveness } = this.#context
     if (liveness.liveIncarnation(nodeId) !== undefined) return true
@@ -286,7 +286,7 @@ export class LeaderSweep {
     return resultOf(outcome).results.map(answer => (answer.type === 'get' ? answer.entry : undefined))
   }
 
-  /** Returns the action due for a session now, if any, and schedules its bucket for later ones. */
+  /** Returns the verdict due now for a session, if any, and schedules its bucket for a later expiry or will. */
   #judge(bucket: number, found: DeadSession, will: CoordinationEntry | undefined): Verdict | undefined {
     const { keys, timeline } = this.#context
     const { clientId, record } = found
@@ -326,7 +326,7 @@ export class LeaderSweep {
     return Math.max(note.sinceMs + record.expiry * 1000, this.#heldUntilMs(found))
   }
 
-  /** Due min(will delay, session expiry) after the connection loss [MQTT-3.1.3-9]; an unreadable will is due at once. */
+  /** When the will is due: after its delay or the session expiry if shorter [MQTT-3.1.3-9]; at once if unreadable. */
   #willAtMs(found: DeadSession, { value }: CoordinationEntry): number {
     const { record, note } = found
     const kept = decodeWill(value)

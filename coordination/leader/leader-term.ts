@@ -22,7 +22,7 @@ interface TermContext {
   readonly keys: CoordinationKeys
 }
 
-/** Thrown by any operation a duty awaits once its term has ended. */
+/** Thrown by `LeaderTerm`'s methods once the term has ended. */
 export class TermOver extends Error {}
 
 export class LeaderTerm {
@@ -89,7 +89,7 @@ export class LeaderTerm {
   }
 }
 
-/** True if the operation should be retried later. */
+/** True if the error means that the coordination store is unavailable, so the operation should be retried later. */
 export function isTransient(error: unknown): boolean {
   return error instanceof GrapevineError && error.code === 'COORDINATION_UNAVAILABLE'
 }

@@ -34,7 +34,7 @@ interface WillsContext {
 export interface LeaderWillStats {
   /** Wills of dead nodes' clients published by this node as leader, including retries. */
   published: number
-  /** Wills that could not be published because only their header was stored. */
+  /** Wills that could not be published because only their header was stored or they were unreadable. */
   leftOut: number
 }
 
@@ -147,7 +147,7 @@ export class LeaderWills {
     )
   }
 
-  /** Returns false if the will must be retried later. Never rejects. */
+  /** Publishes one will from `firing/`. Returns false if it must be retried later. Never rejects. */
   async #publish({ key, value }: CoordinationEntry): Promise<boolean> {
     const { logger, publish } = this.#context
     const kept = decodeWill(value)

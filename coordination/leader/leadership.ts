@@ -2,7 +2,7 @@
  * Leader election (PROTOCOL 13): the node that creates the `leader` key on its member lease leads. A term is the
  * revision that created the key, so terms only increase, and every leader write compares it.
  *
- * A node campaigns whenever there is no leader and it may act, unless it has resigned. Invariant: a node considers
+ * A node with a valid lease campaigns whenever there is no leader, unless it has resigned. Invariant: it considers
  * itself leader only after the watch has reported the key on its own lease, never a key left by an earlier incarnation.
  */
 import type { NodeId } from '../../src/core/ids.ts'
@@ -26,7 +26,7 @@ interface LeadershipContext {
 interface Candidate {
   readonly nodeId: NodeId
   readonly memberKey: string
-  /** The lease to campaign on; undefined while the node may not act. */
+  /** The lease to campaign on; undefined while the node is suspended. */
   leaseId(): string | undefined
 }
 
@@ -55,7 +55,7 @@ export interface LeadershipStats {
   terms: number
   /** Terms won by this node. */
   termsWon: number
-  /** Attempts to become leader, and those the coordination store did not answer. */
+  /** Attempts to become leader; `campaignsFailed` counts those whose transaction did not complete. */
   campaigns: number
   campaignsFailed: number
 }
@@ -151,7 +151,7 @@ export class Leadership {
     this.#retry?.cancel()
     if (entry?.modRevision !== this.#current?.term) this.#change(entry)
     if (entry === undefined) this.#campaign()
-    // A campaign in flight won after the node resigned, or the key of a resigned term is not deleted yet.
+    // Step down if a campaign won after the node resigned, or if a resigned term's key still exists.
     else if ((this.#isLeading && this.#hasResigned) || entry.modRevision === this.#resignedTerm)
       this.#stepDown()
   }

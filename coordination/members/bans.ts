@@ -119,7 +119,7 @@ export class Bans implements BanControl {
     const key = keys.kicks + nameOf(unwanted)
     const put = { type: 'put', key, value: new Uint8Array() } as const
     resultOf(await store.transact({ compare: [], success: [put], failure: [] }))
-    // A kick is an event, not a state. If this delete fails, the leftover key is harmless.
+    // Watchers act on the put, so the key is deleted at once. If this delete fails, the leftover key is harmless.
     await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
   }
 

@@ -3,8 +3,8 @@
  *
  * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing or an
  * operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: a node is retired only while its
- * key says so; a missing key (an emptied store) proves nothing. After a restore from backup, nodes retired since are
- * retired again.
+ * key says so; a missing key (an emptied store) proves nothing. If restoring a backup undoes a retirement, this class
+ * writes the mark again.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type {
@@ -47,8 +47,8 @@ export class KnownNodes {
   }
 
   /**
-   * Unretired nodes, live or dead, as of the last full read (at startup and after every watch reset). A node that joins
-   * later becomes a member before anything depends on it.
+   * Unretired nodes, live or dead, as of the last full read (at startup and after every watch reset). Nodes that join
+   * later are not added; callers learn of them as members.
    */
   get known(): ReadonlySet<NodeId> {
     return this.#known
@@ -104,9 +104,9 @@ export class KnownNodes {
   }
 
   /**
-   * Retires a node cluster-wide, also for future members. Does nothing and returns `member` if it is registered or
-   * registering, or `over` if an incarnation later than `last` has started. Rejects with COORDINATION_UNAVAILABLE; the
-   * write may then have been applied, and is safe to retry.
+   * Marks a node as retired in the store. Writes nothing and returns `member` if it is registered or registering, or
+   * `over` if an incarnation later than `last` has started. Rejects with COORDINATION_UNAVAILABLE; the write may then
+   * have been applied, and is safe to retry.
    */
   async retire(nodeId: NodeId, last: Incarnation = Infinity): Promise<'retired' | 'member' | 'over'> {
     const { store, keys, random } = this.#context
@@ -141,7 +141,7 @@ export class KnownNodes {
     this.#watch?.close()
   }
 
-  /** Returns a write that invalidates the node's disks, which a restored store still lists as current. */
+  /** Returns a write that clears the disks and replicas that a restored store still lists as current for the node. */
   async #invalidateDisks(nodeId: NodeId): Promise<StartWrites> {
     const { store, keys, random } = this.#context
     const key = keys.replicaRecord(nodeId)
@@ -185,7 +185,7 @@ export class KnownNodes {
   }
 }
 
-/** An unreadable key was written by another version, whose node may hold state, so it does not count as retired. */
+/** True if the incarnation key is marked retired. An unreadable key is not: its node may still hold state. */
 function isRetired(entry: CoordinationEntry): boolean {
   return decodeIncarnation(entry, 1)?.isRetired === true
 }

@@ -3,7 +3,7 @@ import type { MemberLoad } from '../../src/core/ports/membership.ts'
 
 /** Minimum interval between load updates to the member key. */
 export const LOAD_REPORT_INTERVAL_MS = 15_000
-/** A count must change by at least this fraction, and by at least NOTICEABLE_COUNT, to justify a write. */
+/** A write needs a count to change by this fraction and by NOTICEABLE_COUNT, or to change to or from zero. */
 const NOTICEABLE_PART = 0.1
 const NOTICEABLE_COUNT = 10
 

@@ -21,7 +21,7 @@ export interface MembershipListener {
   onChanged(): void
   /** Called for every member key that is deleted, and for this node's key if a watch reset finds it missing. */
   onKeyAbsent(key: string, revision: number): void
-  /** Called when `member` was registered at `revision`. */
+  /** Called whenever a member's key is read or written, with the key's mod revision. */
   onRegistered(member: Member, revision: number): void
   /** True if that incarnation holds a peer lease, and so stays a member without its key. */
   holdsPeerLease(nodeId: NodeId, incarnation: Incarnation): boolean
@@ -68,7 +68,7 @@ export class Membership {
     return this.#seenUpTo
   }
 
-  /** Revision of the latest join seen. A node that has seen this revision knows all the same members. */
+  /** Store revision of the latest join seen. A node that has seen this revision has seen the same joins. */
   get lastJoinAt(): number {
     return this.#lastJoinAt
   }
@@ -154,7 +154,7 @@ export class Membership {
   }
 }
 
-/** Serializes for comparison. This is stable because `decodeMember` fixes the field order. */
+/** Serializes a member without its load, for comparison. `decodeMember` fixes the field order. */
 function withoutLoad(member: Member): string {
   return JSON.stringify({ ...member, load: undefined })
 }
