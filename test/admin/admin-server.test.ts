@@ -29,7 +29,7 @@ describe('createAdminServer', () => {
 
   const json = async (url: string) => (await (await fetch(url)).json()) as Record<string, unknown>
 
-  it('reports healthy while it responds', async () => {
+  it('answers /health with status ok', async () => {
     const { url } = await start()
     assert.deepEqual(await json(`${url}/health`), { status: 'ok' })
   })
@@ -69,7 +69,7 @@ describe('createAdminServer', () => {
     assert.match(await (await fetch(`${second.url}/metrics`)).text(), /^grapevine_published_total 0$/m)
   })
 
-  it('describes every route it serves', async () => {
+  it('lists its routes in the OpenAPI document, and serves every GET route listed', async () => {
     const { url } = await start()
     const { paths } = (await json(`${url}/api/v1/openapi.json`)) as { paths: Record<string, object> }
     const described = Object.keys(paths).sort()
@@ -149,7 +149,7 @@ describe('createAdminServer', () => {
     })
   })
 
-  it('requires the token for everything except probes', async () => {
+  it('requires the bearer token for status, metrics and API routes, but not for /health', async () => {
     const { url } = await start(new FakeNode(), TOKEN)
     const status = async (path: string, authorization?: string) =>
       (await fetch(url + path, { headers: authorization === undefined ? {} : { authorization } })).status
@@ -173,7 +173,7 @@ describe('createAdminServer', () => {
     }
   })
 
-  it('shows readiness to everyone, and the checks only with the token', async () => {
+  it('shows readiness to any caller, but the individual checks only with the token', async () => {
     const { url } = await start(new FakeNode(), TOKEN)
     const ready = async (authorization: string) => {
       const response = await fetch(`${url}/ready`, { headers: { authorization } })
@@ -225,7 +225,7 @@ describe('createAdminServer', () => {
       })
     })
 
-    it("shows the leader's census while this node leads", async () => {
+    it('shows the session counts, etcd status and dead nodes that this node collected as leader', async () => {
       control.found = census
       const { body } = await call('/api/v1/leader')
       assert.deepEqual((body as { census: unknown }).census, {
@@ -266,7 +266,7 @@ describe('createAdminServer', () => {
       assert.deepEqual(control.queries, [])
     })
 
-    it('accepts any client id in a path or query', async () => {
+    it('accepts client ids with special characters in a path or a query', async () => {
       const ids = [
         '__proto__',
         'constructor',
@@ -351,7 +351,7 @@ describe('createAdminServer', () => {
       assert.deepEqual(control.forgotten, ['gone'])
     })
 
-    it('refuses a drain without a target with 409, and an invalid one with 400', async () => {
+    it('refuses a drain with 409 if no other member is ready, and with 400 if its body is invalid', async () => {
       control.answer = { isStarted: false, refusal: 'alone' }
       const { status, body } = await post({})
       assert.equal(status, 409)
@@ -362,7 +362,7 @@ describe('createAdminServer', () => {
       }
     })
 
-    it('refuses mutating requests from foreign web pages', async () => {
+    it('refuses a drain request that is cross-origin or not JSON', async () => {
       assert.equal((await post({}, { origin: 'http://evil.example' })).status, 403)
       const asText = { method: 'POST', body: '{}', headers: { 'content-type': 'text/plain' } }
       const { status, body } = await call('/api/v1/drain', asText)

@@ -75,7 +75,7 @@ describe('admin tokens', () => {
     }
   })
 
-  it('let viewers read and trace, but not change anything', async () => {
+  it('let viewers read and trace, but not perform operator actions', async () => {
     for (const path of ['/metrics', '/api/v1/status', '/api/v1/bans', '/api/v1/sessions/x'])
       assert.equal((await call(WALL, 'GET', path)).status, 200, path)
     assert.equal((await call(WALL, 'POST', '/api/v1/traces', { filter: '#' })).status, 201)
@@ -116,7 +116,7 @@ describe('admin tokens', () => {
     ])
   })
 
-  it('are named in the audit log, with the request and its outcome, but never logged themselves', async () => {
+  it('appear in the audit log by name only, with each mutating request and its outcome', async () => {
     await call(EVE, 'GET', '/api/v1/bans')
     await call(EVE, 'POST', '/api/v1/kick', { by: 'client', value: 'sensor\u202e\n7' })
     await call(ADMIN, 'DELETE', '/api/v1/bans?by=user&value=bob')
@@ -141,7 +141,7 @@ describe('admin tokens', () => {
     ])
   })
 
-  it('are not required on loopback if none is configured, which the audit log shows', async () => {
+  it('are not required on loopback if none is configured, and the caller is audited as "loopback"', async () => {
     url = await start('node-3', {})
     const response = await fetch(`${url}/api/v1/reload`, { method: 'POST' })
     assert.equal(response.status, 200)

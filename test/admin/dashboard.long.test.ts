@@ -29,7 +29,6 @@ function chromiumOnPath(): string | undefined {
     })
 }
 
-/** Drives the dashboard as an operator would. */
 describe('the dashboard in Chromium', function () {
   this.timeout(120_000)
   let mesh: RealMesh
@@ -48,7 +47,7 @@ describe('the dashboard in Chromium', function () {
     await mesh?.close()
   })
 
-  /** Polls until the node accepts (or refuses) the client. Bans reach each node separately, through etcd. */
+  /** Polls until the node accepts the client, or refuses it if `isWanted` is false. Bans propagate with a delay. */
   async function untilAccepts(index: number, clientId: string, isWanted: boolean): Promise<void> {
     const isAccepted = (): Promise<boolean> =>
       mesh.connect(index, clientId).then(
@@ -93,7 +92,7 @@ describe('the dashboard in Chromium', function () {
       /** CI runs every test in the first view. In the narrow view, it runs only the tests with this tag. */
       const narrowCi = index === 2 ? ' @ci' : ''
       let page: Page
-      /** Errors and violations collected from the page. */
+      /** Console messages, page errors and requests to other origins. Any entry fails the test. */
       const faults: string[] = []
 
       before(async () => {
@@ -181,7 +180,7 @@ describe('the dashboard in Chromium', function () {
         await shows('"serial": 2')
       })
 
-      it(`lists the clients of all nodes, and shows the subscriptions and messages of one${narrowCi}`, async () => {
+      it(`lists the clients of all nodes, and shows one client's subscriptions and messages${narrowCi}`, async () => {
         const valveId = `valve-${width}-${colorScheme}`
         const valve = await mesh.connect(2, valveId, { properties: { sessionExpiryInterval: 600 } })
         await valve.subscribeAsync(`${valveId}/+`, { qos: 1 })

@@ -37,7 +37,7 @@ describe('the dashboard', () => {
     await Promise.all(servers.splice(0).map(server => server.close()))
   })
 
-  it('is self-contained and loads nothing from other origins', async () => {
+  it('sets a restrictive Content-Security-Policy, and serves every file that its page and scripts reference', async () => {
     const url = await start('node-0', TOKENS[0])
     const page = await fetch(url)
     assert.equal(page.status, 200)
@@ -57,7 +57,7 @@ describe('the dashboard', () => {
       assert.equal((await fetch(`${url}/dashboard/${file}`)).status, 200, file)
   })
 
-  it('serves no other files', async () => {
+  it('returns 404 for unknown files, TypeScript sources and path traversal', async () => {
     const url = await start('node-0')
     for (const file of [
       'nothing.js',
@@ -69,7 +69,7 @@ describe('the dashboard', () => {
       assert.equal((await fetch(`${url}/dashboard/${file}`)).status, 404, file)
   })
 
-  it('reaches every member through any node, even with different tokens', async () => {
+  it('reaches another member through the node that serves it, even if their tokens differ', async () => {
     const control = new FakeControl()
     const url = await start('node-0', TOKENS[0])
     await start('node-1', TOKENS[1], control)
@@ -89,7 +89,7 @@ describe('the dashboard', () => {
     )
   })
 
-  it('names a member that does not respond, and refuses requests without the token', async () => {
+  it('gets 401 without a token, 502 for an unreachable member and 400 for a request forwarded twice', async () => {
     const url = await start('node-0', TOKENS[0])
     await start('node-1')
     const headers = { authorization: `Bearer ${TOKENS[0]}` }
@@ -99,10 +99,10 @@ describe('the dashboard', () => {
   })
 })
 
-describe('browser requests', () => {
+describe('the cross-site request check', () => {
   const own = { host: 'localhost:8080', origin: 'http://localhost:8080', 'sec-fetch-site': 'same-origin' }
 
-  it('are accepted from the dashboard', () => {
+  it('accepts same-origin requests from the dashboard', () => {
     assert.equal(crossSiteFault(own, true, false), undefined)
     assert.equal(
       crossSiteFault({ ...own, host: '127.0.0.1:8080', origin: 'http://127.0.0.1:8080' }, true, false),
@@ -114,7 +114,7 @@ describe('browser requests', () => {
     )
   })
 
-  it('are refused from other origins, including host names that resolve to loopback', () => {
+  it("refuses cross-origin mutations, and a browser's non-loopback Host if no token is configured", () => {
     assert.match(
       crossSiteFault({ ...own, origin: 'http://other.example' }, true, false) ?? '',
       /cross-origin requests/,
@@ -124,7 +124,7 @@ describe('browser requests', () => {
     assert.match(crossSiteFault(rebound, false, false) ?? '', /must use localhost/)
   })
 
-  it('exclude those of CLI commands and scrapers, which may use any host name', () => {
+  it('accepts any Host from non-browser clients such as the CLI and scrapers', () => {
     assert.equal(crossSiteFault({ host: 'broker-0:8080' }, true, false), undefined)
   })
 })

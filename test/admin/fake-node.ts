@@ -75,7 +75,7 @@ export class FakeNode implements NodeStatusSource {
   }
 }
 
-/** Has one retained message, and accepts every publish. */
+/** Holds one retained message. Records each publish and returns `outcome` for it. */
 export class FakeMessages implements MessageControl {
   readonly published: OperatorMessage[] = []
   outcome: PublishOutcome = 'accepted'
@@ -181,7 +181,7 @@ export class FakeControl implements NodeControl {
   }
   fault: Error | undefined
 
-  /** The census that it reports as leader. */
+  /** The result of `census()`. Undefined means that this node is not the leader. */
   found: LeaderCensus | undefined
 
   leader(): LeaderStatus {
@@ -270,7 +270,7 @@ export class FakeControl implements NodeControl {
   }
 }
 
-/** Knows one topic, one filter and one page of routes. */
+/** Returns fixed routing data, and records the queries passed to `explain`. */
 export class FakeRouting implements RoutingControl {
   readonly asked: ExplainQuery[] = []
   groups: GroupChoice[] = [

@@ -37,7 +37,7 @@ describe('inspecting a cluster through the admin API', () => {
     RawClient.open(Number(mesh.node(1).mqttAddress.split(':')[1]), 5)
 
   describe('the topic tree', () => {
-    it('shows retained messages and the messages of all nodes', async () => {
+    it('shows retained messages, and live messages published on either node', async () => {
       const [near, far] = [await mesh.connect(0, 'near'), await mesh.connect(1, 'far')]
       await near.publishAsync('site/lamp', 'on', { qos: 1, retain: true })
       await topics({ filter: 'site/#' })
@@ -60,7 +60,7 @@ describe('inspecting a cluster through the admin API', () => {
       )
     })
 
-    it('encodes binary payloads, and cuts large ones between characters', async () => {
+    it('encodes binary payloads as base64, and truncates large text at a character boundary', async () => {
       const client = await mesh.connect(1, 'camera')
       await topics({ filter: 'odd/#' })
       await client.publishAsync('odd/binary', Buffer.from([0xff, 0, 0xfe]), { qos: 1 })
@@ -78,7 +78,7 @@ describe('inspecting a cluster through the admin API', () => {
       assert.deepEqual((await shown({ topic: 'odd/large' }))[1], [1_047_000, 'text', '€'.repeat(1365)])
     })
 
-    it('withholds payloads from a viewer on every path', async () => {
+    it('withholds payloads from a viewer, also in requests forwarded to another node', async () => {
       const client = await mesh.connect(1, 'safe')
       await client.publishAsync('vault/stored', 'secret', { qos: 1, retain: true })
       await topics({ filter: 'vault/#' })
@@ -106,8 +106,8 @@ describe('inspecting a cluster through the admin API', () => {
     })
   })
 
-  describe('a session', () => {
-    it('lists its subscriptions and its in-flight and queued messages, also in the CLI', async () => {
+  describe('the details of a session', () => {
+    it('list its subscriptions and its in-flight and queued messages, in the API and the CLI', async () => {
       const pump = await rawClient()
       await pump.connect({ clientId: 'pump', properties: { receiveMaximum: 2 } })
       const subscriptions = [
@@ -170,7 +170,7 @@ describe('inspecting a cluster through the admin API', () => {
       await pump.drop()
     })
 
-    it('lists the first messages of an offline client from disk, and delivers them all afterwards', async () => {
+    it('list the first stored messages of an offline client without consuming any', async () => {
       const sleeper = await rawClient()
       await sleeper.connect({ clientId: 'sleeper', ...PERSISTENT })
       await sleeper.subscribe('sleeper/#', { qos: 1 })

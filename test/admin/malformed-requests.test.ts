@@ -22,7 +22,7 @@ describe('the admin server', () => {
   })
   afterEach(() => server.close())
 
-  /** Sends the chunks as separate TCP segments, and returns everything received until the server closes the connection. */
+  /** Writes the chunks separately, and returns everything received until the server closes the connection. */
   async function exchange(...chunks: readonly (string | Buffer)[]): Promise<string> {
     const socket = connect({ host: '127.0.0.1', port: Number(new URL(server.url).port), noDelay: true })
     const response = text(socket)
@@ -46,7 +46,7 @@ describe('the admin server', () => {
     return `${head.split(' ')[1] ?? ''} ${error.code}`
   }
 
-  it('answers 400 to a deeply nested body on any route, and audits the request', async () => {
+  it('answers 400 to a deeply nested body, and audits the request unless it was to be forwarded', async () => {
     const bodies = [
       `${'['.repeat(50_000)}${']'.repeat(50_000)}`,
       `${'{"a":'.repeat(9000)}1${'}'.repeat(9000)}`,
@@ -73,7 +73,7 @@ describe('the admin server', () => {
       assert.equal(errorOf(await exchange(sent)), expected)
     })
 
-  it('uses the documented error format whatever a route throws', async () => {
+  it('answers 500 INTERNAL when a route throws an unexpected error or a non-Error value', async () => {
     for (thrown of [new RangeError('bug'), 'text', null, { statusCode: 200 }])
       assert.equal(errorOf(await exchange(request('POST /api/v1/reload'))), '500 INTERNAL')
   })
@@ -83,7 +83,7 @@ describe('the admin server', () => {
     // The LOCAL command, followed by four bytes of padding.
     const v2 = Buffer.from('0d0a0d0a000d0a515549540a2000000404000100', 'hex')
 
-    it('answers health checks, however the header is split', async () => {
+    it('answers /ready after a v1 or v2 header, also if the bytes arrive in two writes', async () => {
       for (const header of [v1, v2]) {
         const bytes = Buffer.concat([header, Buffer.from(request('GET /ready'))])
         for (const at of [0, 1, 13, header.length, header.length + 3])
@@ -91,12 +91,12 @@ describe('the admin server', () => {
       }
     })
 
-    it('does not trust the address in the header', async () => {
+    it("audits the socket's address, not the address in the PROXY header", async () => {
       await exchange(v1, request('POST /api/v1/publish', '{}'))
       assert.equal(audit[0]?.['from'], '127.0.0.1')
     })
 
-    it('serves a POST whose first byte arrives alone and looks like a header', async () => {
+    it('serves a plain POST whose first byte, the P that also begins PROXY, arrives alone', async () => {
       const sent = request('POST /api/v1/unknown')
       assert.equal(errorOf(await exchange(sent.slice(0, 1), sent.slice(1))), '404 NOT_FOUND')
     })

@@ -35,7 +35,7 @@ describe('messages published through the admin API', () => {
     assert.deepEqual([late.status, late.body['accepted']], [202, false])
   })
 
-  it('may be as large as a packet', async () => {
+  it('may have a 10 MB payload', async () => {
     const payload = Buffer.alloc(10_000_000, 7)
     const { status } = await call('POST', 'publish', {
       topic: 'firmware',
@@ -46,7 +46,7 @@ describe('messages published through the admin API', () => {
     assert.equal(messages.published[0]?.payload.length, payload.length)
   })
 
-  it('are refused with a reason', async () => {
+  it('are refused with a status and a reason if they are invalid or the node rejects them', async () => {
     for (const [body, status, message] of [
       [{ topic: 'a/#' }, 400, /topic misuses a wildcard/],
       [{ topic: '' }, 400, /topic is empty/],
@@ -92,7 +92,7 @@ describe('messages published through the admin API', () => {
     assert.deepEqual(published(), [{ topic: 'site/lamp', payload: '', qos: 1, retain: true }])
   })
 
-  it('can be published by the CLI, even if they look like options', async () => {
+  it('can be published by the CLI, including a payload that starts with a dash', async () => {
     const run = async (...args: string[]) => {
       const { code, stdout, stderr } = await runCli(['publish', ...args, '--admin', server.url])
       return { code, text: stdout + stderr }

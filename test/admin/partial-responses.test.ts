@@ -9,7 +9,7 @@ import { adminOptions, FakeControl, FakeMembers, FakeNode, idle } from './fake-n
 
 const WORKERS = ['edge', 'edge.w1']
 
-describe('admin responses that lack a worker', () => {
+describe('admin responses when a worker does not respond', () => {
   const servers: AdminServer[] = []
   let members: FakeMembers
   let url: string
@@ -53,7 +53,7 @@ describe('admin responses that lack a worker', () => {
     assert.deepEqual((await get<SessionPageView>(`/api/v1/sessions?next=${first.next}`)).silent, ['edge.w1'])
   })
 
-  it('refuse a cursor that one worker has evicted, instead of omitting its sessions', async () => {
+  it('return 404 for an unknown or partly evicted cursor, instead of omitting sessions', async () => {
     await start('edge.w1')
     for (const next of ['page-2~evicted', 'made-up', 'a~b~c'])
       assert.equal((await fetch(`${url}/api/v1/sessions?next=${next}`)).status, 404, next)

@@ -22,7 +22,7 @@ describe('HookCredentials', () => {
     return verdictOn(new HookCredentials(authenticate), { username: 'u', certificate: shown })
   }
 
-  it('allows, refuses or passes on a client as the hook decides', async () => {
+  it("maps the hook's true, false and undefined to allowed, refused and unknown", async () => {
     assert.equal((await judge(() => true)).type, 'allowed')
     assert.equal((await judge(async () => false)).type, 'refused')
     assert.equal((await judge(() => undefined)).type, 'unknown')
@@ -44,7 +44,7 @@ describe('HookCredentials', () => {
     }
   })
 
-  it('refuses the client when the hook returns a value of another type', async () => {
+  it('refuses the client when the hook returns a value of an unsupported type', async () => {
     for (const answer of [0, '', 'false', null, [], new Error('no'), { username: 7 }])
       assert.equal((await judge(() => answer as never)).type, 'refused', JSON.stringify(answer))
   })
@@ -65,7 +65,7 @@ describe('HookCredentials', () => {
 })
 
 describe('HookRules', () => {
-  it('denies access when the hook throws, is async or returns a value of another type', () => {
+  it('denies access when the hook throws, is async or returns a number', () => {
     const hooks = [
       () => assert.fail('no database'),
       async () => false,

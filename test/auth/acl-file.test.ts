@@ -27,7 +27,7 @@ describe('ACL file', () => {
     return rights
   }
 
-  it('separates read from write access, and lets a denial win in any position', async () => {
+  it('separates read from write access, and lets a denial override an earlier grant', async () => {
     const rights = await rightsOf(
       'user a\ntopic read r/#\ntopic write w\ntopic both/+\ntopic deny both/not\n',
       'a',
@@ -51,7 +51,7 @@ describe('ACL file', () => {
       assert.equal((await rightsOf(contents, 'Jürgen')).mayRead('a b/é'), true)
   })
 
-  it('is refused in Latin-1, which could change user names', async () => {
+  it('is refused if it is encoded in Latin-1, with advice to save it as UTF-8', async () => {
     await assert.rejects(
       rightsOf(Buffer.from('user a\ntopic é\n', 'latin1')),
       /line 2 .* save the file as UTF-8/,

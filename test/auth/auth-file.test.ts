@@ -28,7 +28,7 @@ describe('authentication files', () => {
   })
   after(() => rm(directory, { recursive: true }))
 
-  it('are refused by name beyond their size limit, and when they are not regular files', async () => {
+  it('are refused if they exceed their size limit or are not regular files', async () => {
     const ports = { clock: new SystemClock(), logger: silentLogger }
     const loaders: readonly (readonly [number, (path: string) => Promise<unknown>])[] = [
       [64, loadPasswords],
@@ -49,7 +49,7 @@ describe('authentication files', () => {
     }
   })
 
-  it('are refused by name, without aborting the process, when they do not fit into the heap', async function () {
+  it('are refused with their path, without aborting the process, if they do not fit into the heap', async function () {
     this.timeout(120_000)
     const hash = await hashPassword('p', 1)
     const lines = (count: number, line: (index: number) => string): string =>
@@ -68,7 +68,7 @@ describe('authentication files', () => {
     }
   })
 
-  it('are parsed in slices, so that the node keeps running', async () => {
+  it('yield to the event loop while they are parsed', async () => {
     await writeFile(path, 'topic a\n'.repeat(20_000))
     let [count, countAtNextTurn] = [0, Infinity]
     await forEachAuthLine({ path, what: '', key: '' }, () => {
@@ -77,7 +77,7 @@ describe('authentication files', () => {
     assert.ok(countAtNextTurn < count)
   })
 
-  it('have the digest that released nodes compute', async () => {
+  it('have the digest that released versions compute, which ignores comments and blank lines', async () => {
     await writeFile(path, '# comment\r\nuser "é"\r\n\r\n topic a ')
     const digest = createHash('sha256')
     await loadAclFile(path, digest)
@@ -116,7 +116,7 @@ describe('authentication files', () => {
     assert.equal(await readFile(path, 'utf8'), 'a:$7$x\n')
   })
 
-  it('yield an ACL or an error that names the file, for any content', async () => {
+  it('load as an ACL or fail with an error that names the file, for random content', async () => {
     const words = [
       'user',
       'topic',

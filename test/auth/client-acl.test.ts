@@ -70,7 +70,7 @@ describe('ClientAcl', () => {
   })
 
   for (const username of ['+', '#', 'u1/c1', 'x/#', '${clientid}']) {
-    it(`is not widened by the user name ${username}`, () => {
+    it(`grants no access to other users' topics for the user name ${username}`, () => {
       const acl = ClientAcl.parse(
         { all: ['home/${username}/#', 'of/${username}'] },
         { clientId: 'c1', username },
@@ -88,7 +88,7 @@ describe('ClientAcl', () => {
     ...more,
   })
 
-  it('denies reading whichever QoS the deny rule lists', () => {
+  it('applies a deny rule to reads regardless of the QoS levels it lists', () => {
     for (const qos of [[0, 1, 2], [2], 1, []]) {
       const acl = ClientAcl.parse([deny('secret/#', { qos }), everything], client)
       assert.deepEqual([read(acl, 'secret/a'), acl.mayReadSome(client, 'secret/+')], [false, false])
@@ -136,18 +136,18 @@ describe('ClientAcl', () => {
     assert.deepEqual([write(acl, 'c', 0), write(acl, 'c', 0, true), read(acl, 'b')], [undefined, false, true])
   })
 
-  describe('with an eq rule that has wildcards', () => {
+  describe('with an eq (literal match) rule that contains wildcards', () => {
     function accepted(acl: unknown, filters: readonly string[]): string[] {
       const rights = new ClientRules([]).rightsOf(client, ClientAcl.parse(acl, client))
       return filters.filter(filter => rights?.maySubscribe(filter))
     }
 
-    it('neither allows nor denies a publish', () => {
+    it('ignores the rule for publishes to topics that the wildcards would match', () => {
       assert.equal(write(ClientAcl.parse({ all: ['eq t/#'] }, client), 't/x'), undefined)
       assert.equal(write(ClientAcl.parse([deny('eq #'), everything], client), 't/x'), true)
     })
 
-    it('allows that filter only, and delivers its messages', () => {
+    it('allows subscribing to exactly that filter, and reading the topics that it matches', () => {
       const acl = { sub: ['eq t/#', 't/own'] }
       assert.deepEqual(accepted(acl, ['t/#', 't/x', 't/x/+', 't/own']), ['t/#', 't/own'])
       assert.equal(read(ClientAcl.parse(acl, client), 't/x'), true)

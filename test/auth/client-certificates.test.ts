@@ -19,7 +19,7 @@ describe('client certificates', function () {
   let server: { readonly certFile: string; readonly keyFile: string }
   let listener: Listener | undefined
   let streams: ByteStream[]
-  /** The session ticket of the last connection, if the server issued one. */
+  /** The most recent TLS session ticket that the server issued in this test. */
   let ticket: Buffer | undefined
   let maxVersion: 'TLSv1.2' | 'TLSv1.3'
 
@@ -154,7 +154,7 @@ describe('client certificates', function () {
       })
     }
 
-    it('are valid if the CRL is the partition that they point to', async () => {
+    it('are valid if the CRL covers the distribution point that they name', async () => {
       pki.issue('pointing', { by: 'issuing', extensions: ['crlDistributionPoints=URI:http://ca.invalid/1'] })
       await start(['root', 'issuing'], pki.crl('issuing', { extensions: partition('http://ca.invalid/1') }))
       assert.equal(await faultOf('pointing'), 'valid')
@@ -192,13 +192,13 @@ describe('client certificates', function () {
     })
   })
 
-  it('need a CRL file without a damaged CRL', async () => {
+  it('cannot be enabled with a CRL file that contains a damaged CRL', async () => {
     const crl = pki.crl('root')
     for (const damaged of [crl.slice(0, 100), crl.slice(40), crl.replace(/\n.{64}\n/, '\n')])
       await assert.rejects(start(['root'], crl + damaged), /clientCrlFile: .* has a damaged CRL/)
   })
 
-  it('need files within the size limits', async () => {
+  it('cannot be enabled with a certificate, key, CA or CRL file above its size limit', async () => {
     const huge = pki.write('huge', '')
     truncateSync(huge, 8 * 1024 * 1024 + 1)
     for (const key of ['certFile', 'keyFile', 'clientCaFile', 'clientCrlFile']) {
@@ -210,7 +210,7 @@ describe('client certificates', function () {
     }
   })
 
-  it('authenticate nobody when invalid, and leave a client without one to the next source', async () => {
+  it('give the verdict "refused" if invalid, and "unknown" if the client presents none', async () => {
     await start(['root'])
     const source = new CertificateCredentials('cn')
     assert.equal((await verdictOn(source, { certificate: await present(['impostor']) })).type, 'refused')
@@ -234,7 +234,7 @@ describe('client certificates', function () {
     }
   })
 
-  it('disconnect and lock out their client when revoked, whichever source named the user', async () => {
+  it('disconnect and lock out their client when revoked, also if it authenticated by other means', async () => {
     const tls = {
       ...server,
       clientCaFile: pki.write('cas', pki.pem('root', 'issuing')),

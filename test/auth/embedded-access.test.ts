@@ -45,21 +45,21 @@ describe('access control of an embedded node', () => {
     return client
   }
 
-  it('needs no source of users besides the authenticate hook', async () => {
+  it('works with the authenticate hook as the only authentication source', async () => {
     await start({}, { access: { authenticate: ({ username }) => username === 'alice' || undefined } })
     await open({ username: 'alice' })
     await assert.rejects(open({ username: 'bob' }), { code: 0x87 })
     await assert.rejects(open({}), { code: 0x87 })
   })
 
-  it('does not start if no client could connect', async () => {
+  it('refuses to start with neither an authentication source nor anonymous access', async () => {
     await assert.rejects(start({}), {
       code: 'CONFIG_INVALID',
       message: /auth\.anonymous: nobody could connect/,
     })
   })
 
-  it('refuses a filter that an eq rule denies, and removes it from a resumed session', async () => {
+  it('refuses a filter that an eq (literal match) rule denies, and stops delivering it to a resumed session', async () => {
     const everything: ClientRule = { permission: 'allow', action: 'all', topic: '#' }
     let acl = [everything]
     await start({}, { access: { authenticate: () => ({ acl }) } })

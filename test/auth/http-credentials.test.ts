@@ -42,7 +42,7 @@ describe('HttpCredentials', () => {
     assert.match(verdict.detail, detail)
   }
 
-  it('posts the credentials of many clients over one connection', async () => {
+  it('posts credentials as JSON, and reuses one connection for consecutive logins', async () => {
     const source = await open({ headers: ['X-Api-Key=k=1'] })
     for (let i = 0; i < 10; i++) assert.equal((await verdictOn(source, device)).type, 'allowed')
     const [{ method, headers, json: body } = {}] = server.requests
@@ -157,7 +157,7 @@ describe('HttpCredentials', () => {
     }
   })
 
-  it('refuses a client with invalid restrictions regardless of onFailure', async () => {
+  it('refuses a client whose response has an invalid acl, expire_at or client_attrs, regardless of onFailure', async () => {
     for (const restriction of [
       { acl: [{ permission: 'deny' }] },
       { expire_at: 'soon' },
@@ -174,7 +174,7 @@ describe('HttpCredentials', () => {
     assert.equal((await verdictOn(await open(), device)).type, 'refused')
   })
 
-  it('accepts numbers and booleans in either JSON type', async () => {
+  it('converts response fields between strings, numbers and booleans', async () => {
     const source = await open()
     const rulesFor = async (answer: object): Promise<unknown> => {
       server.answer = () => json({ result: 'allow', expire_at: '4000000000', ...answer })
@@ -193,7 +193,7 @@ describe('HttpCredentials', () => {
     assert.equal(rules.judge({ clientId: 'c1', username: 'device' }, 'write', '7', 0, false), true)
   })
 
-  it('escapes placeholders in the URL and the headers', async () => {
+  it('percent-encodes the values substituted into the URL and the headers', async () => {
     const source = await open({
       url: `${server.url}/\${clientid}?u=\${username}`,
       headers: ['X-User=${username}'],
@@ -203,7 +203,7 @@ describe('HttpCredentials', () => {
     assert.equal(server.requests[0].headers['x-user'], '%20%C3%A9&=%2541%0D%0AX: y%20')
   })
 
-  it('refuses a client whose values would change the path or overflow the request', async () => {
+  it('refuses a user name that would be a dot segment in the URL or make the request too large', async () => {
     const source = await open({ url: `${server.url}/\${username}`, onFailure: 'allow' })
     for (const username of ['..', '.', 'a'.repeat(20_000)])
       assert.equal((await verdictOn(source, { username })).type, 'refused')
@@ -234,7 +234,7 @@ describe('HttpCredentials', () => {
       pki.remove()
     })
 
-    it('trusts the service only with auth.caFile', async () => {
+    it('trusts a self-signed service only if auth.caFile contains its certificate', async () => {
       assertDown(await verdictOn(await open({ url }), device), /SELF_SIGNED/)
       assert.equal((await verdictOn(await open({ url }, pki.path('service.pem')), device)).type, 'allowed')
       await assert.rejects(open({ url }, pki.path('service.key')), /no certificate; correct auth\.caFile/)

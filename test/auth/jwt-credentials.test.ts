@@ -116,7 +116,7 @@ describe('JwtCredentials', () => {
       assertRefused(await judge(sign(payload as never, SECRET, { alg: 'HS256' })), /not accepted/)
   })
 
-  it('takes a numeric subject as the user name, and refuses one that is not a unique name', async () => {
+  it('converts a numeric sub claim to a user name, and refuses a sub that is not a valid user name', async () => {
     const verdict = await judge(sign({ sub: 42 } as never, SECRET, { alg: 'HS256' }))
     assert.equal(verdict.type === 'allowed' && verdict.username, '42')
     for (const sub of [['a'], {}, true, 2 ** 60, 'a\ud800'])
@@ -126,7 +126,7 @@ describe('JwtCredentials', () => {
     assert.equal(listed.type === 'allowed' && listed.username, 'device')
   })
 
-  it('splits scope at spaces, and no other claim', async () => {
+  it('treats the scope claim, but not aud, as a space-separated list', async () => {
     const settings = { secretFile: join(directory, 'secret'), claims: ['scope=mqtt', 'aud=mqtt'] }
     const check = (scope: string, aud: string): Promise<Verdict> =>
       judge(sign({ scope, aud }, SECRET, { alg: 'HS256' }), settings)
@@ -157,7 +157,7 @@ describe('JwtCredentials', () => {
     )
   })
 
-  it('verifies with a public key', async () => {
+  it('accepts RS256 and PS384 tokens only if they match the configured public key', async () => {
     const publicKey = await publicKeyFile()
     for (const alg of ['RS256', 'PS384'])
       assert.equal(
@@ -230,7 +230,7 @@ describe('JwtCredentials', () => {
       assert.equal((await check(sign({}, next.privateKey, { alg: 'ES256', kid: 'a' }))).type, 'allowed')
     })
 
-    it('limits the requests that forged tokens cause', async () => {
+    it('fetches the key set only once for a burst of tokens with unknown key ids', async () => {
       const check = await open()
       for (let i = 0; i < 20; i++)
         assertRefused(
@@ -275,7 +275,7 @@ describe('JwtCredentials', () => {
       assert.equal((await afterAnHour).type, 'allowed')
     })
 
-    it('refuses a withdrawn key as soon as the cached key set is old', async () => {
+    it('refuses a withdrawn key once the cached key set is more than five minutes old', async () => {
       const check = await open()
       const token = sign({}, ec.privateKey, { alg: 'ES256', kid: 'a' })
       await check(token)
@@ -299,7 +299,7 @@ describe('JwtCredentials', () => {
       }
     })
 
-    it('refuses with 0x89 and logs the reason while it has no keys', async () => {
+    it('refuses with 0x89 and the reason if no key set has ever been fetched', async () => {
       for (const [answer, reason] of [
         [{ type: 'text/html', body: '<h1>Sign in</h1>' }, /did not respond with JSON \(text\/html\)/],
         [{ body: '{"keys":1}' }, /not a key set/],
@@ -314,7 +314,7 @@ describe('JwtCredentials', () => {
     })
   })
 
-  it('names an unusable key file', async () => {
+  it('fails to load with an invalid key file, or a missing or empty secret file', async () => {
     const broken = join(directory, 'broken')
     await writeFile(broken, 'nothing of use')
     for (const key of ['publicKeyFile', 'jwks'] as const) {

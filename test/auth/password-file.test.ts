@@ -58,14 +58,14 @@ describe('password file', () => {
       assert.deepEqual([...(await load(contents)).keys()], ['alice', 'Jürgen'])
   })
 
-  it('is refused in Latin-1, which could change user names', async () => {
+  it('is refused if it is encoded in Latin-1, with advice to save it as UTF-8', async () => {
     await assert.rejects(
       load(Buffer.from(`a:${HASH}\né:${HASH}`, 'latin1')),
       /line 2 .* save the file as UTF-8/,
     )
   })
 
-  it('names the first invalid line without quoting it', async () => {
+  it('names the first invalid line without quoting its password or hash', async () => {
     const broken = {
       nonsense: /expected <user name>:<hash/,
       [`:${HASH}`]: /user name is empty/,

@@ -39,7 +39,7 @@ describe('PasswordUsers', () => {
     assert.deepEqual(await ask('alice', 'wrong'), ['refused', false])
   })
 
-  it('passes an unknown user to the next source only after computing a hash', async () => {
+  it('computes a hash before returning "unknown" for an unknown user, but none if there is no password', async () => {
     assert.deepEqual(await ask('bob', 'secret'), ['unknown', false])
     assert.deepEqual(await ask('__proto__', 'secret'), ['unknown', false])
     assert.deepEqual(await ask(), ['unknown', true])

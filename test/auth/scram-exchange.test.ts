@@ -99,7 +99,7 @@ describe('ScramExchange', () => {
     }
   })
 
-  it('accepts GS2 headers without channel binding or another identity, and refuses a changed header in the final message', () => {
+  it("accepts the GS2 flags n and y with or without the user's own authzid, and refuses a final message that changes the header", () => {
     const bare = 'n=alice,r=abc'
     for (const header of ['n,,', 'y,,', 'n,a=alice,', 'y,a=alice,']) {
       const exchange = method.begin()
@@ -228,7 +228,7 @@ describe('ScramExchange', () => {
   })
 
   describe('with tampered messages', () => {
-    /** Replaces, removes, duplicates or truncates some bytes of a message. */
+    /** A random edit at one position: removes up to three bytes, inserts bytes, and may truncate the rest. */
     const change = fc.record({
       at: fc.nat(),
       remove: fc.nat(3),

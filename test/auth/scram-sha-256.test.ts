@@ -35,7 +35,7 @@ describe('ScramSha256', () => {
     assert.deepEqual([outcomes[0]?.saltBytes, outcomes[0]?.iterations], [24, 5000])
   })
 
-  it('gives each unknown user a stable and distinct challenge', () => {
+  it('gives each unknown user a stable and distinct salt', () => {
     const method = methodFor({ alice: verifierOf('secret') })
     const salt = (user: string): string =>
       shapeOf(challengeOf(method.begin(), new ScramClient(user, '').first)).salt
@@ -59,7 +59,7 @@ describe('ScramSha256', () => {
     assert.deepEqual([...seen].sort(), ['4096/16', '8192/10'])
   })
 
-  it('derives the challenges of unknown users from the secret, so that nodes with the same secret agree', () => {
+  it("derives an unknown user's salt from probeSecret, so that nodes with the same secret agree", () => {
     const verifiers = { alice: verifierOf('secret') }
     const salt = (secret: Uint8Array): string =>
       shapeOf(challengeOf(methodFor(verifiers, secret).begin(), new ScramClient('mallory', '').first)).salt

@@ -8,7 +8,7 @@ const pencil =
   'SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU='
 
 describe('SCRAM verifier', () => {
-  it('matches the verifier that PostgreSQL derives from a password', () => {
+  it("matches the keys of the RFC 7677 example, in PostgreSQL's format", () => {
     assert.equal(formatVerifier(makeVerifier('pencil', 4096, salt)), pencil)
   })
 

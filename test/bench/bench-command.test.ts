@@ -22,7 +22,7 @@ describe('planBench', () => {
     )
   })
 
-  it('selects the named scenarios and peers', () => {
+  it('selects the named scenarios, the brokers to compare against and the MQTT version', () => {
     const plan = planBench({ ...given, scenarios: ['qos2', 'fan-out'], against: 'aedes', mqtt: '5.0' })
     assert(!('mistake' in plan))
     assert.deepEqual(
@@ -45,7 +45,7 @@ describe('planBench', () => {
     )
   })
 
-  it('runs a group by its name', () => {
+  it('selects a group of scenarios by their common prefix', () => {
     const plan = planBench({ ...given, scenarios: ['mesh'] })
     assert(!('mistake' in plan))
     const ids = plan.scenarios.map(({ id }) => id)

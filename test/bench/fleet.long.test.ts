@@ -4,7 +4,7 @@ import { runFleet, type FleetResult } from '../../bench/fleet/fleet-run.ts'
 describe('grapevine bench fleet', function () {
   this.timeout(600_000)
 
-  it('restarts, kills and loses a node with 2,000 sessions, and every returning client gets its message', async () => {
+  it('loses no message when a node with 2,000 sessions restarts, crashes or is permanently lost', async () => {
     const results: FleetResult[] = []
     const { signal } = new AbortController()
     await runFleet({ sessions: 2000, signal, onProgress() {}, onResult: result => results.push(result) })

@@ -10,7 +10,7 @@ const spec: SpreadSpec = {
 }
 
 // Uses real brokers, so a run waits for their responses and for missed messages to time out.
-describe('the load of the mesh scenarios', function () {
+describe('the subscription propagation and session takeover workloads', function () {
   this.timeout(30_000)
   const brokers: TestBroker[] = []
 
@@ -26,7 +26,7 @@ describe('the load of the mesh scenarios', function () {
     return numbers.map(number => brokers[number]?.port ?? assert.fail())
   }
 
-  it('misses no probe when every broker knows every subscription', async () => {
+  it('miss no probe message when all clients use the same broker', async () => {
     // All three ports belong to one broker, so every subscription is known immediately.
     const result = await new Spread(spec, { ports: portsOf(0, 0, 0) }, timing).run()
     assert.equal(result.refused, 0)
@@ -38,7 +38,7 @@ describe('the load of the mesh scenarios', function () {
     ])
   })
 
-  it('counts every probe as missed when the brokers do not share subscriptions', async () => {
+  it('count every probe message as missed when the brokers are not clustered', async () => {
     // The two brokers are not clustered, so messages never reach the other's clients.
     const result = await new Spread({ ...spec, prefix: 'apart' }, { ports: portsOf(0, 1) }, timing).run()
     const sent = result.changes
@@ -48,7 +48,7 @@ describe('the load of the mesh scenarios', function () {
     ])
   })
 
-  it('takes over sessions with their queues and drains them without loss', async () => {
+  it('take over sessions and receive their queued messages without loss', async () => {
     const takeovers = { sessions: 3, queued: 150, payloadBytes: 64, pauseMs: 1 }
     const [port = 0] = portsOf(0)
     const result = await new Takeover(takeovers, { ports: [port, port], version: 4 }, timing).run()
@@ -56,7 +56,7 @@ describe('the load of the mesh scenarios', function () {
     assert.deepEqual([result.delivered, result.lost], [450, 0])
   })
 
-  it('fails the run when a session does not migrate', async () => {
+  it('fail the run when a session is not present on the second broker', async () => {
     const [first = 0, second = 0] = portsOf(0, 1)
     const takeovers = { sessions: 1, queued: 1, payloadBytes: 64, pauseMs: 1 }
     await assert.rejects(

@@ -58,7 +58,7 @@ describe('grapevine', () => {
     }
   })
 
-  it('lists a command’s own options first, then configuration keys by section with their types', async () => {
+  it('lists a command’s options in its help first, then configuration keys by section with their types', async () => {
     const { stdout } = await runCli(['dev', '--help'])
     const own = stdout.indexOf('--nodes ')
     const section = stdout.indexOf('\nmqtt:\n')

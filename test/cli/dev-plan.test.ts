@@ -33,7 +33,7 @@ describe('planNodes', () => {
     assert.deepEqual([second?.mqtt.port, second?.mqtt.ws.port, second?.mqtt.tls.port], [0, 0, undefined])
   })
 
-  it('reports every port that collides or is out of range', () => {
+  it('reports port collisions and out-of-range ports in one error', () => {
     assert.throws(() => plan(3, { mqtt: { port: 1000, ws: { port: 1002 } }, admin: { port: 65_534 } }), {
       code: 'CONFIG_INVALID',
       message: new RegExp(

@@ -105,7 +105,7 @@ describe('grapevine dev', function () {
     }
   }
 
-  it('links the clusters of --regions', async () => {
+  it('delivers messages between the clusters that --regions starts', async () => {
     let [port = 0] = await freePorts(1)
     while (!(await isFree(port + 1))) [port = 0] = await freePorts(1)
     const dev = start('--regions', '2', '--nodes', '1', '--port', String(port), '--admin-port', '0')
@@ -128,7 +128,7 @@ describe('grapevine dev', function () {
     await start('--nodes', '2', '--admin.viewers', 'wall=0123456789abcdef').untilReady()
   })
 
-  it('uses a larger young generation for more nodes in one process', async () => {
+  it('raises the V8 semi-space size to 16 MiB for six nodes in one process', async () => {
     const dev = start('--nodes', '6')
     const [node] = await dev.untilReady()
     const commandLine = await readFile(`/proc/${node?.pid}/cmdline`, 'utf8')
@@ -205,7 +205,7 @@ describe('grapevine dev', function () {
     await stopCleanly(dev, 'SIGTERM')
   })
 
-  it('rejects a data directory that another dev uses', async () => {
+  it('rejects a data directory that another grapevine dev process is using', async () => {
     const first = start('--nodes', '1')
     await first.untilReady()
     const second = start('--nodes', '1', '--fresh')
@@ -215,7 +215,7 @@ describe('grapevine dev', function () {
     await stopCleanly(first, 'SIGINT')
   })
 
-  it('rejects data of another coordination store, and foreign data even with --fresh', async () => {
+  it('rejects a data directory of another coordination store, and one with unrelated files even with --fresh', async () => {
     const dev = start('--nodes', '1')
     await dev.untilReady()
     await stopCleanly(dev, 'SIGINT')
@@ -232,7 +232,7 @@ describe('grapevine dev', function () {
     assert.deepEqual(await readdir(foreign), ['holiday.jpg'])
   })
 
-  it('assigns consecutive ports, and reports a port in use with its node and flag', async () => {
+  it("names the port, the node and the flag when the second node's port is in use", async () => {
     // Use ports below the ephemeral range, so that no outgoing connection of another process takes one.
     let [taken = 0] = await freePorts(1)
     while (!(await isFree(taken - 1))) [taken = 0] = await freePorts(1)

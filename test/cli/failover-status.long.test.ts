@@ -9,7 +9,7 @@ import { runCli } from './run-cli.ts'
 
 const SESSIONS = 20
 
-/** The output that an operator sees when a machine is permanently lost. */
+/** Checks the output that an operator sees when a node is permanently lost. */
 describe('grapevine status and nodes with replication', function () {
   this.timeout(180_000)
   let etcd: PrivateEtcd
@@ -67,7 +67,7 @@ describe('grapevine status and nodes with replication', function () {
     }
     await shown('nodes', /^a .* b +\d.*\nb \* .* a +\d/m)
 
-    // Draining the only other member holds the failover open.
+    // With b draining, no member can accept a's sessions, so the failover stays in progress.
     assert.equal((await drain('POST')).status, 202)
     await a.kill()
     await rm(join(directory, 'a'), { recursive: true })

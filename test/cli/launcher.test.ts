@@ -55,7 +55,7 @@ describe('bin/grapevine.js', () => {
     assert(readdirSync(join(caches, 'grapevine', 'compiled')).length > 0)
   })
 
-  it('refuses to run a broker on Windows, but runs other commands', () => {
+  it('refuses start and dev on Windows, but runs --version', () => {
     for (const command of ['start', 'dev']) {
       const { status, stderr } = runAs(onWindows, grapevine, command)
       assert.equal(status, 1)

@@ -203,7 +203,7 @@ describe('operator commands', () => {
       assert.match(said, /^acknowledgements of node-0 wait until its replica on node-1 has caught up/m)
     })
 
-    it(`${command}: shows replica hosts, lag, failovers and offline nodes; nothing without replication`, async () => {
+    it(`${command}: shows replica hosts, lag, failovers and offline nodes, and mentions no replica without replication`, async () => {
       assert.doesNotMatch(await run(command), /replica/i)
       first.copies = { 'node-0': { copy: { at: 'node-1', behindSinceMs: null } } }
       const well = await run(command)
@@ -239,7 +239,7 @@ describe('operator commands', () => {
     })
   }
 
-  it('leader: shows previous leaders, and that there is no current one', async () => {
+  it('leader: reports when there is no leader, and lists previous leaders', async () => {
     const text = await run('leader')
     assert.match(text, /^no leader;/)
     assert.match(text, /^ +node-0 +3 +1970-01-01 00:00:00/m)
@@ -344,7 +344,7 @@ describe('operator commands', () => {
     await fault(2, /too long/, 'explain', 'x'.repeat(20_000))
   })
 
-  it('routes: shows each node’s interest and pages through the filters', async () => {
+  it('routes: shows each node’s subscription summary and pages through the filters', async () => {
     const text = await run('routes')
     assert.match(text, /^node-1 +known +7 +12 +3 +1299 +2\^15 +8192 +25 % +1300 +0\.0060 %$/m)
     assert.match(text, /^node-1 +c\/\+$/m)
@@ -355,7 +355,7 @@ describe('operator commands', () => {
     await fault(1, /NODE_UNKNOWN: unknown node node-9/, 'routes', '--node', 'node-9')
   })
 
-  it('routes FILTER: lists the nodes that have the filter, with the false-positive rate', async () => {
+  it('routes FILTER: lists the nodes that may have the filter, with the false-positive rate', async () => {
     assert.match(
       await run('routes', 'a/b'),
       /^ {2}node-1 +probable: Bloom filter false-positive rate 0\.31 %/m,
@@ -392,12 +392,12 @@ describe('operator commands', () => {
     await fault(1, /TRACES_TOO_MANY/, 'trace', 'a', '--count', '999')
   })
 
-  it('kick: reports an unknown client id', async () => {
+  it('kick: confirms the disconnection, or reports an unknown client id', async () => {
     assert.match(await run('kick', 'here'), /^client here is disconnected$/m)
     assert.match(await run('kick', 'nobody'), /^no client was disconnected: there is no session nobody;/)
   })
 
-  it('drain: drains the responding node and reports completion', async () => {
+  it('drain: drains the node at --admin and reports completion', async () => {
     first.control.progress = [draining, drained]
     assert.match(
       await run('drain', '--rate', '250'),
@@ -426,7 +426,7 @@ describe('operator commands', () => {
     )
   })
 
-  it('drain --cancel: makes the node accept clients again', async () => {
+  it('drain --cancel: cancels the drain and reports that the node accepts clients', async () => {
     assert.match(await run('drain', '--cancel'), /node-0 is not draining: it accepts clients/)
     assert.equal(first.control.cancelled, 1)
     assert.deepEqual(first.control.drains, [])
@@ -456,13 +456,13 @@ describe('operator commands', () => {
     assert.equal(first.control.cancelled, 0)
   })
 
-  it('any command: exits with 2 on a usage error', async () => {
+  it('drain, sessions: exit with 2 on an invalid flag value or conflicting flags', async () => {
     await fault(2, /--rate .*"fast"/, 'drain', '--rate', 'fast')
     await fault(2, /--limit .*"0"/, 'sessions', '--limit', '0')
     await fault(2, /--connected and --disconnected/, 'sessions', '--connected', '--disconnected')
   })
 
-  it('any command: exits with 1 when no node responds', async () => {
+  it('leader: exits with 1 when no node responds', async () => {
     const nobody = await refusingPort()
     const { code, stderr } = await runCli(['leader', '--admin', `http://127.0.0.1:${nobody.port}`])
     nobody.close()

@@ -71,7 +71,7 @@ describe('grapevine reload and SIGHUP', () => {
 })
 
 describe('grapevine reload --all', () => {
-  it('reaches the other nodes through the first one, because their admin addresses may be local to their machines', async () => {
+  it('reloads the other nodes through the node at --admin, not through their own admin addresses', async () => {
     const mesh = await RealMesh.start({ nodeIds: ['node-0', 'node-1'], store: 'shared' })
     const posted: string[] = []
     const gateway = createServer((incoming, outgoing) => {

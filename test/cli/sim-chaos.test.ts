@@ -10,7 +10,7 @@ const run = promisify(execFile)
 describe('grapevine sim replay', function () {
   this.timeout(120_000)
 
-  it('prints the commit, as text and as JSON', async () => {
+  it('prints the current Git commit in its text and JSON output', async () => {
     const { stdout } = await run('git', ['rev-parse', '--short', 'HEAD'], { cwd: import.meta.dirname })
     const hash = stdout.trim()
     const text = await runCli(['sim', 'replay', '1', '--faults', 'none'])

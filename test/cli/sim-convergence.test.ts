@@ -79,7 +79,7 @@ describe('grapevine sim convergence', function () {
     }
   })
 
-  it('reports the finished runs and exits with 1 on Ctrl-C', async () => {
+  it('prints a report marked incomplete and exits with 1 on Ctrl-C', async () => {
     const args = [
       'sim',
       'convergence',
@@ -94,7 +94,7 @@ describe('grapevine sim convergence', function () {
     const child = spawn(process.execPath, [grapevine, ...args], { env: cleanEnvironment() })
     let stdout = ''
     child.stdout.setEncoding('utf8').on('data', (text: string) => (stdout += text))
-    // Wait until the progress lines show that some runs have finished.
+    // Wait until the reported progress exceeds 2 %.
     for await (const text of child.stderr.setEncoding('utf8') as AsyncIterable<string>) {
       const percent = Number(/(\d+) %/.exec(text)?.[1])
       if (percent > 2) break

@@ -9,7 +9,7 @@ import { EtcdEndpoint } from '../../coordination/etcd/etcd-endpoints.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { cleanEnvironment, grapevine, runCli, type CliResult } from './run-cli.ts'
 
-/** The behaviour of `grapevine start` when etcd is unavailable or the node's identity conflicts. */
+/** Covers an etcd that is unavailable or needs credentials, and conflicting node identities. */
 describe('grapevine start on etcd', function () {
   this.timeout(60_000)
   let directory: string
@@ -107,7 +107,7 @@ describe('grapevine start on etcd', function () {
   }
 
   for (const workers of ['1', '2'])
-    it(`waits for an etcd that is not up yet, with ${workers} workers`, async () => {
+    it(`waits for etcd to come up and then becomes ready, with node.workers=${workers}`, async () => {
       const flags = ['--node.workers', workers, '--node.cluster', `early-${workers}`]
       const node = await startWithoutEtcd(`early-${workers}`, flags).finally(() => etcd.restart())
       await node.until(/^ready$/m)
@@ -159,7 +159,7 @@ describe('grapevine start on etcd', function () {
       assertFault(await start('a', 'a'), /coordination\.etcd\.username and passwordFile/)
     })
 
-    it('exits with 1 on a wrong password, naming the key of its file', async () => {
+    it('exits with 1 on a wrong password, naming the passwordFile key', async () => {
       const login = [
         '--coordination.etcd.username',
         'root',

@@ -18,7 +18,7 @@ import {
 import { resume } from './stored-mesh.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
-  describe(`a cluster stored by ${release}, with queues, workers and replicas`, function () {
+  describe(`a cluster started on data written by release ${release}, with queues, workers and replicas`, function () {
     this.timeout(180_000)
     let directory: string
     let cluster: StoredCluster | undefined
@@ -54,7 +54,7 @@ for (const release of readdirSync(clusterDirectories)) {
 async function checkSessions({ mqttPort }: NodeProcess, clientIds: readonly string[]): Promise<void> {
   for (const clientId of clientIds) {
     let client!: RawClient
-    // The connection is refused or held until failover is complete. An accepted one without its session fails below.
+    // Retry, because the node refuses or delays connections until failover is complete.
     let isPresent = false
     await eventually(async () => {
       let reasonCode: number
@@ -68,7 +68,7 @@ async function checkSessions({ mqttPort }: NodeProcess, clientIds: readonly stri
   }
 }
 
-/** Consumes every queue to its end. */
+/** Consumes every stored queue, and asserts that it held the expected messages and is then empty. */
 async function checkQueues(node: NodeProcess): Promise<void> {
   await untilQueuesAreWhole(node)
   for (const [name, { options, payloads }] of Object.entries(storedQueues)) {

@@ -11,7 +11,7 @@ import { readRelease } from './released.ts'
 
 const [NEW, OLD] = ['n0', 'n1']
 
-describe("the dashboard's routes in a cluster with a cd82b21 node", function () {
+describe("the dashboard's routes in a cluster where one node runs the older release cd82b21", function () {
   this.timeout(600_000)
   let lab: ClusterLab
 
@@ -31,7 +31,7 @@ describe("the dashboard's routes in a cluster with a cd82b21 node", function () 
 
   const get = async <T>(path: string): Promise<T> => JSON.parse((await lab.get(NEW, path)).body) as T
 
-  it('name the old node as outdated, and show the rest', async () => {
+  it('mark the old node as outdated in statistics and topics, and show its sessions without their contents', async () => {
     await lab.until(
       'the old node responds',
       async () => (await get<StatsView>('/api/v1/stats')).silent.length === 0,

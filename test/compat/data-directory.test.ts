@@ -17,7 +17,7 @@ import {
 } from './stored-mesh.ts'
 
 for (const release of readdirSync(dataDirectories)) {
-  describe(`the data directory of a mesh of ${release}`, function () {
+  describe(`a two-node cluster started on a data directory written by release ${release}`, function () {
     this.timeout(60_000)
     let directory: string
     let expected: Expected
@@ -30,7 +30,7 @@ for (const release of readdirSync(dataDirectories)) {
 
     after(() => rm(directory, { recursive: true, force: true }))
 
-    /** Resumes a session that must exist, and asserts that its queue holds exactly the expected messages. */
+    /** Resumes a session that must exist, and asserts that it delivers exactly the messages in `waiting`. */
     const finds = async (
       port: number,
       clientId: string,
@@ -42,7 +42,7 @@ for (const release of readdirSync(dataDirectories)) {
       assert.deepEqual(await takeAll(client, waiting.length), waiting)
     }
 
-    it('restores sessions, queues, unfinished exchanges, retained messages and the outbox while node-1 is down', async () => {
+    it('restores sessions, queued messages, QoS 2 state, retained messages and the outbox on node-0 while node-1 is down', async () => {
       await withMesh(directory, 1, async ([port = 0], [adminUrl = '']) => {
         assert.equal(await outboxMessages(adminUrl), expected.outboxMessages)
         await finds(port, 'reader', expected.queued)
@@ -68,7 +68,7 @@ for (const release of readdirSync(dataDirectories)) {
       })
     })
 
-    it('delivers the outbox messages and the retained messages on node-1 once it is back', async () => {
+    it("serves the messages from node-0's outbox and the retained messages on node-1 when both nodes run", async () => {
       await withMesh(directory, 2, async ([, port = 0]) => {
         await finds(port, 'away', expected.away)
         await findsRetained(port, expected.retained)
@@ -77,7 +77,7 @@ for (const release of readdirSync(dataDirectories)) {
   })
 }
 
-/** Receives and acknowledges `count` messages, and any further ones. */
+/** Waits for `count` messages, and also returns any further ones that the broker has sent. Acknowledges them all. */
 async function takeAll(client: RawClient, count: number): Promise<ExpectedMessage[]> {
   const messages: ExpectedMessage[] = []
   const take = (message: IPublishPacket): void => {

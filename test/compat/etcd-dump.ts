@@ -1,6 +1,6 @@
 import { Etcd3 } from 'etcd3'
 
-/** The keys of an etcd after all leases have expired. Unlike etcd's data directory, this is small and loads into any etcd version. */
+/** The etcd keys that have no lease. Unlike a data directory, a dump is small and loads into any etcd version. */
 export interface EtcdDump {
   readonly revision: number
   readonly keys: readonly {

@@ -10,7 +10,7 @@ import { NodeProcess, strictBarrierFlags } from '../workers/node-process.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 
-describe('presence events in a cluster with a cd82b21 node', function () {
+describe('presence events in a cluster where one node runs the older release cd82b21', function () {
   this.timeout(600_000)
   let directory: string
   let etcd: PrivateEtcd

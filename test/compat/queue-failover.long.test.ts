@@ -7,12 +7,12 @@ import { LabClient } from '../faults/lab-client.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 import { releasedSoftware } from './released-software.ts'
 
-/** The last release without enqueue times. It rejects rows of any version above 6. */
+/** The last release that stores no enqueue times. It rejects storage rows with a format version above 6. */
 const RELEASE = 'cd82b21270cb123dca1060973ab2d9b22b40e6d3'
 const COUNT = 12
 const [NEW, OLD] = ['n0', 'n1']
 
-describe(`a queue on a new node whose replica host runs cd82b21`, function () {
+describe('a queue on an upgraded node whose replica host runs the older release cd82b21', function () {
   this.timeout(600_000)
   let lab: ClusterLab
   const sockets: PacketSocket[] = []
@@ -35,7 +35,7 @@ describe(`a queue on a new node whose replica host runs cd82b21`, function () {
     await lab.close()
   })
 
-  it('fails over with every message, and has its offsets and delivery counts when it returns to a new node @ci', async () => {
+  it('keeps every message through failover, and its offsets and delivery counts after migrating back @ci', async () => {
     await lab.stop(NEW)
     lab.upgrade(NEW)
     await lab.startNode(NEW)
@@ -76,7 +76,7 @@ describe(`a queue on a new node whose replica host runs cd82b21`, function () {
     await replicasInSync(lab, [NEW, OLD])
     await lab.stop(OLD)
     await untilStatus(NEW, 'jobs', ({ messages, nodeId }) => messages === COUNT && nodeId === NEW)
-    // Offsets are lowered while the other partition's migration tail is open, because it could still bring older messages.
+    // Poll, because offsets are reported lower while the other partition's migration could still bring older messages.
     await lab.until('the messages enqueued on the new node have their offsets', async () => {
       const after = await receive(NEW, '$stream/jobs', COUNT)
       assert.deepEqual(new Set(after.keys()), new Set(before.keys()))
@@ -91,7 +91,7 @@ describe(`a queue on a new node whose replica host runs cd82b21`, function () {
     await untilStatus(NEW, 'dead', ({ messages }) => messages === 1)
   })
 
-  it('is updated on both releases, except for options that the old one would not apply', async () => {
+  it('accepts a --max-bytes update on both releases, but refuses --filter, which the old one would not apply', async () => {
     await lab.stop(NEW)
     lab.upgrade(NEW)
     await lab.startNode(NEW)

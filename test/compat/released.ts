@@ -29,7 +29,7 @@ export function lastRelease(): Promise<Release> {
   return readRelease(releases.at(-1)!)
 }
 
-/** The public surface of this tree, read from its sources and from a running node. */
+/** Returns this tree's public interface, read from its sources and from a running node. */
 export async function surfaceHere(): Promise<Surface> {
   const [openApi = '', metrics = ''] = await served('/api/v1/openapi.json', '/metrics')
   return currentSurface(JSON.parse(openApi) as OpenApi, metrics)

@@ -8,7 +8,7 @@ import { NetworkLab } from '../support/network-lab.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 
-/** Both releases report this version. */
+/** The package version that both b931cbb and cd82b21 report. */
 const RELEASED_VERSION = '0.1.0'
 
 const own = (client: number): string => `n${client % 3}`
@@ -85,7 +85,7 @@ describe('a rolling upgrade under load', function () {
     await cluster.routesAgree()
   }
 
-  /** Old and new nodes alike report which members are upgraded. */
+  /** Waits until every node reports the new version for the first `upgraded` members, and the old one for the rest. */
   async function statusShowsVersions(upgraded: number): Promise<void> {
     const { lab, nodeIds } = cluster
     assert.notEqual(packageVersion(), RELEASED_VERSION)
@@ -107,7 +107,7 @@ describe('a rolling upgrade under load', function () {
     }
   }
 
-  /** A message retained at any node reaches a new subscriber at every node. */
+  /** Asserts that a message retained at any node reaches a new subscriber at every node. */
   async function assertRetainedOnAllNodes(payload: string): Promise<void> {
     const { lab, nodeIds } = cluster
     const connect = async (nodeId: string, clientId: string): Promise<LabClient> => {

@@ -1,6 +1,6 @@
 /**
- * A `grapevine dev` data directory with every kind of stored state. `expected.json` beside it lists what clients must
- * find when a later version opens it. Nothing in it expires.
+ * A `grapevine dev` data directory with sessions, unfinished QoS 2 exchanges, retained messages and an outbox, none of
+ * which expire. Its `expected.json` lists what clients must find when a later version opens it.
  */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -24,13 +24,13 @@ export interface Expected {
   readonly queuedOld: readonly ExpectedMessage[]
   /** Messages queued for `member` through a shared subscription. */
   readonly shared: readonly ExpectedMessage[]
-  /** Unfinished QoS 2 exchanges of `halfway`: one in the PUBREL phase, and one sent but unacknowledged. */
+  /** Unfinished QoS 2 deliveries to the client `halfway`: one awaits PUBCOMP, the other PUBREC. */
   readonly halfway: { readonly releasedId: number; readonly sentId: number; readonly sent: ExpectedMessage }
-  /** Identifier for which `publisher` has received PUBREC. Its message is among `queued`. */
+  /** The packet id for which the client `publisher` got PUBREC but sent no PUBREL. Its message is in `queued`. */
   readonly receivedId: number
   /** Messages for `away` on node-1, published while that node was down. They are in node-0's outbox. */
   readonly away: readonly ExpectedMessage[]
-  /** Total size of the outbox. Node-0 does not know node-1's interest, so it keeps every message for it. */
+  /** Messages in node-0's outbox. Node-0 does not know node-1's subscriptions, so this exceeds `away`. */
   readonly outboxMessages: number
   /** Retained messages under `retained/`, sorted by topic. */
   readonly retained: readonly ExpectedMessage[]
@@ -51,7 +51,7 @@ export function startStoredMesh(directory: string, nodes: number): DevProcess {
   return new DevProcess([...flags, '--data-dir', directory, '--nodes', String(nodes)])
 }
 
-/** Connects a client whose session never expires, and reports whether the session was present. */
+/** Connects a client without Clean Start, and in MQTT 5 with no session expiry. Returns the CONNACK's result. */
 export async function resume(
   port: number,
   clientId: string,
@@ -173,7 +173,7 @@ function expected(found: {
   }
 }
 
-/** Runs a mesh on the directory while `use` runs, and passes it the MQTT ports. */
+/** Runs `grapevine dev` on the directory while `use` runs, and passes `use` the MQTT ports and admin URLs. */
 export async function withMesh(
   directory: string,
   nodes: number,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { lastRelease, readRelease, releases, surfaceHere } from './released.ts'
 import { losses, type Surface } from './surface.ts'
 
-describe('the public surface', () => {
+describe('compatibility of the public interface with earlier releases', () => {
   let surface: Surface
 
   before(async function () {
@@ -20,7 +20,7 @@ describe('the public surface', () => {
     })
   }
 
-  it('is reported as broken by a removed name, a rejected value or a new required parameter', async () => {
+  it('detects a removed name, a value that is no longer accepted and a new required parameter', async () => {
     const route = { of: 'route GET /health', what: 'parameter name' }
     const narrower = { ...surface, promises: surface.promises.slice(1), demands: [...surface.demands, route] }
     const wider = { ...(await lastRelease()).surface, values: { 'mqtt.port': [70_000], 'mqtt.prot': [1] } }

@@ -24,7 +24,7 @@ interface Demand {
   readonly what: string
 }
 
-/** `openApi` and `metrics` are as served by a node of this tree. */
+/** Describes this tree's public interface. `openApi` and `metrics` must come from a node running this tree. */
 export async function currentSurface(openApi: OpenApi, metrics: string): Promise<Surface> {
   const lines = new Lines()
   await describeCommands(lines)
@@ -43,7 +43,7 @@ export async function currentCommands(): Promise<readonly string[]> {
   return lines.promises
 }
 
-/** Returns one line for each item of `released` that `current` lacks, and for each new required input. */
+/** Returns one line per incompatibility with `released`: a removed item, a new required input or a rejected value. */
 export function losses(released: Surface, current: Surface): string[] {
   const promises = new Set(current.promises)
   const demanded = new Set(released.demands.map(demandLine))
@@ -91,7 +91,7 @@ function valuesOf({ kind, choices, schema }: ConfigKey): readonly unknown[] {
   return [minimum, maximum].filter(bound => bound !== undefined)
 }
 
-/** Passes a recorder to the command builders in place of yargs. */
+/** Records the commands with their arguments and flags, by passing their builders a stand-in for yargs. */
 async function describeCommands(lines: Lines): Promise<void> {
   const commands: { readonly parent: string; readonly module: CommandModule }[] = []
   const keys = new Set(configKeys().map(({ path }) => path))
@@ -195,7 +195,7 @@ function fieldsOf(at: string, schema: JsonSchema): string[] {
   ]
 }
 
-/** Exported names with their members, types included, as the compiler sees them. */
+/** Records the exported names (types included), the members of exported interfaces, and the error codes. */
 function describeExports(lines: Lines): void {
   const root = join(import.meta.dirname, '../..')
   const entry = join(root, 'src/grapevine.ts')

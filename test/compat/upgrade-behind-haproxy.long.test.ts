@@ -39,7 +39,7 @@ class Balancer {
       const line = `server node-${index} node-${index}:1883`
       assert.ok(text.includes(line), line)
       text = text.replace(line, `server node-${index} unix@${node.mqtt} ${check}`)
-      // HAProxy's health checks need TCP.
+      // The nodes listen on Unix sockets, so a TCP listener relays each health check.
       text += `\nlisten admin-${index}\n  bind 127.0.0.1:${ports[index] ?? 0}\n  server admin unix@${node.admin}\n`
     }
     const file = join(directory, 'haproxy.cfg')
@@ -59,7 +59,7 @@ class Balancer {
 /** A client that reconnects automatically, as a client library would. */
 interface Kept {
   readonly isThere: Promise<void>
-  /** Stops the client and returns its longest time without a connection. */
+  /** Stops the client and returns the longest time in milliseconds that it needed to reconnect. */
   stop(): Promise<number>
 }
 

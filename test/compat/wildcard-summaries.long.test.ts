@@ -11,7 +11,7 @@ const DEVICE_COUNT = limits.verbatimWildcardsPerShapeMax * 2
 const [NEW, OLD] = ['n0', 'n1']
 const devices = Array.from({ length: DEVICE_COUNT }, (_, device) => String(device))
 
-describe('summarized wildcard filters in a cluster with a cd82b21 node', function () {
+describe('summarized wildcard subscriptions on an upgraded node, next to a node of the older release cd82b21', function () {
   this.timeout(600_000)
   let lab: ClusterLab
 
@@ -39,7 +39,7 @@ describe('summarized wildcard filters in a cluster with a cd82b21 node', functio
     return client
   }
 
-  it('receive what is published on the old node, also while the new one is down', async () => {
+  it('receive messages published on the old node, including those published while the upgraded node is down', async () => {
     const gateway = await connect(NEW, 'gateway')
     for (const device of devices) await gateway.subscribe(`devices/${device}/#`)
     const publisher = await connect(OLD, 'publisher')

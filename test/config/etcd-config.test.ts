@@ -40,7 +40,7 @@ describe('configuration of etcd', () => {
   it('has no key for an inline password', () =>
     refuses({ username: 'u', password: 'p' } as EtcdInput, /password/))
 
-  it('refuses sessions.copiesMin 2 without replication, since nothing could be acknowledged', () => {
+  it('refuses sessions.copiesMin 2 without etcd or with sessions.copies 1', () => {
     const auth = { anonymous: true }
     assert.throws(
       () => parseConfig({ auth, sessions: { copiesMin: 2 } }),

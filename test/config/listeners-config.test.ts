@@ -44,7 +44,7 @@ describe('mqtt.listeners', () => {
       assert.deepEqual(config.mqtt.listeners, [inside])
   })
 
-  it('are identified by name in every error', async () => {
+  it('are identified in errors by name, or by position if they have no name', async () => {
     const listeners = [
       '{ name: web, port: x, prot: 5 }',
       '{ name: secure, port: 1, tls: { certfile: a, keyFile: b } }',
@@ -74,12 +74,12 @@ describe('mqtt.listeners', () => {
     ],
   ] as const
   for (const [listeners, fault] of mistakes) {
-    it(`refuses ${listeners}`, async () => {
+    it(`are refused when set to ${listeners}`, async () => {
       assert.match((await faultsOf(`mqtt: { listeners: [${listeners}] }`)).join('\n'), fault)
     })
   }
 
-  it('may be the only listeners that accept clients or use an authentication source', async () => {
+  it('satisfy the authentication checks through their own auth settings', async () => {
     const flags = { 'auth.anonymous': false, 'auth.passwordFile': 'users', 'auth.order': 'jwt' }
     await load('mqtt: { listeners: [{ name: a, port: 1, auth: { order: [passwordFile] } }] }', flags)
     await load('mqtt: { listeners: [{ name: a, port: 1, auth: { anonymous: true } }] }', {

@@ -47,7 +47,7 @@ describe('loadConfig', () => {
     return assert.fail('it was accepted')
   }
 
-  it('has the documented defaults', async () => {
+  it('defaults to ports 1883, 7883 and 8080, a loopback admin host and the embedded store', async () => {
     const { config, origins } = await load({})
     assert.equal(config.mqtt.port, 1883)
     assert.equal(config.mesh.port, 7883)
@@ -101,7 +101,7 @@ describe('loadConfig', () => {
     }
   })
 
-  it('leaves quoted strings unchanged', async () => {
+  it('keeps a no-break space inside a quoted string', async () => {
     const { config } = await load({ yaml: 'node: { dataDir: "a\u00a0b" }\n' })
     assert.equal(config.node.dataDir, 'a\u00a0b')
   })
@@ -113,7 +113,7 @@ describe('loadConfig', () => {
     })
   })
 
-  it('reports the first YAML error rather than its consequences', async () => {
+  it('reports the first YAML syntax error, and at most two further ones', async () => {
     const fenced = `\`\`\`yaml\n${'mqtt: { port: 1 }\n'.repeat(9)}\`\`\`\n`
     const faults = await faultsOf({ yaml: fenced }, 'CONFIG_FILE_UNREADABLE')
     assert.match(faults[0] ?? '', /line 1: .*`/)
@@ -170,7 +170,7 @@ describe('loadConfig', () => {
     assert.match(fault ?? '', /^mqtt\.port \(file/)
   })
 
-  it('refuses a key without a value, and one with a nested mapping', async () => {
+  it('refuses a scalar key that has no value or a mapping as its value', async () => {
     assert.match(
       (await faultsOf({ yaml: 'mqtt:\n  port:\n' })).join(),
       /mqtt\.port \(file .* line 2\): has no value/,
@@ -253,7 +253,7 @@ describe('loadConfig', () => {
     )
   })
 
-  it('ignores what Kubernetes sets for a service named grapevine', async () => {
+  it('ignores the environment variables that Kubernetes sets for a service named grapevine', async () => {
     await load({
       env: {
         GRAPEVINE_SERVICE_HOST: '10.0.0.1',
@@ -283,7 +283,7 @@ describe('loadConfig', () => {
 })
 
 describe('configKeys', () => {
-  it('describes every key', () => {
+  it('has a description for every key', () => {
     assert.deepEqual(
       configKeys().filter(({ description }) => description === ''),
       [],

@@ -9,7 +9,7 @@ import { loadConfig } from '../../src/config/load-config.ts'
 const numbered = (count: number, line: (index: number) => string): string =>
   Array.from({ length: count }, (_, index) => line(index)).join('\n')
 
-describe('an oversized configuration file', () => {
+describe('a large or deeply nested configuration file', () => {
   let directory: string
   let file: string
 
@@ -37,7 +37,7 @@ describe('an oversized configuration file', () => {
     ])
   }
 
-  it('is refused by name above 1 MiB', async () => {
+  it('is refused above 1 MiB, with an error that names the file', async () => {
     await writeFile(file, '')
     await truncate(file, 50 * 2 ** 20)
     await assert.rejects(loadConfig({ file, env: {}, flags: {} }), {
@@ -76,12 +76,12 @@ describe('an oversized configuration file', () => {
         message: new RegExp(`big\\.yaml line \\d+: .*${reason.source}`),
       }))
 
-  it('is reported by its first faults only', async () => {
+  it('produces fewer than 110 lines of errors, even with thousands of mistakes', async () => {
     for (const text of [numbered(2000, n => `key${n}: 1`), `webhooks: [${'{},'.repeat(2000)}]`])
       await assert.rejects(load(text), ({ message }: Error) => message.split('\n').length < 110)
   })
 
-  it('does not exhaust a 200 MB heap at the limits', async function () {
+  it('is refused without exhausting a 200 MB heap if it has 149,000 syntax errors', async function () {
     this.timeout(120_000)
     await writeFile(file, `webhooks: [${','.repeat(149_000)}]`)
     await assert.rejects(check(), { code: 2, stdout: /big\.yaml line 1/ })
@@ -95,7 +95,7 @@ describe('an oversized configuration file', () => {
     assert.equal(config.queues.declared.length, 2000)
   })
 
-  it('has the same limits in a variable', async () => {
+  it('is also refused for a circular alias when the YAML comes from an environment variable', async () => {
     const env = { GRAPEVINE_WEBHOOKS: '[&a { name: *a }]' }
     await assert.rejects(loadConfig({ env, flags: {} }), { code: 'CONFIG_INVALID' })
   })

@@ -7,14 +7,14 @@ import { configKeys, valueAt } from '../../src/config/config-keys.ts'
 import { resolveConfig } from '../../src/config/load-config.ts'
 import { runCli } from '../cli/run-cli.ts'
 
-describe('configuration values as people type them', () => {
+describe('parsing of configuration values with units and alternative spellings', () => {
   const keys = configKeys()
   let directory: string
 
   before(async () => (directory = await mkdtemp(join(tmpdir(), 'grapevine-values-'))))
   after(() => rm(directory, { recursive: true }))
 
-  /** Returns one loader each for the file, a variable and a flag. */
+  /** Returns three functions that set `path` to `text` by file, variable and flag, and return the parsed value. */
   function loaders(path: string, text: string): (() => Promise<unknown>)[] {
     const file = join(directory, 'grapevine.yaml')
     const variable = keys.find(key => key.path === path)?.variable ?? assert.fail(path)

@@ -16,7 +16,7 @@ describe('A broker that requires authentication (section 3.1.4)', () => {
       const clientId = broker.unique()
       for (const credentials of [
         {},
-        { username: 'alice', password: Buffer.from('secret') }, // only the authentication method counts
+        { username: 'alice', password: Buffer.from('secret') }, // SCRAM users cannot log in with a plain password
         { username: 'mallory' },
       ]) {
         const client = await broker.open(version)
@@ -110,7 +110,7 @@ describe('Enhanced authentication (section 4.12)', () => {
     await client.settle()
   })
 
-  it('[MQTT-4.12.0-4] a wrong proof, an unknown user and malformed data get the same refusal', async () => {
+  it('[MQTT-4.12.0-4] a wrong proof and an unknown user both get 0x87 Not authorized, and malformed data is refused', async () => {
     for (const scram of [new ScramClient('alice', 'wrong'), new ScramClient('mallory', 'secret')]) {
       const client = await begin(broker, scram)
       const challenge = await client.expect('auth')
@@ -166,7 +166,7 @@ describe('Enhanced authentication (section 4.12)', () => {
     }
   })
 
-  it('[MQTT-3.15.2-2] [MQTT-3.15.2-3] AUTH omits properties that would exceed the Maximum Packet Size', async () => {
+  it('[MQTT-3.15.2-2] [MQTT-3.15.2-3] the AUTH challenge does not exceed the client’s Maximum Packet Size', async () => {
     const maximumPacketSize = 200
     const client = await begin(broker, new ScramClient('alice', 'secret'), { maximumPacketSize })
     const challenge = await client.expect('auth')

@@ -154,7 +154,7 @@ describe('CONNECT and CONNACK (sections 3.1 and 3.2)', () => {
       await refuses({ payload: [field('x'.repeat(257))] }, [0x85], 0x02)
     })
 
-    it(`[MQTT-3.1.3-1] [MQTT-3.1.3-1 v3.1.1] every CONNECT field may have the maximum length ${over}`, async () => {
+    it(`[MQTT-3.1.3-1] [MQTT-3.1.3-1 v3.1.1] the will payload, user name and password may each be 65,535 bytes long ${over}`, async () => {
       const topic = broker.unique()
       const watcher = await broker.connect(version)
       await watcher.subscribe(topic)
@@ -183,7 +183,7 @@ describe('CONNECT and CONNACK (sections 3.1 and 3.2)', () => {
         )
     })
 
-    it(`an unacceptable will is refused with a permanent error, not "server unavailable" ${over}`, async () => {
+    it(`a will topic under $SYS or with too many levels is refused with a permanent error, not "server unavailable" ${over}`, async () => {
       const none = version === 5 ? [Buffer.from([0])] : []
       for (const topic of ['$SYS/broker/version', 'a/'.repeat(200)])
         await refuses(
@@ -268,7 +268,7 @@ describe('CONNECT and CONNACK (sections 3.1 and 3.2)', () => {
     })
   }
 
-  it('[MQTT-3.1.2-2] a protocol version above 5 is refused with 0x84, in either CONNACK format', async () => {
+  it('[MQTT-3.1.2-2] protocol version 6 closes the connection, and any CONNACK has code 0x84 or 0x01', async () => {
     const client = await broker.open(4)
     client.send(connectFrame({ version: 5, level: 6, payload: [field(broker.unique())] }))
     for (const answer of await client.closed()) {
@@ -355,7 +355,7 @@ describe('CONNECT and CONNACK (sections 3.1 and 3.2)', () => {
     )
   })
 
-  it('[MQTT-3.2.2-6] [MQTT-3.2.2-7] [MQTT-3.2.2-8] [MQTT-4.12.0-1] an unknown authentication method is refused with 0x8C or 0x87 and no session', async () => {
+  it('[MQTT-3.2.2-6] [MQTT-3.2.2-7] [MQTT-3.2.2-8] [MQTT-4.12.0-1] an unknown authentication method is refused with 0x8C or 0x87, and the existing session is kept', async () => {
     const clientId = broker.unique()
     await (await broker.resume(5, clientId, false)).drop()
     const client = await broker.open(5)

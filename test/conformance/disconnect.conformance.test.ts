@@ -89,7 +89,7 @@ describe('DISCONNECT (section 3.14)', () => {
     assert.equal(String((await watcher.expect('publish')).payload), 'gone')
   })
 
-  it('[MQTT-3.14.2-1] [MQTT-3.1.2-8] DISCONNECT with a reason code other than 0x00 publishes the will', async () => {
+  it('[MQTT-3.14.2-1] [MQTT-3.1.2-8] DISCONNECT with reason code 0x04, 0x80 or 0x82 publishes the will', async () => {
     const topic = broker.unique()
     const watcher = await broker.connect(5)
     await watcher.subscribe(topic)

@@ -9,8 +9,8 @@ const wholeSuite = 'adds no requirement of its own: every test here uses only th
 const innerFault = 'a client cannot provoke a transient fault inside the broker'
 
 /**
- * The reasons why statements have no test. An externally observable statement that binds the server must not be listed,
- * nor one that has a test.
+ * Maps each specification statement that has no test to the reason. Do not list a statement that has a test, or one
+ * that binds the server and is externally observable.
  */
 export const exemptions: Readonly<Record<Specification, ReadonlyMap<string, string>>> = {
   '5.0': because(

@@ -108,7 +108,7 @@ describe('Flow control and packet sizes (sections 4.9, 3.1.2.11 and 3.2.2.3)', (
     await assertRefused(client, 0x95)
   })
 
-  it('[MQTT-3.4.2-2] [MQTT-3.4.2-3] [MQTT-3.5.2-2] [MQTT-3.5.2-3] [MQTT-3.6.2-2] [MQTT-3.6.2-3] [MQTT-3.7.2-2] [MQTT-3.7.2-3] acknowledgements omit properties that would exceed the Maximum Packet Size', async () => {
+  it('[MQTT-3.4.2-2] [MQTT-3.4.2-3] [MQTT-3.5.2-2] [MQTT-3.5.2-3] [MQTT-3.6.2-2] [MQTT-3.6.2-3] [MQTT-3.7.2-2] [MQTT-3.7.2-3] PUBACK, PUBREC, PUBREL and PUBCOMP do not exceed the client’s Maximum Packet Size', async () => {
     const topic = `${broker.unique()}-${'x'.repeat(12)}`
     const maximumPacketSize = 2 + 2 + topic.length + 2 + 1 + 1
     const client = await broker.connect(5, { properties: { maximumPacketSize } })
@@ -130,7 +130,7 @@ describe('Flow control and packet sizes (sections 4.9, 3.1.2.11 and 3.2.2.3)', (
       assert(kinds.includes(kind), `no ${kind}`)
   })
 
-  it('[MQTT-3.9.2-1] [MQTT-3.9.2-2] [MQTT-3.11.2-1] [MQTT-3.11.2-2] SUBACK and UNSUBACK omit properties that would exceed the Maximum Packet Size', async () => {
+  it('[MQTT-3.9.2-1] [MQTT-3.9.2-2] [MQTT-3.11.2-1] [MQTT-3.11.2-2] SUBACK and UNSUBACK do not exceed the client’s Maximum Packet Size', async () => {
     const maximumPacketSize = 20
     const client = await broker.connect(5, { properties: { maximumPacketSize } })
     const refused = await client.subscribe(`$share/g/${broker.unique()}/#/x`).catch(() => undefined)
@@ -141,7 +141,7 @@ describe('Flow control and packet sizes (sections 4.9, 3.1.2.11 and 3.2.2.3)', (
     assert((await other.expect('unsuback')).bytes.length <= maximumPacketSize)
   })
 
-  it('[MQTT-3.2.2-19] [MQTT-3.2.2-20] a refusing CONNACK omits properties that would exceed the Maximum Packet Size', async () => {
+  it('[MQTT-3.2.2-19] [MQTT-3.2.2-20] a refusing CONNACK does not exceed the client’s Maximum Packet Size', async () => {
     const client = await broker.open(5)
     const maximumPacketSize = 8
     client.send({
@@ -210,7 +210,7 @@ describe('Flow control and packet sizes (sections 4.9, 3.1.2.11 and 3.2.2.3)', (
     await assertRefused(next, 0x95)
   })
 
-  it('[MQTT-3.14.2-3] [MQTT-3.14.2-4] DISCONNECT omits properties that would exceed the Maximum Packet Size', async () => {
+  it('[MQTT-3.14.2-3] [MQTT-3.14.2-4] DISCONNECT does not exceed the client’s Maximum Packet Size', async () => {
     const maximumPacketSize = 20
     const client = await broker.connect(5, { properties: { maximumPacketSize } })
     client.publish('a/+/wildcard', 'x')

@@ -103,8 +103,8 @@ export function durable(
 }
 
 /**
- * Waits for the broker to close a connection after a protocol violation. Before closing it may send only, in v5, one
- * DISCONNECT with one of `codes` (any error if none is given).
+ * Waits for the broker to close a connection after a protocol violation. Asserts that it sent nothing first, except in
+ * MQTT 5 at most one DISCONNECT with one of `codes` (any error code if none is given).
  */
 export async function assertRefused(client: RawClient, ...codes: readonly number[]): Promise<void> {
   const last = await client.closed()
@@ -126,8 +126,8 @@ export function assertDisconnect(packet: Received | undefined, ...codes: readonl
 }
 
 /**
- * Waits for the broker to close a connection after refusing its CONNECT. In v5 it may first send one CONNACK with an
- * error (one of `codes`, if given) and no session; in 3.1.1, only a CONNACK with `returnCode`.
+ * Waits for the broker to close a refused connection. MQTT 5 allows at most one CONNACK, with an error (one of `codes`,
+ * if given) and no session. MQTT 3.1.1 requires a CONNACK with `returnCode`, or no packet if that is undefined.
  */
 export async function assertConnectRefused(
   client: RawClient,

@@ -20,7 +20,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
       )
     })
 
-    it(`[MQTT-1.5.5-1] lengths use the shortest encoding ${over}`, async () => {
+    it(`[MQTT-1.5.5-1] the broker encodes the Remaining Length in the fewest bytes ${over}`, async () => {
       const topic = broker.unique()
       const watcher = await broker.connect(version)
       await watcher.subscribe(topic)
@@ -75,7 +75,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
       assert.equal((await watcher.expect('publish')).dup, false)
     })
 
-    it(`[MQTT-4.3.2-5] [MQTT-4.3.2-2 v3.1.1] after PUBACK the same identifier is a new message, DUP or not ${over}`, async () => {
+    it(`[MQTT-4.3.2-5] [MQTT-4.3.2-2 v3.1.1] after PUBACK, a PUBLISH with the same packet identifier is a new message, even with DUP set ${over}`, async () => {
       const topic = broker.unique()
       const watcher = await broker.connect(version)
       await watcher.subscribe(topic)
@@ -101,7 +101,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
       assert.deepEqual(await watcher.drainPayloads(), ['first', 'second'])
     })
 
-    it(`[MQTT-4.3.3-3] [MQTT-4.3.3-4] [MQTT-4.3.3-1 v3.1.1] PUBREC, even if repeated, is answered with PUBREL with the same identifier ${over}`, async () => {
+    it(`[MQTT-4.3.3-3] [MQTT-4.3.3-4] [MQTT-4.3.3-1 v3.1.1] PUBREC is answered with a PUBREL that has the same packet identifier ${over}`, async () => {
       const topic = broker.unique()
       const watcher = await broker.connect(version)
       await watcher.subscribe(topic, { qos: 2 })
@@ -333,7 +333,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
     assert.deepEqual(await watcher.drain(), [])
   })
 
-  it('[MQTT-4.3.3-9] after a PUBREC of 0x80 or above the same identifier is a new message', async () => {
+  it('[MQTT-4.3.3-9] after a PUBREC of 0x80 or above, a PUBLISH with the same packet identifier is a new message', async () => {
     const topic = broker.unique()
     const watcher = await broker.connect(5)
     await watcher.subscribe(topic)

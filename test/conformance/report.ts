@@ -6,7 +6,7 @@ import { statements50 } from './statements-5.0.ts'
 
 export interface ConformanceInput {
   readonly statements: Readonly<Record<Specification, readonly Statement[]>>
-  /** Why a statement cannot be observed, by its id. */
+  /** The reason why a statement has no test, by specification and statement id. */
   readonly exemptions: Readonly<Record<Specification, ReadonlyMap<string, string>>>
   readonly tests: readonly ScannedTest[]
 }
@@ -20,7 +20,7 @@ export interface ConformanceRow {
 
 export interface ConformanceReport {
   readonly rows: Readonly<Record<Specification, readonly ConformanceRow[]>>
-  /** Each `5.0 MQTT-x.y.z-n`, in order. */
+  /** Statements with neither a test nor an exemption, such as `5.0 MQTT-3.1.0-1`, in specification order. */
   readonly gaps: readonly string[]
   /** Problems with the tests or exemptions, one line each. Normally empty. */
   readonly faults: readonly string[]

@@ -25,7 +25,7 @@ describe('Retained messages (section 3.3.1.3)', () => {
       )
     })
 
-    it(`[MQTT-3.3.1-7 v3.1.1] [MQTT-3.3.1-5] a retained message at QoS 0 replaces one at QoS 1 ${over}`, async () => {
+    it(`[MQTT-3.3.1-7 v3.1.1] [MQTT-3.3.1-5] a retained message at QoS 0 discards the earlier one at QoS 1 ${over}`, async () => {
       const topic = broker.unique()
       const publisher = await broker.connect(version)
       await publisher.publishThrough(topic, 'old', { qos: 1, retain: true })
@@ -142,7 +142,7 @@ describe('Retained messages (section 3.3.1.3)', () => {
 describe('A broker without retained messages', () => {
   const broker = useBroker({ retained: false })
 
-  it('[MQTT-3.2.2-13] reports this in CONNACK and refuses a retained will with 0x9A', async () => {
+  it('[MQTT-3.2.2-13] sets Retain Available to 0 in CONNACK, and refuses a retained will with 0x9A', async () => {
     const client = await broker.open(5)
     const { properties } = await client.connect({ clientId: broker.unique() })
     assert.equal(properties?.retainAvailable, false)

@@ -41,7 +41,7 @@ describe('scanTests', () => {
     )
   })
 
-  it('does not count tests that do not run, comments, strings or suites', () => {
+  it('ignores ids in skipped or pending tests, comments, strings and suite titles', () => {
     assert.deepEqual(
       found(`
         // it('[MQTT-3.1.0-1] in a comment', () => {})
@@ -76,7 +76,7 @@ describe('conformanceReport', () => {
     tests: scanTests('test/a.test.ts', source),
   })
 
-  it('lists as gaps the statements that have neither a test nor a reason', () => {
+  it('lists as gaps the statements that have neither a test nor an exemption', () => {
     const report = conformanceReport(input(`it('[MQTT-1.1.1-2] does', () => {})`))
     assert.deepEqual(report.gaps, ['5.0 MQTT-1.1.1-1', '3.1.1 MQTT-1.1.1-1'])
     assert.deepEqual(report.faults, [])
@@ -110,7 +110,7 @@ describe('conformanceReport', () => {
 })
 
 describe('The lists of normative MQTT statements', () => {
-  it('contain all statements of both specifications', () => {
+  it('have 251 entries for MQTT 5.0 and 141 for MQTT 3.1.1', () => {
     assert.equal(statements50.length, 251)
     assert.equal(statements311.length, 141)
   })
@@ -119,7 +119,7 @@ describe('The lists of normative MQTT statements', () => {
     assert.deepEqual(conformanceReport(conformanceInput([])).faults, [])
   })
 
-  it('exempt only the four MQTT 5 server statements that cannot be tested', () => {
+  it('exempt exactly four MQTT 5 statements that bind only the server', () => {
     const servers = statements50
       .filter(({ id, binds }) => binds === 'server' && exemptions['5.0'].has(id))
       .map(({ id }) => id)

@@ -9,9 +9,9 @@ import type { Specification } from './statement.ts'
  * not found, so it covers nothing.
  */
 export interface ScannedTest {
-  /** As given to `scanTests`. */
+  /** The file name that was passed to `scanTests`. */
   readonly file: string
-  /** The title without its ids. `…` replaces a template substitution, except at the end. */
+  /** The title without its ids. A template substitution becomes `…`, or is dropped if it ends the title. */
   readonly title: string
   readonly statements: readonly StatementReference[]
   /** Parts of the title that look like ids but are malformed. */

@@ -149,7 +149,7 @@ describe('Sessions (sections 3.1.2, 3.2.2, 4.1, 4.4 and 4.5)', () => {
       assert.deepEqual(await later.drain(), [])
     })
 
-    it(`[MQTT-4.3.3-10] [MQTT-4.3.3-2 v3.1.1] [MQTT-4.1.0-1 v3.1.1] the identifiers of QoS 2 messages received are part of the session ${over}`, async () => {
+    it(`[MQTT-4.3.3-10] [MQTT-4.3.3-2 v3.1.1] [MQTT-4.1.0-1 v3.1.1] a QoS 2 message that the publisher retransmits after resuming its session is delivered once ${over}`, async () => {
       const topic = broker.unique()
       const clientId = broker.unique()
       const watcher = await broker.connect(version)

@@ -5,7 +5,7 @@ import { assertRefused, useBroker } from './harness.ts'
 describe('Shared subscriptions (section 4.8.2)', () => {
   const broker = useBroker()
 
-  it('[MQTT-4.8.2-1] [MQTT-4.8.2-2] a shared filter without a share name, with a wildcard in it, or without a filter closes the connection', async () => {
+  it('[MQTT-4.8.2-1] [MQTT-4.8.2-2] a shared subscription with an empty or wildcard share name, or without a filter, closes the connection', async () => {
     for (const filter of [
       '$share/',
       '$share//a',
@@ -36,7 +36,7 @@ describe('Shared subscriptions (section 4.8.2)', () => {
     assert.deepEqual(granted, [0x80, 0])
   })
 
-  it('[MQTT-4.8.2-1] [MQTT-4.8.2-2] each message goes to one member of each group, wildcards included', async () => {
+  it('[MQTT-4.8.2-1] [MQTT-4.8.2-2] each message that matches a shared wildcard filter goes to exactly one member of each group', async () => {
     const level = broker.unique()
     const group = async (name: string): Promise<Awaited<ReturnType<typeof broker.connect>>[]> => {
       const members = [await broker.connect(5), await broker.connect(5)]
@@ -64,7 +64,7 @@ describe('Shared subscriptions (section 4.8.2)', () => {
     }
   })
 
-  it('[MQTT-4.8.2-3] each member gets messages at the QoS it was granted', async () => {
+  it('[MQTT-4.8.2-3] a member gets messages at the lower of the published and its granted QoS', async () => {
     const topic = broker.unique()
     const low = await broker.connect(5)
     await low.subscribe(`$share/low/${topic}`, { qos: 0 })
@@ -121,7 +121,7 @@ describe('Shared subscriptions (section 4.8.2)', () => {
     assert.deepEqual(await other.drainPayloads(), ['next'])
   })
 
-  it('[MQTT-4.8.2-5] a message sent to a client that then ends its session goes to another member at QoS 1, but not at QoS 2', async () => {
+  it('[MQTT-4.8.2-5] an unacknowledged message whose receiver ends its session goes to another member at QoS 1, but not at QoS 2', async () => {
     const topic = broker.unique()
     const client = await broker.connect(5)
     await client.subscribe(`$share/g/${topic}`, { qos: 2 })

@@ -41,7 +41,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
       }
     })
 
-    it(`[MQTT-3.8.4-3] [MQTT-3.8.4-3 v3.1.1] subscribing to a filter again replaces the subscription: one copy, at the new QoS ${over}`, async () => {
+    it(`[MQTT-3.8.4-3] [MQTT-3.8.4-3 v3.1.1] subscribing to a filter again replaces the subscription, so a message arrives once, at the new QoS ${over}`, async () => {
       const topic = broker.unique()
       const client = await broker.connect(version)
       await client.subscribe(topic, { qos: 0 })
@@ -88,7 +88,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
       assert(packets.length <= 3)
     })
 
-    it(`[MQTT-3.8.1-1] [MQTT-3.8.1-1 v3.1.1] [MQTT-3.10.1-1] [MQTT-3.10.1-1 v3.1.1] flags other than 0010 close the connection ${over}`, async () => {
+    it(`[MQTT-3.8.1-1] [MQTT-3.8.1-1 v3.1.1] [MQTT-3.10.1-1] [MQTT-3.10.1-1 v3.1.1] fixed header flags other than 0010 close the connection ${over}`, async () => {
       const topic = field(broker.unique())
       for (const packet of [
         frame(0x80, id, ...noProperties, topic, Buffer.from([0])),
@@ -144,7 +144,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
       assert.deepEqual(await client.drainPayloads(), ['both stand', 'stands'])
     })
 
-    it(`[MQTT-3.10.4-5] [MQTT-3.10.4-6] [MQTT-2.2.1-6] [MQTT-3.10.4-5 v3.1.1] [MQTT-3.10.4-6 v3.1.1] [MQTT-2.3.1-7 v3.1.1] one UNSUBACK with the identifier answers several filters, even if none was subscribed ${over}`, async () => {
+    it(`[MQTT-3.10.4-5] [MQTT-3.10.4-6] [MQTT-2.2.1-6] [MQTT-3.10.4-5 v3.1.1] [MQTT-3.10.4-6 v3.1.1] [MQTT-2.3.1-7 v3.1.1] an UNSUBSCRIBE with several filters gets one UNSUBACK with its packet identifier, even if none was subscribed ${over}`, async () => {
       const client = await broker.connect(version)
       const topics = [broker.unique(), broker.unique()]
       client.send({
@@ -253,7 +253,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
     assert.deepEqual((await client.expect('unsuback')).granted, [0x00, 0x11, 0x00, 0x11])
   })
 
-  it('[MQTT-3.3.4-3] [MQTT-3.3.4-4] one copy carries the identifiers of all matching subscriptions that have one', async () => {
+  it('[MQTT-3.3.4-3] [MQTT-3.3.4-4] a message is delivered once, with the Subscription Identifiers of all matching subscriptions', async () => {
     const level = broker.unique()
     const client = await broker.connect(5)
     await client.subscribe(`${level}/#`, { qos: 1, properties: { subscriptionIdentifier: 268_435_455 } })
@@ -274,7 +274,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
     )
   })
 
-  it('[MQTT-3.3.4-3] a subscription that is replaced has the new identifier, or none', async () => {
+  it('[MQTT-3.3.4-3] subscribing to a filter again replaces or removes its Subscription Identifier', async () => {
     const topic = broker.unique()
     const client = await broker.connect(5)
     const publisher = await broker.connect(5)
@@ -290,7 +290,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
     assert.equal(await identifierOfNext(), undefined)
   })
 
-  it('[MQTT-4.13.1-1] [MQTT-1.5.5-1] Subscription Identifier 0 is a protocol error in any encoding', async () => {
+  it('[MQTT-4.13.1-1] [MQTT-1.5.5-1] Subscription Identifier 0 closes the connection, whether encoded in one, two, three or four bytes', async () => {
     for (const identifier of [[0], [0x80, 0], [0x80, 0x80, 0], [0x80, 0x80, 0x80, 0]]) {
       const client = await broker.connect(5)
       const list = properties(5, property(0x0b, Buffer.from(identifier)))

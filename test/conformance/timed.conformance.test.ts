@@ -50,7 +50,7 @@ describe('Timers: keep alive, expiry and will delay (sections 3.1.2.10, 3.1.2.11
     )
 
     it(
-      `[MQTT-3.1.2-22] [MQTT-3.1.2-24 v3.1.1] any packet within the interval keeps a client connected ${over}`,
+      `[MQTT-3.1.2-22] [MQTT-3.1.2-24 v3.1.1] a client that publishes within each Keep Alive interval stays connected without PINGREQ ${over}`,
       overlapped(async () => {
         const client = await broker.connect(version, { keepalive: 1 })
         for (let waitedMs = 0; waitedMs < laterMs; waitedMs += 800) {
@@ -159,7 +159,7 @@ describe('Timers: keep alive, expiry and will delay (sections 3.1.2.10, 3.1.2.11
   )
 
   it(
-    '[MQTT-3.1.2-8] a will with a longer delay is published when its session expires',
+    '[MQTT-3.1.2-8] a will whose delay exceeds the Session Expiry Interval is published when the session expires',
     overlapped(async () => {
       const topic = broker.unique()
       const watcher = await broker.connect(5)
@@ -191,7 +191,7 @@ describe('Timers: keep alive, expiry and will delay (sections 3.1.2.10, 3.1.2.11
   )
 
   it(
-    '[MQTT-4.3.3-7] a QoS 2 message that was sent no longer expires',
+    '[MQTT-4.3.3-7] an unacknowledged QoS 2 message is redelivered even after its Message Expiry Interval',
     overlapped(async () => {
       const topic = broker.unique()
       const clientId = broker.unique()

@@ -17,7 +17,7 @@ describe('Strings, topic names and filters (sections 1.5 and 4.7)', () => {
   for (const { version, over } of versions) {
     const noProperties = version === 5 ? [Buffer.from([0])] : []
     const id = Buffer.from([0, 1])
-    /** Returns otherwise valid packets that carry `string` in each string field. */
+    /** Returns a PUBLISH, a SUBSCRIBE and an UNSUBSCRIBE, each with `string` as its topic name or filter. */
     const packetsWith = (string: Uint8Array): Buffer[] => [
       frame(0x30, field(string), ...noProperties),
       frame(0x82, id, ...noProperties, field(string), Buffer.from([0])),

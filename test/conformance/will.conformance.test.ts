@@ -38,7 +38,7 @@ describe('Wills (sections 3.1.2.5 and 3.1.3)', () => {
       assert.equal(String((await watcher.expect('publish')).payload), 'gone')
     })
 
-    it(`[MQTT-3.1.2-10] [MQTT-3.1.2-10 v3.1.1] a will is published once, and a resumed session has none left ${over}`, async () => {
+    it(`[MQTT-3.1.2-10] [MQTT-3.1.2-10 v3.1.1] a will is published once, and not again when a later connection of the session breaks ${over}`, async () => {
       const topic = broker.unique()
       const clientId = broker.unique()
       const watcher = await broker.connect(version)

@@ -3,7 +3,7 @@ import { matchScenarios } from '../../../bench/calls/calls-scenarios.ts'
 import { localMatchFigures } from '../../../bench/calls/local-match.ts'
 import { remoteMatchFigures } from '../../../bench/calls/remote-match.ts'
 
-/** Returns the keys of the measured metrics that a scenario's tables and budgets use. */
+/** Returns a scenario's sorted metric keys, except `published*`. Asserts that its budgets name existing metrics. */
 function measuredKeysOf(id: string): string[] {
   const { metrics, budgets = [] } = matchScenarios.find(scenario => scenario.id === id) ?? assert.fail()
   const keys = metrics.map(({ key }) => key)

@@ -9,7 +9,7 @@ describe('SequenceLedger', () => {
     assert.equal(ledger.settled(0), 6)
   })
 
-  it('counts a gap as lost and settled', () => {
+  it('counts skipped sequence numbers as lost, and no longer as outstanding', () => {
     const ledger = new SequenceLedger(1, 1)
     ledger.deliver(0, 0, 0)
     ledger.deliver(0, 0, 5)

@@ -22,7 +22,7 @@ describe('LatencyRecorder', () => {
     near(maxMs, 1000)
   })
 
-  it('reports no percentile above the maximum latency', () => {
+  it('caps p99 at the maximum recorded latency', () => {
     const recorder = new LatencyRecorder()
     recorder.measure(0, Infinity)
     recorder.chunkStart(123.457)
@@ -33,7 +33,7 @@ describe('LatencyRecorder', () => {
     assert.equal(p99Ms, maxMs)
   })
 
-  it('counts every message of a batch with one send time', () => {
+  it('counts each message of a chunk, even if they share a send time', () => {
     const recorder = new LatencyRecorder()
     recorder.measure(0, 100)
     recorder.chunkStart(20)

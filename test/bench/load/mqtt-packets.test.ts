@@ -46,7 +46,7 @@ describe('bench mqtt-packets', () => {
       assert.equal(packet.subscriptions[0].qos, 2)
     })
 
-    it(`asks for a barrier in a SUBSCRIBE only where there are user properties, version ${version}`, () => {
+    it(`adds the suback-barrier user property to a SUBSCRIBE only in MQTT 5, version ${version}`, () => {
       const [packet] = decode(encodeSubscribe(version, 'a/+', 1, 'quorum'), version)
       assert(packet?.cmd === 'subscribe')
       assert.equal(packet.subscriptions[0]?.topic, 'a/+')
@@ -71,7 +71,7 @@ describe('bench mqtt-packets', () => {
     })
   }
 
-  it('encodes lengths at the borders of the variable byte integer', () => {
+  it('encodes the Remaining Length at each size boundary of the Variable Byte Integer', () => {
     const borders: [number, number[]][] = [
       [0, [0]],
       [127, [0x7f]],

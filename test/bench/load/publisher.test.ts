@@ -34,7 +34,7 @@ function setUp(qos: 0 | 1 | 2, window: number) {
 }
 
 describe('Publisher', () => {
-  it('fills its window once and waits for deliveries', () => {
+  it('stops when its window is full, and resumes once deliveries free a quarter of it', () => {
     const { ledger, publisher } = setUp(0, 8)
     publisher.pumpClosedLoop(1)
     publisher.pumpClosedLoop(2)
@@ -47,7 +47,7 @@ describe('Publisher', () => {
     assert.equal(publisher.sent, 10)
   })
 
-  it('waits for acknowledgements as well at QoS 1', () => {
+  it('waits for both deliveries and PUBACKs at QoS 1', () => {
     const { ledger, publisher } = setUp(1, 4)
     publisher.pumpClosedLoop(1)
     for (let sequence = 0; sequence < 4; sequence++) ledger.deliver(0, 0, sequence)
@@ -73,7 +73,7 @@ describe('Publisher', () => {
     assert.equal(publisher.idle, true)
   })
 
-  it('sends at a fixed rate exactly what is due, stamped with the time at which it was due', () => {
+  it('in fixed-rate mode, sends only messages that are due, stamped with their due times', () => {
     const { publisher, sentTimes } = setUp(0, 100)
     publisher.pumpFixedRate(100, 100, 10, 1000)
     assert.equal(publisher.sent, 0)
@@ -100,7 +100,7 @@ describe('Publisher', () => {
     assert.equal(publisher.sent, 10)
   })
 
-  it('continues after outstanding QoS 0 deliveries are written off', () => {
+  it('resumes sending after it gives up on outstanding QoS 0 deliveries, which count as lost', () => {
     const { ledger, publisher } = setUp(0, 4)
     publisher.pumpClosedLoop(1)
     publisher.writeOffOutstanding()

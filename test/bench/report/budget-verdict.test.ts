@@ -30,23 +30,23 @@ function verdict(budget: Budget, results: ContestantResult[]): string {
 describe('judgeBudget', () => {
   const sixTimes: Budget = { kind: 'times', peer: 'mosquitto', factor: 6 }
 
-  it('compares a result with that of the other broker in the same run', () => {
+  it("meets a \"times\" budget only if the result reaches that multiple of the other broker's", () => {
     assert.equal(verdict(sixTimes, [result('subject', 600), result('peer', 100)]), 'met')
     assert.equal(verdict(sixTimes, [result('subject', 599), result('peer', 100)]), 'not met')
   })
 
-  it('returns not measured without a result for the peer', () => {
+  it('returns "not measured" if the other broker has no result', () => {
     assert.equal(verdict(sixTimes, [result('subject', 600)]), 'not measured')
     const skipped = result('peer', Number.NaN, { status: 'skipped', median: {} })
     assert.equal(verdict(sixTimes, [result('subject', 600), skipped]), 'not measured')
   })
 
-  it('returns not met for a failed run, regardless of its value', () => {
+  it('returns "not met" for a failed run, regardless of its value', () => {
     const failed = result('subject', 900, { status: 'failed', reason: '3 were lost' })
     assert.equal(verdict(sixTimes, [failed, result('peer', 100)]), 'not met')
   })
 
-  it('returns not measured instead of not met when the load generator was saturated', () => {
+  it('returns "not measured" instead of "not met" when the load generator was saturated', () => {
     const budget: Budget = { kind: 'at-least', value: 100 }
     assert.equal(verdict(budget, [result('subject', 90)]), 'not met')
     assert.equal(verdict(budget, [result('subject', 90, { loadBound: true })]), 'not measured')

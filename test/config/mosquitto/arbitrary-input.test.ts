@@ -51,7 +51,7 @@ const validLine = fc.oneof(
     .map(parts => parts.join(' ')),
 )
 
-/** Returns true if the text converts. Throws unless the outcome is a valid configuration or faults with positions. */
+/** Returns whether the text converts. Asserts that the result is a valid configuration or errors with line numbers. */
 async function convertsOrExplains(text: string | Uint8Array): Promise<boolean> {
   try {
     const { values, notes } = await convertText(text)
@@ -74,7 +74,7 @@ async function convertsOrExplains(text: string | Uint8Array): Promise<boolean> {
 }
 
 describe('the mosquitto.conf parser on arbitrary input', () => {
-  it('gives a valid configuration or faults with line numbers for any sequence of directives', async () => {
+  it('gives a valid configuration or errors with line numbers for random sequences of directives', async () => {
     const line = fc.oneof({ arbitrary: validLine, weight: 8 }, { arbitrary: anyLine, weight: 1 })
     const start = fc.constantFrom('', 'listener 1883', 'per_listener_settings true\nlistener 1883')
     let converted = 0
@@ -87,14 +87,14 @@ describe('the mosquitto.conf parser on arbitrary input', () => {
     assert.ok(converted > 200, `only ${converted} inputs converted`)
   })
 
-  it('gives a valid configuration or faults with line numbers for any bytes', async () => {
+  it('gives a valid configuration or errors with line numbers for random bytes', async () => {
     const property = fc.asyncProperty(fc.uint8Array({ size: 'medium' }), async bytes => {
       await convertsOrExplains(bytes)
     })
     await fc.assert(property, { seed: 1883, numRuns: 300 })
   })
 
-  it('finishes on very long lines and on very many lines', async () => {
+  it('rejects very long lines and very many invalid lines without hanging', async () => {
     const texts = [
       `acl_file a${' '.repeat(500_000)}b`,
       'x'.repeat(500_000),

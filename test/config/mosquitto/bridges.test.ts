@@ -10,7 +10,7 @@ async function convert(lines: string) {
   return { values, connectors: values.get('connectors'), notes: notes.join('\n') }
 }
 
-describe('the bridges of a mosquitto.conf', () => {
+describe('bridges converted from a mosquitto.conf', () => {
   it('keep Mosquitto’s defaults', async () => {
     const { connectors } = await convert('connection up|address cloud ::1:1884|topic a/#')
     assert.deepEqual(connectors, [
@@ -80,7 +80,7 @@ describe('the definition of a bridge', () => {
     topics: [{ filter: '#', localPrefix: 'a/' }],
   }
 
-  it('derives its filters from the outbound topics, and is accepted again as it is stored', () => {
+  it('derives its filters from the outbound topics, and is unchanged when parsed again', () => {
     const parsed = connectorSchema.parse({
       ...bridge,
       topics: [...bridge.topics, { filter: 'b', direction: 'in' }],

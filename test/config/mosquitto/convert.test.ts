@@ -73,7 +73,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  describe('values', () => {
+  describe('parsing of directive values', () => {
     it('reads a boolean from the first word', async () => {
       for (const value of ['true # devices only', '1', '  true  ', 'true\r', 'true false']) {
         const { mqtt } = await convert(`allow_anonymous true|${TLS}|cafile ca|require_certificate ${value}`)
@@ -87,7 +87,7 @@ describe('config from-mosquitto', () => {
         assert.equal((await convert(`${OPEN}|max_connections ${value}`)).mqtt.connectionsMax, 50, value)
     })
 
-    it('keeps a # in a path and says so', async () => {
+    it('keeps a # as part of a path, and adds a note about it', async () => {
       const { auth, notes } = await convert('password_file users # staff')
       assert.equal(auth.passwordFile, 'users # staff')
       assert.match(notes, /line 1: password_file: the #/)
@@ -155,9 +155,9 @@ describe('config from-mosquitto', () => {
       ...['global_plugin not_mosquitto_acl_file.so', 'plugin_load a a.so', 'bind_interface eth0'],
       ...['max_packet_size 100', 'message_size_limit 100'],
     ])
-      it(`fails on ${line}`, () => refuses(`${OPEN}|${line}`, 3, /has no equivalent/))
+      it(`fail the conversion: ${line}`, () => refuses(`${OPEN}|${line}`, 3, /has no equivalent/))
 
-    it('accepts their values that restrict nothing', async () => {
+    it('are accepted with values that restrict nothing', async () => {
       const { values } = await convert(
         `${OPEN}|accept_protocol_versions 3, 4,5|allow_zero_length_clientid true|max_qos 2|use_username_as_clientid false|` +
           'global_max_clients -1|tls_version tlsv1.2|tls_keyform pem|message_size_limit 0|require_certificate false',
@@ -165,12 +165,12 @@ describe('config from-mosquitto', () => {
       assert.deepEqual(values, (await convert(OPEN)).values)
     })
 
-    it('fails on check_retain_source only with an ACL', async () => {
+    it('include check_retain_source, but only if an ACL is configured', async () => {
       await convert('check_retain_source true')
       await refuses('check_retain_source true|password_file p|acl_file a', 1)
     })
 
-    it('never prints the secret of a bridge or the value of a plugin option', async () => {
+    it('are reported without the password or key of a bridge, or the value of a plugin option', async () => {
       const { notes, values } = await convert(
         'connection up|address h|topic a|username u|password s3cret|local_password s3cret|connection psk|bridge_psk s3cret',
       )
@@ -186,7 +186,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  describe('addresses', () => {
+  describe('conversion of listener addresses', () => {
     for (const [lines, host] of [
       ['listener 1883', '::'],
       ['listener 1883 # note', '::'],
@@ -238,7 +238,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  describe('authentication', () => {
+  describe('conversion of authentication settings', () => {
     it('refuses anonymous clients by default once a listener is declared', async () => {
       assert.equal((await convert('')).auth.anonymous, true)
       const { values, notes } = await convertText('listener 1883')
@@ -246,7 +246,7 @@ describe('config from-mosquitto', () => {
       assert.match(notes.join('\n'), /refuses every client/)
     })
 
-    it('closes the plain port when Mosquitto has none', async () => {
+    it('restricts the plain port to certificates, so that it admits no client, if Mosquitto has only TLS listeners', async () => {
       const { auth, mqtt } = await convert(`allow_anonymous true|password_file p|${TLS}`)
       assert.deepEqual(
         [auth.anonymous, auth.order, mqtt.tls.clientCaFile],
@@ -298,7 +298,7 @@ describe('config from-mosquitto', () => {
       await refuses(`${OPEN}|enable_proxy_protocol 2|require_certificate true`, 4)
     })
 
-    it('notes that user rules need a password file, and fails if ignoring them would grant access', async () => {
+    it('warns about per-user ACL rules without a password file, and fails if ignoring them would grant access', async () => {
       const granting = await write('a', 'user plug|topic write tele/#|pattern write own/%u')
       assert.match((await convert(`${OPEN}|acl_file ${granting}`)).notes, /line 3: acl_file: .*anonymous/)
       for (const rules of [
@@ -311,7 +311,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  describe('limits', () => {
+  describe('conversion of limits', () => {
     it('converts each limit that has an equivalent', async () => {
       const { mqtt, sessions, queues } = await convert(
         `${OPEN}|max_topic_alias 3|global_max_connections 70|max_inflight_messages 1000|max_packet_size 9000|` +
@@ -342,14 +342,14 @@ describe('config from-mosquitto', () => {
       )
     })
 
-    it('notes limits that Grapevine cannot lift', async () => {
+    it('adds a note when a limit exceeds what Grapevine supports', async () => {
       const { mqtt, notes } = await convert('max_queued_messages 0|max_packet_size 268435455')
       assert.equal(mqtt.packetBytesMax, 16_777_216)
       assert.match(notes, /max_queued_messages: .*sessionBytesMax.*\n.*max_packet_size: .*16777216/)
     })
   })
 
-  describe('files', () => {
+  describe('reading of configuration files', () => {
     async function convertWith(main: string, included: Record<string, string>) {
       await mkdir(join(directory, 'conf.d'), { recursive: true })
       for (const [name, lines] of Object.entries(included)) await write(`conf.d/${name}`, lines)
@@ -386,7 +386,7 @@ describe('config from-mosquitto', () => {
       )
     })
 
-    it('does not carry a listener into an included file, and does not nest includes', async () => {
+    it("fails on an included file that continues the main file's listener or has its own include_dir", async () => {
       for (const line of ['require_certificate true', `include_dir ${directory}`])
         await assert.rejects(convertWith(`${TLS}|INCLUDE`, { 'a.conf': line }), /a\.conf line 1: /)
     })
@@ -411,7 +411,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  it('has every directive listed in docs/FROM-MOSQUITTO.md', async () => {
+  it('has every directive, except those of bridges, listed in docs/FROM-MOSQUITTO.md', async () => {
     const page = await readFile(join(import.meta.dirname, '../../../docs/FROM-MOSQUITTO.md'), 'utf8')
     const missing = [...DIRECTIVES].filter(
       ([name, { kind }]) => kind !== 'bridge' && !new RegExp(`\`${name}[\` ]`).test(page),

@@ -78,7 +78,7 @@ const LOGINS: Readonly<Record<string, IClientOptions>> = {
 const TOPICS = ['public', 'alice', 'own/alice', 'own/lamp']
 const ENV = { ...process.env, PATH: `${process.env['PATH'] ?? ''}:/usr/sbin` }
 
-/** By client: the topics it may publish to. Clients that were refused are absent. */
+/** Maps each admitted client to the topics that it may publish to. Refused clients are absent. */
 type Outcome = Map<string, string[]>
 
 class Bench {
@@ -107,7 +107,7 @@ class Bench {
     writeFileSync(join(directory, 'public-acl'), `topic public\n${rules}`)
   }
 
-  /** Returns false if the conversion failed or one of the brokers does not start, so that there was nothing to compare. */
+  /** Asserts that both brokers admit the same clients. Returns false if either cannot run the configuration. */
   async compare(given: Setup): Promise<boolean> {
     const directory = join(this.directory, `run-${this.#runs++}`)
     const ports = await freePorts(given.listeners.length)
