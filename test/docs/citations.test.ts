@@ -18,7 +18,7 @@ describe('docs/PROTOCOL.md', () => {
     ...[...rules.matchAll(/\*\*(\d+\.\d+)/g)].map(([, number]) => number),
   ])
 
-  it('has every rule that is cited', () => {
+  it('contains every section and rule that the code or the documents cite', () => {
     const dangling = trackedFiles('*.ts', '*.js', '*.cjs', '*.md').flatMap(file =>
       [...readFileSync(join(root, file), 'utf8').matchAll(/\bPROTOCOL (\d+(?:\.\d+)?)/g)]
         .filter(([, number]) => !numbers.has(number))
@@ -47,7 +47,7 @@ describe('links in the documents', () => {
     assert.deepEqual(broken, [])
   })
 
-  it('in the README also resolve in the installed package', () => {
+  it('point from the README only to files in the npm package', () => {
     const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { files: string[] }
     const packed = [...files, 'LICENSE'] // npm always adds LICENSE to a package.
     const targets = [...readFileSync(join(root, 'README.md'), 'utf8').matchAll(/\]\((?!\w+:)([^)#\s]+)/g)]

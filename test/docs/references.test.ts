@@ -28,7 +28,7 @@ describe('docs/API.md', () => {
   it('matches the routes that a node serves; if not, run npm run references', () =>
     assertCurrent('docs/API.md', apiMarkdown(openApi)))
 
-  it('has every route that another page names', () => {
+  it('lists every /api route that a documentation page names with its method', () => {
     const shape = (path: string): string => path.replace(/\{\w+\}|(?<=\/)[A-Z]+\b/g, '*')
     const routes = new Set(describedRoutes(openApi).map(({ method, path }) => `${method} ${shape(path)}`))
     const unknown = pages.flatMap(page =>
@@ -58,7 +58,7 @@ describe('docs/ERRORS.md', () => {
 })
 
 describe('log lines in the documents', () => {
-  it('are cited by event ids that the code has, as in "logs `replica.lagging`"', () => {
+  it('are cited, as in "logs `replica.lagging`", only by event ids that exist in the code', () => {
     const events = logEvents()
     const cited = pages.flatMap(page =>
       [...read(page).matchAll(/\b(?:logs?|log as|log event)\s+`([^`]+)`/g)].map(([, id = '']) => ({

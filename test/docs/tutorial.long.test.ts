@@ -31,7 +31,7 @@ async function readSteps(): Promise<Step[]> {
 
 describe('docs/TUTORIAL.md', function () {
   this.timeout(240_000)
-  /** Takes the place of the clone in which the reader starts. */
+  /** Temporary directory that replaces the git clone in which the tutorial's commands run. */
   let clone: string
   let shell: ChildProcess | undefined
   let output = ''
@@ -63,10 +63,10 @@ describe('docs/TUTORIAL.md', function () {
     return (await Promise.all(tails)).join('')
   }
 
-  it('has commands that succeed and print what the page shows, through the loss of a node', async () => {
+  it('has commands that succeed and print the output that the page shows', async () => {
     const steps = await readSteps()
     const script = steps.map(({ commands }) => `${commands}echo '${STEP_END}'\n`).join('')
-    // A process group of its own, so that the background jobs of a failed run can be ended too.
+    // The shell gets its own process group, so that the background jobs of a failed run can be killed too.
     shell = spawn('bash', ['-e', '-c', `exec 2>&1\n${script}`], {
       cwd: clone,
       env: cleanEnvironment(),

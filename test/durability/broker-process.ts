@@ -10,7 +10,7 @@ import { collectingNodeArgs } from '../../bench/peers/launch.ts'
 const command = fileURLToPath(new URL('../../bin/grapevine.js', import.meta.url))
 const pollMs = 20
 
-/** Configuration sections besides those that `BrokerProcess` sets. */
+/** Top-level configuration sections. Each one replaces the section of that name that `BrokerProcess` sets. */
 export type ExtraConfig = Readonly<Record<string, object>>
 
 /**

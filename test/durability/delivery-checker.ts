@@ -2,7 +2,7 @@
 export interface PublisherHistory {
   readonly publisher: string
   readonly qos: 1 | 2
-  /** Messages 0 … sent - 1 went to the socket at least once. */
+  /** Number of distinct messages sent; their numbers are 0 to `sent - 1`. */
   readonly sent: number
   /** Numbers of the messages whose PUBACK or PUBCOMP arrived. */
   readonly acknowledged: ReadonlySet<number>

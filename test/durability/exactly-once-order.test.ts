@@ -48,7 +48,7 @@ describe('QoS 2 delivery to a persistent session', () => {
     })
   }
 
-  it('sends PUBREL only after the release is committed', async () => {
+  it('sends PUBREL only after the receipt of PUBREC is committed to the journal', async () => {
     publish()
     await harness.settle()
     const messageId = subscriber.of('publish')[0]?.messageId ?? 0
@@ -71,7 +71,7 @@ describe('QoS 2 delivery to a persistent session', () => {
     assert.equal(subscriber.of('publish').length, 1)
   })
 
-  it('forwards a message from a persistent publisher to other nodes only after its receipt is committed', async () => {
+  it('makes a forward to another node wait for the journal commit if the publisher has a persistent session', async () => {
     wantRemotely(harness.remote, 'node-1', ['b'])
     const durable = await harness.connect('d', { clean: false, properties: { sessionExpiryInterval: 3600 } })
     isHolding = true
@@ -92,7 +92,7 @@ describe('QoS 2 delivery to a persistent session', () => {
     assert.ok(sendAfter <= harness.journal.committed, 'it waits for more than its receipt')
   })
 
-  it('forwards a message from a non-persistent publisher to other nodes immediately', async () => {
+  it('does not make a forward to another node wait for a commit if the publisher has no persistent session', async () => {
     wantRemotely(harness.remote, 'node-1', ['b'])
     isHolding = true
     publisher.send({

@@ -55,7 +55,7 @@ describe('kill -9 under load, with storage.sync always', () => {
       'the last deliveries',
       subscriber.until(() => subscriber.isSettled && new Set(subscriber.deliveries).size >= expected),
     ).catch(() => {
-      // The violations will list the missing messages.
+      // A timeout is ignored here, because `deliveryViolations` reports the missing messages.
     })
     const violations = [
       ...publishers.flatMap(publisher => publisher.violations),
@@ -67,7 +67,7 @@ describe('kill -9 under load, with storage.sync always', () => {
     for (const { publisher, sent } of histories) assert(sent > rounds * 16, `${publisher} sent only ${sent}`)
   })
 
-  /** The subscriber is offline half of the time; the broker is killed at a random moment, in either state. */
+  /** Disconnects and reconnects the subscriber at random intervals, and kills the broker at a random moment. */
   async function loadAndKill(running: BrokerProcess, random: SeededRandom): Promise<void> {
     const between = (from: number, to: number): number => from + random.fraction() * (to - from)
     const killed = new Promise(resolve => setTimeout(resolve, between(300, 1200))).then(() => running.kill())

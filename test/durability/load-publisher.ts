@@ -25,7 +25,7 @@ export class LoadPublisher {
   readonly #mayBeRefused: boolean
   readonly #acknowledged = new Set<number>()
   readonly #violations: string[] = []
-  /** In the order they were first sent, which is the order of a resend. */
+  /** Unacknowledged messages in the order first sent, which is also the retransmission order. */
   #inFlight: InFlight[] = []
   #sent = 0
   #lastId = 0
@@ -43,7 +43,7 @@ export class LoadPublisher {
     topic: string
     qos: 1 | 2
     version: MqttVersion
-    /** Tolerates a refusing CONNACK; the caller then reconnects. */
+    /** If true, a failure CONNACK or a DISCONNECT is not a violation. The caller must reconnect. */
     mayBeRefused?: boolean
   }) {
     this.#name = options.name
@@ -72,7 +72,7 @@ export class LoadPublisher {
     return this.#closed
   }
 
-  /** Resolves with the code of CONNACK, or undefined when the connection was lost before it came. */
+  /** Connects, and resolves with the CONNACK code, or with undefined if the connection closes first. */
   connect(target: number | string): Promise<number | undefined> {
     this.#socket?.drop()
     this.#isConnected = false

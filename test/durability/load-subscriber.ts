@@ -13,14 +13,14 @@ export class LoadSubscriber {
   readonly #violations: string[] = []
   readonly #seen = new Set<string>()
   readonly #undeclaredCopies: string[] = []
-  /** Received at QoS 2 and not released yet; as durable as the session. */
+  /** Packet identifiers of QoS 2 messages that await PUBREL. Kept across reconnects while the session exists. */
   readonly #unreleased = new Set<number>()
   #hasSession = false
   #socket: PacketSocket | undefined
   #wake = (): void => {}
   #closed: Promise<void> = Promise.resolve()
 
-  /** `mayBeRefused`: tolerates a refusing CONNACK; the caller then reconnects. */
+  /** With `mayBeRefused`, a failure CONNACK or a DISCONNECT is not a violation. The caller must reconnect. */
   constructor(filter: string, { name = 'subscriber', mayBeRefused = false } = {}) {
     this.#filter = filter
     this.#name = name

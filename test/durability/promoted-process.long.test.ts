@@ -27,7 +27,7 @@ describe('The process of a promoted replica', function () {
     return /\) Z /.test(await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => ') Z '))
   }
 
-  /** Loses `a` while its replica host `b` is draining, so that the sessions have nowhere to migrate. */
+  /** Destroys node `a` while its replica host `b` is draining, so that the sessions cannot migrate. Returns `b`. */
   async function holdFailoverOpen(): Promise<BrokerProcess> {
     await Promise.all([boot('a', LEASE), boot('b', LEASE)])
     for (let i = 0; i < SESSIONS; i++) {
@@ -54,7 +54,7 @@ describe('The process of a promoted replica', function () {
     assert.equal(await brokers.get('b')?.metric('grapevine_stand_ins'), 0)
   }
 
-  it('is restarted after a crash, and ends when its host is killed, which resumes the failover later', async () => {
+  it('is restarted after a crash and exits when its host is killed; the restarted host completes the failover', async () => {
     const host = await holdFailoverOpen()
     process.kill(childPids(host)[0]!, 'SIGKILL')
     await until(() => childPids(host).length === 2)

@@ -29,7 +29,7 @@ describe('A node with workers that is replaced during its failover', function ()
     return stdout
   }
 
-  it('joins under its name with all its workers, takes its sessions back, and can be restored from a backup', async () => {
+  it('rejoins under the same node id with all its workers, takes its sessions back, and can be restored from a backup', async () => {
     await boot('b', { ...LEASE, workers: 2 })
     await boot('a', { ...LEASE, workers: 2 })
     const clientIds = Array.from({ length: 8 }, (_, i) => `sensor-${i}`)
@@ -39,7 +39,7 @@ describe('A node with workers that is replaced during its failover', function ()
       await client.endAsync()
     }
     await until(async () => (await status('b')).members.every(({ copy }) => copy?.behindSinceMs === null))
-    // Draining the only other node holds the failover open.
+    // Draining the only other node keeps the failover from completing.
     const drain = await fetch(`${brokers.get('b')?.adminUrl}/api/v1/drain`, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
       body: JSON.stringify({ force: true }),
@@ -64,10 +64,10 @@ describe('A node with workers that is replaced during its failover', function ()
 
     const [file, config] = [join(dataDir('a'), '../backup'), join(dataDir('a'), '../grapevine.yaml')]
     await untilPasses(() => run('backup', file, '--admin', brokers.get('a')?.adminUrl ?? ''))
-    // Both nodes are killed, so that no failover takes the sessions.
+    // Both nodes are killed, so that the sessions do not fail over.
     await Promise.all(Array.from(brokers.values(), broker => broker.kill()))
     await rm(dataDir('a'), { recursive: true })
-    // Refused until the leases have expired.
+    // The restore is refused until the leases of the killed nodes have expired.
     const output = await untilPasses(() => run('restore', file, '--config', config, '--discard-replica'))
     assert.match(output, /: 8 sessions[^\n]*\n$/)
     await Promise.all(['a', 'b'].map(id => boot(id, { ...LEASE, workers: 2, standInAfterMs: 600_000 })))

@@ -10,7 +10,7 @@ describe('A broker that is permanently lost with its disk', function () {
 
   it('does not fail over until its replica host has enough memory, and leaves the clients of that host unaffected', async () => {
     await Promise.all([boot('a'), boot('b', { heapMib: 128 })])
-    // Filters of 40 KB, 120 MB in all.
+    // 3,000 topic filters of 40 KB each, 120 MB in total.
     for (let i = 0; i < 300; i++) {
       const client = connect('a', { clientId: `large-${i}`, clean: true })
       await connected(client)

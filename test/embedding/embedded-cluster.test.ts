@@ -45,7 +45,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     return messages
   }
 
-  it('pass messages from one to the other, regardless of the ACL', async () => {
+  it('pass in-process messages from one node to the other in order, on a topic that the ACL denies', async () => {
     const messages = await collect(1, 'private/#')
     const payloads = Array.from({ length: 2000 }, (_, i) => String(i))
     await Promise.all(payloads.map(payload => mesh.node(0).publish({ topic: 'private/x', payload, qos: 1 })))
@@ -66,7 +66,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     assert.deepEqual(attempts, ['1', '2'])
   })
 
-  it('report that a queue does not exist', async () => {
+  it('reject a publish or subscription to a queue that does not exist', async () => {
     const node = mesh.node(0)
     const expected = { message: /the queue does not exist/ }
     await assert.rejects(node.publish({ topic: '$queue/none/1', payload: '', qos: 2 }), {
@@ -76,7 +76,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     await assert.rejects(collect(0, '$queue/none'), { ...expected, code: 'SUBSCRIPTION_REFUSED' })
   })
 
-  it('emit the events that webhooks document, except for in-process clients, although a listener throws', async () => {
+  it('emit events in the webhook format for network clients only, even if another listener throws', async () => {
     const node = mesh.node(0)
     const events: NodeEvent[] = []
     const record = (event: NodeEvent): number => events.push(event)
@@ -125,7 +125,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     ])
   })
 
-  it('deliver presence events across nodes, as far as the ACL allows', async () => {
+  it('deliver to a client on the other node only the presence events that the ACL lets it read', async () => {
     const watcher = await mesh.connect(1, 'watcher')
     const events: [string, { sockport: number; ipaddress: string }][] = []
     watcher.on('message', (topic, payload) => events.push([topic, JSON.parse(String(payload)) as never]))
@@ -144,7 +144,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     )
   })
 
-  it('report the port of a WebSocket client', async () => {
+  it('report the listener port in the presence event of a WebSocket client', async () => {
     const events = await collect(0, '$SYS/brokers/+/clients/browser/+')
     const url = new URL(mesh.node(1).listeners[1] ?? '')
     const client = await connectAsync(url.href, { clientId: 'browser', reconnectPeriod: 0 })
@@ -154,7 +154,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     assert.equal((JSON.parse(String(events[0].payload)) as { sockport: number }).sockport, Number(url.port))
   })
 
-  it('drain and stop although subscriptions are open', async () => {
+  it('drain and stop while in-process subscriptions are open', async () => {
     const left: string[] = []
     mesh.node(1).on('node.left', ({ member }) => left.push(member))
     await collect(0, 'open/#')

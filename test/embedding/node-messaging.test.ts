@@ -21,7 +21,7 @@ describe('node.publish() and node.subscribe()', () => {
   }
   beforeEach(() => start())
 
-  /** Observes a promise, whose outcome a test can then read as virtual time passes. */
+  /** Returns an object whose `state` is 'pending' until the promise settles, then 'resolved' or the error code. */
   function watch(promise: Promise<unknown>): { state: string } {
     const watched = { state: 'pending' }
     promise.then(
@@ -90,7 +90,7 @@ describe('node.publish() and node.subscribe()', () => {
     await settled(node.publish({ topic: 't', payload: '', properties: { userProperties: {} } }))
   })
 
-  it('resolves a QoS 1 publish only while the node may acknowledge', async () => {
+  it('resolves a QoS 1 publish only once the node is no longer suspended', async () => {
     await settled(publishAll(['connects']))
     harness.ownership.mayAct = false
     const publish = watch(publishAll(['waits']))
@@ -195,7 +195,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.equal(harness.broker.sessions.sessions.get(clientId)?.isConnected, true)
   })
 
-  it('runs at most `concurrency` calls of a handler', async () => {
+  it('runs at most `concurrency` calls of a handler at a time', async () => {
     const running: (() => void)[] = []
     await settled(
       node.subscribe('t', () => new Promise<void>(done => running.push(done)), { concurrency: 3 }),
@@ -220,7 +220,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.deepEqual(texts(seen), numbers(400))
   })
 
-  it('logs the errors of a handler and keeps delivering', async () => {
+  it('keeps delivering to a handler that repeatedly fails, and logs one error with its stack', async () => {
     const seen: string[] = []
     await settled(
       node.subscribe('t', ({ payload }) => {
@@ -248,7 +248,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.equal(harness.broker.sessions.connectionCount, 0)
   })
 
-  it('releases held publishers soon after a handler stalls', async () => {
+  it('resolves publishes blocked by backpressure within 1.6 s if a handler never returns', async () => {
     await settled(node.subscribe('t', () => new Promise(() => undefined)))
     const publishes = watch(publishAll(numbers(400)))
     await harness.clock.advance(1600)
@@ -266,7 +266,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.equal(bytes / 32_768 + harness.broker.stats.droppedSlowConsumer, 400)
   })
 
-  it('resolves before the first message, even if messages precede SUBACK', async () => {
+  it('resolves subscribe() before the first handler call, even if messages arrive before SUBACK', async () => {
     start({ subackBarrier: 'all' })
     harness.barrier.isHeld = true
     let calls = 0
@@ -288,7 +288,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.equal(harness.local.subscriptionCount, 0)
   })
 
-  it('is skipped by a rebalance, leaves a draining node last, and subscribes again when the drain is cancelled', async () => {
+  it('is skipped by a rebalance, is disconnected last by a drain, and subscribes again when the drain is cancelled', async () => {
     const messages = await collect('t')
     await harness.connect('network')
     directory().setDraining(true)

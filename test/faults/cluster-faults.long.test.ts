@@ -4,7 +4,7 @@ import type { ClusterLab } from './cluster-lab.ts'
 import { LEASE_TTL_MS, LoadedCluster } from './loaded-cluster.ts'
 
 /**
- * The slower faults of docs/RUNBOOK.md, under load. Each test checks deliveries against the publishers'
+ * Long-running fault scenarios from docs/RUNBOOK.md. Each test checks deliveries against the publishers'
  * acknowledgements.
  */
 describe('a cluster of three under load and faults', function () {
@@ -46,7 +46,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.routesAgree()
   })
 
-  it('loses nothing when clients cross a mesh partition by way of the third node', async () => {
+  it('loses no acknowledged message when clients move between two nodes that are partitioned from each other', async () => {
     await cluster.connectAll()
     await cluster.progress()
     await lab.network.cut('n0', 'n1')
@@ -66,7 +66,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.assertDeliveries({ isOrderKept: false })
   })
 
-  it('drops the link in a one-way mesh partition, loses no acknowledged message, and recovers', async () => {
+  it('loses no acknowledged message in a one-way mesh partition, and recovers', async () => {
     await cluster.connectAll()
     await cluster.progress()
     await lab.network.cutOneWay('n0', 'n1')
@@ -115,7 +115,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.assertDeliveries()
   })
 
-  it('registers all nodes and sessions again when etcd restarts empty', async () => {
+  it('restores the membership and loses no acknowledged message when etcd restarts empty', async () => {
     await cluster.connectAll()
     await cluster.progress()
     await lab.emptyEtcd()
@@ -127,7 +127,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.assertDeliveries({ isOrderKept: false })
   })
 
-  it('keeps all sessions on their current nodes when etcd is restored from an older backup', async () => {
+  it('loses no session or acknowledged message when etcd is restored from a backup that predates a migration', async () => {
     await cluster.connectAll()
     await lab.backUpEtcd()
     await cluster.allReady()
@@ -196,7 +196,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.assertDeliveries()
   })
 
-  it('loses nothing when a node is killed and restarted while its clients wait, and they then migrate', async () => {
+  it('loses no acknowledged message when each node in turn is killed and restarted, and sessions then migrate', async () => {
     cluster.formGroup()
     await cluster.connectAll()
     for (const nodeId of cluster.nodeIds) {

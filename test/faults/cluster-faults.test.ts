@@ -13,13 +13,13 @@ import {
   tokenViolations,
 } from './ownership-checker.ts'
 
-/** The default lease of a node with a replica. */
+/** Default `coordination.leaseTtlMs` of a node that has a replica. */
 const LEASE_TTL_MS = 3000
 const nodeIds = ['n0', 'n1', 'n2']
 
 type OwnerAnswer = Pick<OwnerSighting, 'nodeId' | 'incarnation' | 'token'>
 
-/** The coordination faults of docs/RUNBOOK.md, with real processes, etcd and network partitions, and default settings. */
+/** Coordination faults from docs/RUNBOOK.md, with real broker processes, a real etcd and network partitions. */
 describe('a cluster of three under faults', function () {
   this.timeout(180_000)
   let lab: ClusterLab
@@ -97,7 +97,7 @@ describe('a cluster of three under faults', function () {
     assert.deepEqual(tokenViolations(sightings), [])
   }
 
-  it('serves connected clients through an etcd outage of three leases, and new clients afterwards', async () => {
+  it('serves connected clients through an etcd outage of three lease periods, and accepts new clients afterwards', async () => {
     await startWithDefaults()
     const publisher = new LoadPublisher({ name: 'p', topic: 'load/p', qos: 1, version: 5 })
     const subscriber = new LoadSubscriber('load/#')
@@ -124,7 +124,7 @@ describe('a cluster of three under faults', function () {
     assert.deepEqual(deliveryViolations([publisher.history], subscriber.deliveries), [])
   })
 
-  it('publishes the will of a client whose node is killed once, and fails its session over', async () => {
+  it("publishes a client's will exactly once and fails its session over when its node is killed", async () => {
     await startWithDefaults()
     const watcher = await persist('n1', { clientId: 'watcher' })
     await watcher.subscribe('will/#')
@@ -201,7 +201,7 @@ describe('a cluster of three under faults', function () {
     checkOwners()
   })
 
-  it('migrates sessions between partitioned brokers through the third, and ends them on a clean start', async () => {
+  it('migrates a session, or takes it over with Clean Start, between two nodes partitioned from each other', async () => {
     await startWithDefaults()
     const kept = { clientId: 'kept', clean: false, expirySeconds: 600 }
     const old = await persist('n0', kept)

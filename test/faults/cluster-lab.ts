@@ -37,7 +37,7 @@ export interface LabOptions {
   readonly etcdMembers?: number
   /** Disk size in bytes for selected nodes, by node id. */
   readonly smallDisks?: Readonly<Record<string, number>>
-  /** The checkout that all nodes run until `upgrade`. Default: this tree. */
+  /** Path of the checkout that each node runs until `upgrade` is called for it. Default: this repository. */
   readonly software?: string
 }
 
@@ -49,8 +49,8 @@ interface EtcdMember {
 }
 
 /**
- * A cluster of real broker processes and a real etcd on separate `NetworkLab` hosts, with a method for each fault in
- * docs/RUNBOOK.md. All waits poll `/ready` or `/api` instead of sleeping.
+ * A cluster of real broker processes and a real etcd on separate `NetworkLab` hosts, with methods that inject faults
+ * from docs/RUNBOOK.md.
  */
 export class ClusterLab {
   readonly network: NetworkLab
@@ -117,7 +117,7 @@ export class ClusterLab {
     await this.ready(nodeId)
   }
 
-  /** Makes the node run this tree's software from its next start. */
+  /** Makes the node run this repository's version from its next start. */
   upgrade(nodeId: string): void {
     this.#running(nodeId).software = here
   }
@@ -200,7 +200,7 @@ export class ClusterLab {
     await Promise.all(this.#etcd.map(member => this.#killEtcdMember(member)))
   }
 
-  /** Kills etcd and throws its data away. */
+  /** Kills a single-member etcd and deletes its data. */
   async emptyEtcd(): Promise<void> {
     await this.killEtcd()
     await rm(this.#etcdData('etcd'), { recursive: true, force: true })
@@ -234,7 +234,7 @@ export class ClusterLab {
     return leader.host
   }
 
-  /** Fills a small disk until a write fails. Returns a function that frees the space. */
+  /** Fills the disk of a node listed in `smallDisks`. Returns a function that frees the space. */
   async fillDisk(nodeId: string): Promise<() => Promise<void>> {
     const file = join(this.#directory, nodeId, 'filler')
     const handle = await open(file, 'w')
@@ -318,7 +318,7 @@ export class ClusterLab {
     await this.#openProxy(nodeId, [mqtt, String(labPorts.mqtt), admin, String(labPorts.admin)])
   }
 
-  /** `pairs`: local Unix socket paths, each with the loopback port on the host that it forwards to. */
+  /** `pairs` alternates a local Unix socket path with the loopback port on `host` that it forwards to. */
   async #openProxy(host: string, pairs: readonly string[]): Promise<void> {
     const proxy = this.#spawn(host, [process.execPath, proxyScript, ...pairs])
     this.#proxies.push(proxy)

@@ -16,7 +16,7 @@ describe('groupViolations', () => {
     return { name, deliveries, undeclaredCopies }
   }
 
-  it('accepts one member per message, flagged duplicates to that member, and loss of unacknowledged messages', () => {
+  it('allows duplicates with the DUP flag to the same member, and loss of unacknowledged messages', () => {
     const members = [member('a', ['p-0', 'p-0']), member('b', ['p-1'])]
     assert.deepEqual(groupViolations([published(1)], members, none), [])
   })
@@ -26,7 +26,7 @@ describe('groupViolations', () => {
     assert.deepEqual(violations, ['lost: p-1 was acknowledged and reached no member'])
   })
 
-  it('reports a message that two members received, unless it was in doubt', () => {
+  it('reports a message that two members received, unless it is listed in `inDoubt`', () => {
     const members = [member('a', ['p-0', 'p-1']), member('b', ['p-1'])]
     const violations = groupViolations([published(1)], members, none)
     assert.deepEqual(violations, ['two members: p-1 at QoS 1 came to a and b'])

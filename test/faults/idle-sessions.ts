@@ -5,7 +5,7 @@ import { PacketSocket } from '../durability/packet-socket.ts'
 
 const AT_ONCE = 200
 
-/** Offline sessions with one subscription each. `socketPath` is the path of a broker's Unix socket. */
+/** A set of offline persistent sessions with one subscription each. */
 export class IdleSessions {
   readonly #clientIds: readonly string[]
 

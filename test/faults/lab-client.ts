@@ -1,7 +1,7 @@
 import type { IConnackPacket, IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet'
 import { PacketSocket } from '../durability/packet-socket.ts'
 
-/** One acknowledgement as a client saw it. Times are of the test's one monotonic clock, in ms. */
+/** One PUBLISH and its PUBACK, timed with `performance.now()` in the test process. */
 export interface Acknowledgement {
   readonly sentAtMs: number
   readonly acknowledgedAtMs: number
@@ -24,7 +24,7 @@ export interface LabClientOptions {
   readonly will?: { readonly topic: string; readonly payload: string; readonly delaySeconds?: number }
 }
 
-/** A single MQTT 5 connection that records packets and their arrival times. It never reconnects. */
+/** A single MQTT 5 connection that records received payloads and acknowledgement times. It never reconnects. */
 export class LabClient {
   readonly history: ConnectionHistory
   readonly received: string[] = []

@@ -15,7 +15,7 @@ const coordination = { leaseTtlMs: LEASE_TTL_MS, renewIntervalMs: 600, leaseMarg
 
 /**
  * Three brokers under load, each with a QoS 1 publisher, a QoS 2 publisher and a subscriber to everything, all with
- * persistent sessions. `judge` checks deliveries against acknowledgements.
+ * persistent sessions. `assertDeliveries` checks deliveries against acknowledgements.
  */
 export class LoadedCluster {
   readonly lab: ClusterLab
@@ -25,7 +25,7 @@ export class LoadedCluster {
   readonly subscribers: readonly LoadSubscriber[]
   /** Members of the shared subscription, one per node after `formGroup`. */
   #members: readonly LoadSubscriber[] = []
-  /** The node of each subscriber and member, by index. */
+  /** Entry `i` is the id of the node to which subscriber `i` and group member `i` are connected. */
   #places: readonly string[] = []
   readonly #inDoubt = new Set<string>()
   #pacer: NodeJS.Timeout | undefined
@@ -70,14 +70,14 @@ export class LoadedCluster {
     await this.lab.close()
   }
 
-  /** Adds one shared-subscription member per node. They connect with the other clients, and `judge` checks them too. */
+  /** Adds one shared-subscription member per node. `connectAll` and `assertDeliveries` then include them. */
   formGroup(): void {
     this.#members = this.nodeIds.map(
       (_, i) => new LoadSubscriber('$share/group/load/#', { name: `g-${i}`, mayBeRefused: true }),
     )
   }
 
-  /** Connects each client to its own node, or to the one that `whereOf` maps its index to, retrying as needed. */
+  /** Connects the clients that belong to node `i` to the node `whereOf(i)`, retrying until they are accepted. */
   async connectAll(whereOf: (index: number) => string = index => `n${index % 3}`): Promise<void> {
     const connect = async (client: LoadPublisher | LoadSubscriber, index: number): Promise<void> => {
       await this.lab.until(`a client is taken by ${whereOf(index)}`, async () => {
@@ -92,8 +92,8 @@ export class LoadedCluster {
   }
 
   /**
-   * Kills the node with SIGKILL and marks unacknowledged messages as in doubt. If a peer is lagging, all messages are:
-   * those in its outbox are acknowledged, and may have reached a member that could no longer confirm them.
+   * Kills the node with SIGKILL and lets the shared subscription duplicate unacknowledged messages. If a peer is
+   * lagging, any message may be duplicated: acknowledged ones in its outbox may have reached a member unconfirmed.
    */
   async kill(nodeId: string): Promise<void> {
     if (await this.#hasLaggingPeer())
@@ -133,8 +133,8 @@ export class LoadedCluster {
   }
 
   /**
-   * Asserts that no acknowledged message is missing, duplicated at QoS 2 or out of order. Order is not guaranteed when
-   * publishers change nodes while another node is catching up (docs/LIMITS.md).
+   * Stops the publishers and asserts that no acknowledged message is missing, duplicated at QoS 2 or out of order. Pass
+   * `isOrderKept: false` if publishers change nodes while another node is catching up (docs/LIMITS.md).
    */
   async assertDeliveries({ isOrderKept = true } = {}): Promise<void> {
     const { publishers, subscribers } = this
@@ -146,7 +146,7 @@ export class LoadedCluster {
         subscriber => subscriber.isSettled && new Set(subscriber.deliveries).size >= expected,
       ) && this.#isGroupServed(expected)
     await this.lab.until('the last deliveries', isComplete, 30_000).catch(() => {
-      // The violations will list the missing messages.
+      // A timeout is ignored here, because the checks below report the missing messages.
     })
     const violations = [...publishers, ...subscribers].flatMap(client => [...client.violations])
     subscribers.forEach(({ deliveries }, index) => {

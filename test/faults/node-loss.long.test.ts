@@ -3,7 +3,7 @@ import { IdleSessions } from './idle-sessions.ts'
 import { DEFAULT_SETTINGS, LoadedCluster } from './loaded-cluster.ts'
 import { NetworkLab } from '../support/network-lab.ts'
 
-/** Real processes and a real etcd, leases and storage as by default, persistent publishers at QoS 1 and 2, and subscribers. */
+/** Uses real broker processes and a real etcd, with the default lease and storage settings. */
 describe('a cluster that permanently loses one broker after another, with its disk', function () {
   this.timeout(2_400_000)
   let cluster: LoadedCluster
@@ -28,18 +28,18 @@ describe('a cluster that permanently loses one broker after another, with its di
     await loseNodes(10, 10_000)
   })
 
-  it('loses and duplicates none at 300 messages per second', async () => {
+  it('loses no acknowledged message and duplicates none at QoS 2, at 300 messages per second', async () => {
     cluster.pace(300)
     await loseNodes(10, 10_000)
   })
 
-  it('loses and duplicates none after one crash and one silent machine loss @ci', async function () {
+  it('loses no acknowledged message and duplicates none at QoS 2, after one crash and one silent machine loss @ci', async function () {
     this.timeout(300_000)
     cluster.pace(900)
     await loseNodes(2, 200)
   })
 
-  /** `idleSessions`: offline sessions per broker, in addition to the clients of the load. */
+  /** Destroys and replaces a broker `deaths` times. Each broker also holds `idleSessions` offline sessions. */
   async function loseNodes(deaths: number, idleSessions: number): Promise<void> {
     const { lab, nodeIds } = cluster
     const away: number[] = []

@@ -27,7 +27,7 @@ describe('the ownership checker', () => {
     assert.deepEqual(ownershipViolations([history('a', 0, [5, 19]), history('b', 20, [30])]), [])
   })
 
-  it('counts the connections that are open', () => {
+  it('lists only the connections of a client id that are still open', () => {
     assert.deepEqual(openConnections([history('a', 0, [], 9), history('b', 1, [])], 'c'), ['b'])
   })
 })

@@ -2,9 +2,9 @@ import { compareTokens } from '../../src/core/ids.ts'
 import type { ConnectionHistory } from './lab-client.ts'
 
 /**
- * Checks connections against PROTOCOL 15.6, 15.7 and 15.15. Returns one line for each message that was acknowledged
- * although it was sent after a newer connection with the same client id was established. Messages sent earlier may be
- * acknowledged late, since bytes in transit cannot be recalled.
+ * Checks connections against PROTOCOL 15.6, 15.7 and 15.15. Returns one line for each pair of connections with the same
+ * client id where the older one had a message acknowledged that it sent after the newer one was established. Messages
+ * sent earlier may be acknowledged late, since bytes in transit cannot be recalled.
  */
 export function ownershipViolations(histories: readonly ConnectionHistory[]): string[] {
   const violations: string[] = []
@@ -26,7 +26,7 @@ export function ownershipViolations(histories: readonly ConnectionHistory[]): st
   return violations
 }
 
-/** Returns the open connections of a client id. After a race there must be exactly one. */
+/** Returns the location (`where`) of each open connection with this client id. */
 export function openConnections(histories: readonly ConnectionHistory[], clientId: string): string[] {
   return histories
     .filter(history => history.clientId === clientId)
@@ -34,7 +34,7 @@ export function openConnections(histories: readonly ConnectionHistory[], clientI
     .map(({ where }) => where)
 }
 
-/** A session's owner in the coordination store, as reported by `/api/v1/session`. Times are as in `lab-client.ts`. */
+/** A session's owner as reported by `/api/v1/session`. Times are from `performance.now()` in the test process. */
 export interface OwnerSighting {
   readonly clientId: string
   readonly nodeId: string
@@ -45,8 +45,8 @@ export interface OwnerSighting {
 }
 
 /**
- * Checks sightings against PROTOCOL 15.6. Returns one line for each token held by two owners, and for each sighting
- * with a lower token than one that completed before it was requested.
+ * Checks ownership reports against PROTOCOL 15.6. Returns one line for each fencing token held by two owners, and for
+ * each report whose token is lower than that of a report received before it was requested.
  */
 export function tokenViolations(sightings: readonly OwnerSighting[]): string[] {
   const violations: string[] = []

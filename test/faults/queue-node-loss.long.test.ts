@@ -17,7 +17,7 @@ const declared = [
 const numberOf = (payload: string): number => Number(payload.slice(payload.lastIndexOf('-') + 1))
 /** Every consumer fails to process these messages. */
 const isPoison = (payload: string): boolean => numberOf(payload) % 50 === 7
-/** These messages fail on their first attempt. */
+/** Consumers reject these messages on the first delivery attempt only. */
 const isHard = (payload: string): boolean => numberOf(payload) % 500 === 11
 
 function answerTo(payload: string, attempt: number): number {

@@ -8,7 +8,7 @@ import { Bystanders } from './bystanders.ts'
 
 const invalidLength = Buffer.from([0xff, 0xff, 0xff, 0xff, 0x01])
 
-describe('Bad client input causes an error or a clean disconnect without affecting other clients', function () {
+describe('A broker that receives malformed or unusual input while it serves other clients', function () {
   this.timeout(20_000)
   const broker = new BrokerUnderTest({})
   let bystanders: Bystanders
@@ -61,7 +61,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         }
       })
 
-      it('a packet truncated to 3 of 4096 bytes is awaited, and discarded when the client leaves', async () => {
+      it('a packet truncated to 3 of 4096 bytes leaves the connection open and is never delivered', async () => {
         const topic = broker.unique()
         const watcher = await broker.connect(version)
         await watcher.subscribe(topic)
@@ -73,7 +73,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         assert.deepEqual(await watcher.drainPayloads(), [])
       })
 
-      it('a client identifier with wildcards is an ordinary name and takes over no other session', async () => {
+      it('client identifiers with wildcards or path syntax are accepted and do not take over each other', async () => {
         const ids = [
           'victim/a',
           '#',
@@ -89,7 +89,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         for (const client of clients) await client.settle()
       })
 
-      it('a user name with wildcards is treated like any other, or refused', async () => {
+      it('a user name with wildcards leads to a working connection, or to a refusing CONNACK and a close', async () => {
         const client = await broker.open(version)
         const connack = await client.connect({
           clientId: broker.unique(),
@@ -202,7 +202,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         }
       })
 
-      it('a subscriber that never acknowledges gets at most its in-flight window and blocks no one', async () => {
+      it('a subscriber that never acknowledges gets only the first messages, in order, and does not block the publisher', async () => {
         const topic = broker.unique()
         const silent = await broker.resume(version, broker.unique(), false)
         await silent.subscribe(topic, { qos: 2 })
@@ -216,7 +216,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
         )
       })
 
-      it("a session's 20,000 subscriptions are removed when it ends", async () => {
+      it('a session that makes 20,000 subscriptions and then ends does not disrupt other clients', async () => {
         const prefix = broker.unique()
         const client = await broker.connect(version)
         for (let packet = 0; packet < 40; packet++) {
@@ -248,7 +248,7 @@ describe('Bad client input causes an error or a clean disconnect without affecti
     })
   }
 
-  it('thousands of user properties are accepted wherever they are allowed', async () => {
+  it('5,000 user properties are accepted in SUBSCRIBE, PUBLISH and DISCONNECT', async () => {
     const one = property(0x26, Buffer.concat([field('__proto__'), field('x')]))
     const many = properties(5, ...Array.from({ length: 5000 }, () => one))
     const topic = broker.unique()
@@ -319,14 +319,14 @@ describe('Bad client input causes an error or a clean disconnect without affecti
       assert.match((await upgraded()).head, /^HTTP\/1\.1 101 /)
     })
 
-    it('a frame that claims to be compressed closes the connection', async () => {
+    it('a frame with the compression bit (RSV1) set closes the connection', async () => {
       const { socket } = await upgraded('permessage-deflate')
       socket.write(webSocketFrame(Buffer.alloc(100), 0xc2))
       socket.resume()
       await once(socket, 'close')
     })
 
-    it('a truncated packet is awaited, and a five-byte Remaining Length closes the connection', async () => {
+    it('a truncated packet leaves the connection open, and a five-byte Remaining Length closes it', async () => {
       const connecting = connectFrame({ version: 5, payload: [field(broker.unique())] })
       const { socket } = await upgraded()
       socket.write(webSocketFrame(connecting))

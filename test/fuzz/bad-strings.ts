@@ -1,4 +1,4 @@
-/** Strings that have crashed brokers when used as a topic, filter, client identifier, user name or property. */
+/** Edge-case strings and invalid UTF-8, for use as a topic, filter, client identifier, user name or property. */
 export const badStrings: readonly [Buffer, ...Buffer[]] = [
   Buffer.alloc(0),
   ...[

@@ -5,12 +5,12 @@ import { Choices } from './choices.ts'
 import { mutate } from './mutations.ts'
 import { validSequence } from './valid-sequence.ts'
 
-/** Maximum lifetime of a connection that the broker does not close. */
+/** Maximum time to wait, after the last write, for the broker to close the connection. */
 const lifetimeMs = 40
 
 /**
- * Runs one hostile connection derived from the seed: a mutated packet sequence, split at random, with a random way of
- * closing.
+ * Runs one connection derived from the seed: it sends a packet sequence, usually mutated, in randomly split writes, and
+ * closes in a randomly chosen way.
  */
 export async function fuzzConnection(port: number, seed: number): Promise<void> {
   const choices = new Choices(seed)

@@ -19,7 +19,7 @@ const levels = [
 /** Sessions must expire quickly, because those with mutated client identifiers cannot be found for cleanup. */
 const config = { sessions: { expiryIntervalMax: 2 }, queues: { sessionMessagesMax: 200 } }
 
-/** A broker in its own process, with bystander clients and seeded hostile clients. */
+/** Runs fuzzed connections against a broker process while two well-behaved clients exchange messages. */
 export class FuzzRun {
   readonly broker: BrokerProcess
   readonly #directory: string
@@ -48,7 +48,7 @@ export class FuzzRun {
     await rm(this.#directory, { recursive: true, force: true })
   }
 
-  /** Runs one connection per seed from `first` while `isGoingOn`. Rejects with the seeds if the broker fails. */
+  /** Runs one connection per seed from `first` while `isGoingOn`. Returns their count; rejects on a crash. */
   async fuzz(first: number, isGoingOn: (seed: number) => boolean): Promise<number> {
     let next = first
     const worker = async (): Promise<void> => {
@@ -65,7 +65,7 @@ export class FuzzRun {
     return next - first
   }
 
-  /** Asserts that the bystanders still work, a new client is served, and the hostile clients left no state. */
+  /** Asserts that the well-behaved clients still work, a new client is served, and no `levels` gauge leaked. */
   async assertUnharmed(): Promise<void> {
     this.#assertRunning()
     try {

@@ -3,7 +3,7 @@ import { FuzzRun } from './fuzz-run.ts'
 
 const mebibyte = 1024 * 1024
 const warmUpSeeds = 2000
-/** Allowed heap growth. A leak of 100 bytes per connection far exceeds it in ten minutes. */
+/** Maximum growth of heap plus external memory after the warm-up, in bytes. */
 const heapGrowthMax = 24 * mebibyte
 
 describe('hostile clients for FUZZ_SECONDS, ten minutes by default', () => {

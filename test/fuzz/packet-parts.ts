@@ -1,12 +1,12 @@
 import { variableByteInteger } from '../support/raw-packet.ts'
 
-/** A packet split into its fixed header and body. */
+/** A packet split into its first byte (type and flags) and the bytes after its Remaining Length. */
 export interface PacketParts {
   readonly first: number
   readonly body: Buffer
 }
 
-/** Splits a packet. One that earlier mutations broke yields arbitrary parts. */
+/** Splits a packet. The parts are arbitrary if an earlier mutation corrupted the packet. */
 export function partsOf(packet: Buffer): PacketParts {
   return { first: packet[0] ?? 0, body: packet.subarray(readVariable(packet, 1).next) }
 }

@@ -7,7 +7,7 @@ const filters = ['a', 'a/b', 'a/+', '+/b/#', '#', 'sensors/#', '$share/g/a/#', '
 const clientIds = ['', 'fuzz1', 'fuzz2', 'fuzz3', 'fuzz4'] as const
 const qualities = [0, 1, 2] as const
 
-/** Returns the encoded packets of a well-behaved client: CONNECT, then a mix of all types. */
+/** Returns well-formed encoded packets: CONNECT, a random mix of client packets, and sometimes DISCONNECT. */
 export function validSequence(choices: Choices, version: MqttVersion): Buffer[] {
   const packets: Packet[] = [connect(choices, version)]
   for (let left = 2 + choices.below(16); left > 0; left--) packets.push(somePacket(choices, version))

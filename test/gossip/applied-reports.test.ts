@@ -11,7 +11,7 @@ describe('AppliedReports', () => {
     told = []
   })
 
-  it('sends at the end of the turn when no delay is allowed', async () => {
+  it('defers a report to the end of the event loop turn if the delay is 0', async () => {
     const reports = new AppliedReports(clock, () => 0)
     reports.soon(() => told.push('a'))
     assert.deepEqual(told, [])
@@ -19,7 +19,7 @@ describe('AppliedReports', () => {
     assert.deepEqual(told, ['a'])
   })
 
-  it('sends all pending acknowledgements together when the delay ends or on sendNow', async () => {
+  it('sends all pending reports together when the delay ends or sendNow is called', async () => {
     const reports = new AppliedReports(clock, () => 30)
     reports.soon(() => told.push('a'))
     await clock.advance(20)

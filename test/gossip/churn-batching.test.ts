@@ -46,7 +46,7 @@ describe('Subscription changes under sustained churn', function () {
     await world.advance(100)
   })
 
-  it('are streamed in batches of up to 100 ms, which do not count towards the timeout of a barrier', async () => {
+  it('are streamed in batches about every 100 ms, and the batching delay does not time out a SUBACK barrier', async () => {
     await churn(2000)
     const { stats } = busy.exchange
     const before = { ...stats }
@@ -68,7 +68,7 @@ describe('Subscription changes under sustained churn', function () {
     assert.ok((await subackMs(busy)) <= usualMs)
   })
 
-  it('are not batched for longer after one large SUBSCRIBE, or for a client that waits for each SUBACK', async () => {
+  it('do not delay SUBACKs by over 20 ms if they come from one large SUBSCRIBE or a client that awaits each SUBACK', async () => {
     const usualMs = await subackMs(quiet)
     await subackMs(busy, 1000)
     for (let i = 0; i < 100; i++) assert.ok((await subackMs(busy)) <= usualMs + 20)

@@ -105,7 +105,7 @@ describe('CountingBloom', () => {
     assert.ok(own <= oracles * 1.5 + 20, `${own} false answers, ${oracles} of the oracle`)
   }).timeout(60_000)
 
-  it('fits the filters of a node of the target size, and grows and shrinks with hysteresis', () => {
+  it('is sized by its number of topic filters, up to 2^26 positions, and resizes with hysteresis', () => {
     assert.deepEqual([bloomBitsFor(0), bloomBitsFor(500_000), bloomBitsFor(5_000_000)], [15, 23, 26])
     assert.equal(bloomBitsFor(100_000_000), 26)
     assert.equal(bloomBitsAfter(23, 500_000), 23)
@@ -114,7 +114,7 @@ describe('CountingBloom', () => {
     assert.equal(bloomBitsAfter(23, 1_000), 15)
   })
 
-  it('causes at most ten false forwards per 100 messages among 80 processes, at every size', () => {
+  it('has an expected rate of at most 0.1 false forwards per message to 79 peers, for up to 4.4 million filters', () => {
     for (let count = 1000; count < 4_400_000; count = Math.ceil(count * 1.01))
       assert.ok(79 * expectedFalsePositiveRate(count) <= 0.1, `${count} filters`)
   })

@@ -85,7 +85,7 @@ describe('delta codec', () => {
     )
   })
 
-  it('never throws on arbitrary input', () => {
+  it('does not throw when it decodes random or corrupted bytes', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeDelta(bytes)))
     fc.assert(
       fc.property(delta, fc.nat(), fc.nat(255), (original, at, byte) => {

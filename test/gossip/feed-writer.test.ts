@@ -46,7 +46,7 @@ class WriterHarness {
     return FeedImage.load(this.records.all(), new TopicHasher(CLUSTER))
   }
 
-  /** Asserts that the stored records equal the announced interest. */
+  /** Asserts that the stored records have the sequence, generation, counts and checksums of the local summary. */
   assertComplete(): void {
     const { sequence, generation, exactCount, exactChecksum, patternCount, patternChecksum } =
       this.local.summary()
@@ -77,7 +77,7 @@ describe('FeedWriter', () => {
     node.assertComplete()
   })
 
-  it('writes few bytes per change, at most 20 times per second', async () => {
+  it('batches 100 changes per second into about 20 writes of under 1,000 bytes each', async () => {
     const node = new WriterHarness()
     for (let i = 0; i < 20_000; i++) node.toggle(`site/${i}`)
     node.writer.start()
@@ -95,7 +95,7 @@ describe('FeedWriter', () => {
     node.assertComplete()
   })
 
-  it('truncates its log with incremental snapshots and stays readable throughout', async () => {
+  it('bounds its delta log by writing snapshots, and its records are only rarely unreadable meanwhile', async () => {
     const node = new WriterHarness()
     for (let i = 0; i < 3000; i++) node.toggle(`site/${i}`)
     for (let i = 0; i < 500; i++) node.toggle(`wild/${i}/+`)
@@ -110,7 +110,7 @@ describe('FeedWriter', () => {
       if (node.image() === undefined) unreadable++
       logValues = Math.max(logValues, node.records.all('d/').length)
     }
-    // A reader may briefly see new patterns with an old base, and then reads again.
+    // Between two writes, the stored pattern set may not match the base record; a reader then has to retry.
     assert.ok(unreadable < 8, `${unreadable} times`)
     await node.clock.advance(500)
     node.assertComplete()
@@ -167,7 +167,7 @@ describe('FeedWriter', () => {
     }
   })
 
-  it('starts over when its records are lost', async () => {
+  it('rewrites all its records after the coordination store has lost them', async () => {
     const node = new WriterHarness()
     for (let i = 0; i < 100; i++) node.toggle(`site/${i}`)
     node.writer.start()

@@ -53,7 +53,7 @@ describe('InterestExchange with members that forge or flood', () => {
     })
   }
 
-  it('charges a flood to its signer, not to the node it names', async () => {
+  it('disconnects the member that signed a flood of deltas, not the node that the deltas name', async () => {
     const [a, b] = await pair()
     const flooder = world.join('node-c', 5)
     await world.advance(100)
@@ -70,7 +70,7 @@ describe('InterestExchange with members that forge or flood', () => {
     assert.deepEqual([a.seen('node-b'), a.exchange.stats.repairs], [['real'], 0])
   })
 
-  it('ignores third-party interest about a live member', async () => {
+  it("ignores a live member's interest when another member reports it", async () => {
     const [a, b] = await pair(['mine'])
     const c = world.join('node-c', 5)
     await world.advance(2000)
@@ -141,9 +141,9 @@ describe('InterestExchange with members that forge or flood', () => {
   it('closes the link and leaves the interest unknown when a repair fails its checksum', async () => {
     const [a, b] = await pair(['real'])
     world.mention('lie')
-    b.gossip.forge(delta('node-a', 3, 1, ['forged']), a.address.peerId) // makes b pull at the next digest
+    b.gossip.forge(delta('node-a', 3, 1, ['forged']), a.address.peerId) // makes b request a repair at the next digest
     assert.ok(a.transport.send('node-b', 'interest', encodeDigest({ ...empty, sequence: 1 })))
-    await world.advance(1) // b pulls
+    await world.advance(1) // b requests the repair
     assert.deepEqual(b.exchange.missing, ['node-a'])
     const lie = encodeRepairBegin({ ...empty, sequence: 1, segments: 1, hasPatterns: true })
     assert.ok(a.transport.send('node-b', 'interest', lie))
@@ -169,7 +169,7 @@ describe('InterestExchange with members that forge or flood', () => {
     assert.equal(a.exchange.stats.rejected, 1)
   })
 
-  it('closes the link of a member that exceeds the pull rate limit', async () => {
+  it('closes the link of a member that exceeds the rate limit for repair requests', async () => {
     const [a, b] = await pair()
     const pull = encodePull({
       generation: 0,
@@ -184,7 +184,7 @@ describe('InterestExchange with members that forge or flood', () => {
     assert.ok(b.exchange.stats.repairsSent <= limits.interestPullsBurstMax + 1)
   })
 
-  it('closes the link of a member that exceeds the gossip rate limit, and repairs the dropped deltas', async () => {
+  it('drops deltas that exceed the gossip rate limit, and still converges on the real interest', async () => {
     const [a, b] = await pair()
     for (let i = 0; i < limits.gossipDeltasBurstMax * 2; i++)
       b.gossip.forge(delta('node-a', 3, 1000 + i, [`x/${i}`]), a.address.peerId)

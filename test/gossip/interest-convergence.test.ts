@@ -28,7 +28,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ what: fc.constant('restart' as const), node: fc.nat(2) }) },
 )
 
-/** Drops, duplicates and delays the gossip that reaches `node`, cycling through `fates`. */
+/** Applies `fates` in turn to the gossip for `node`: 0 delivers, 1 drops, 2–3 delay, 4 and above also duplicate. */
 function worsen(world: InterestWorld, node: InterestNode, fates: readonly number[]): void {
   let at = 0
   node.gossip.loses = (message, from) => {
@@ -104,7 +104,7 @@ describe('cluster-wide interest', () => {
     )
   }).timeout(120_000)
 
-  it('never has a false negative on a lossless network when filters share positions', async () => {
+  it('has no false negatives and needs no repair on a lossless network when filters share Bloom filter bits', async () => {
     const world = new InterestWorld()
     const a = world.join('node-a', 1)
     const b = world.join('node-b', 2)
@@ -123,11 +123,11 @@ describe('cluster-wide interest', () => {
     }
     assert.ok(a.filters.size > 1000)
     assert.equal(b.exchange.stats.repairs, 0)
-    await world.advance(3000) // digests agree
+    await world.advance(3000) // lets several digests be compared
     assert.equal(b.exchange.stats.repairs, 0)
   })
 
-  it('repairs only the segments that differ', async () => {
+  it('repairs only the Bloom filter segments that differ', async () => {
     const world = new InterestWorld()
     const filters = Array.from({ length: 40_000 }, (_, i) => `site/${i}/state`)
     const a = world.join('node-a', 1, filters)
@@ -145,7 +145,7 @@ describe('cluster-wide interest', () => {
     assert.ok(a.exchange.stats.repairBytesSent < 1_200_000)
   })
 
-  it('repairs only the patterns when only they differ', async () => {
+  it('repairs differing wildcard patterns without transferring Bloom filter segments', async () => {
     const world = new InterestWorld()
     const a = world.join('node-a', 1, ['exact', 'wild/+'])
     const b = world.join('node-b', 2)
@@ -160,7 +160,7 @@ describe('cluster-wide interest', () => {
     assert.equal(b.exchange.stats.segmentsReceived, before)
   })
 
-  it('grows the Bloom filter in a new generation while filters are added and removed', async () => {
+  it('grows and shrinks the Bloom filter with the number of topic filters, without false negatives', async () => {
     const world = new InterestWorld()
     const a = world.join('node-a', 1)
     const b = world.join('node-b', 2)
@@ -181,7 +181,7 @@ describe('cluster-wide interest', () => {
     assert.deepEqual(b.seen('node-a'), a.wanted)
   }).timeout(60_000)
 
-  it('resynchronizes a node that returns after hours, and its next incarnation', async () => {
+  it('converges when a node returns as a new incarnation after an hour', async () => {
     const world = new InterestWorld()
     const a = world.join('node-a', 1, ['old'])
     const b = world.join('node-b', 2)
@@ -202,7 +202,7 @@ describe('cluster-wide interest', () => {
     const a = world.join('node-a', 1, ['old', 'old/+'])
     const b = world.join('node-b', 2)
     await world.advance(100)
-    b.index.clear = () => undefined // interest kept for outboxes outlives the membership
+    b.index.clear = () => undefined // simulates interest that is kept for a departed node's outbox
     await a.die()
     world.leave(a)
     await world.advance(1000)
@@ -212,7 +212,7 @@ describe('cluster-wide interest', () => {
     assertConverged([again, b])
   })
 
-  it('streams deltas once gossip reaches its rate limit, keeping the cluster near that limit', async () => {
+  it('sends deltas over direct streams once gossip reaches its cluster-wide rate limit', async () => {
     const world = new InterestWorld()
     const nodes = Array.from({ length: 12 }, (_, i) => world.join(`node-${i}`, i + 1))
     await world.advance(100)

@@ -20,7 +20,7 @@ describe('InterestExchange', () => {
   }
 
   describe('propagation', () => {
-    it('sends the first change after a pause without waiting for the batch interval', async () => {
+    it('sends the first change after an idle period without waiting for the batch interval', async () => {
       const [a, b] = await pair()
       a.subscribe('sensors/+/temperature')
       await world.advance(2)
@@ -117,7 +117,7 @@ describe('InterestExchange', () => {
   })
 
   describe('joining', () => {
-    it('matches every topic for a new member until its snapshot arrives', async () => {
+    it("treats a new member's interest as unknown until its snapshot arrives", async () => {
       const a = world.join('node-a', 1)
       world.join('node-b', 2, ['old/filter'])
       assert.equal(a.index.known.get('node-b'), false)
@@ -212,7 +212,7 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.repairs, 1)
     })
 
-    it('treats all interest as unknown after markStale() until it is pulled again', async () => {
+    it("treats a peer's interest as unknown after markStale() until it is fetched again", async () => {
       const [a, b] = await pair(['kept'])
       b.gossip.loses = () => true
       a.transport.disconnect('node-b')
@@ -225,7 +225,7 @@ describe('InterestExchange', () => {
       assert.deepEqual(b.index.match('anything'), [])
     })
 
-    it('pulls again if a repair was already in flight at markStale()', async () => {
+    it("fetches a peer's interest again if markStale() is called while a repair is in flight", async () => {
       const [a, b] = await pair(['kept'])
       b.gossip.loses = () => true
       b.exchange.markStale()
@@ -239,7 +239,7 @@ describe('InterestExchange', () => {
       assert.deepEqual(b.seen('node-a'), ['kept', 'missed'])
     })
 
-    it('repairs nothing when nothing changed while the link was down', async () => {
+    it('does not repair after a reconnect if nothing changed while the link was down', async () => {
       const [a, b] = await pair(['kept'])
       a.transport.disconnect('node-b')
       await world.advance(200)
@@ -261,7 +261,7 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.repairs, 1)
     })
 
-    it('does not pull for a delta that is merely slower than the digest', async () => {
+    it('does not request a repair for a delta that arrives shortly after the digest that covers it', async () => {
       const [a, b] = await pair()
       const delayed: Uint8Array[] = []
       b.gossip.loses = message => delayed.push(message.slice()) > 0
@@ -302,7 +302,7 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.changesApplied, 1)
     })
 
-    it('pulls a snapshot when a missing delta does not arrive', async () => {
+    it('requests a repair when a gap in the delta sequence is not filled in time', async () => {
       const [a, b] = await pair()
       b.gossip.loses = () => true
       a.subscribe('lost')
@@ -316,7 +316,7 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.repairs, 1)
     })
 
-    it('pulls a snapshot when the state differs at the same sequence', async () => {
+    it('requests a repair when a digest has the expected sequence number but different contents', async () => {
       const [a, b] = await pair()
       b.gossip.loses = () => true
       a.subscribe('real')
@@ -329,7 +329,7 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.repairs, 1)
     })
 
-    it('limits the number of buffered deltas and still converges', async () => {
+    it('converges after receiving more than gossipBufferedDeltasMax out-of-order deltas', async () => {
       const [a, b] = await pair()
       b.gossip.loses = () => true
       a.subscribe('lost')
@@ -342,7 +342,7 @@ describe('InterestExchange', () => {
       assert.deepEqual(b.seen('node-a'), ['lost'])
     })
 
-    it('converges after any loss once gossip works again', async () => {
+    it('converges after a third of the gossip was lost, once the loss stops', async () => {
       const nodes = ['a', 'b', 'c'].map((name, i) => world.join(`node-${name}`, i + 1))
       await world.advance(100)
       let step = 0

@@ -86,7 +86,7 @@ describe('interest frame codec', () => {
     assert.deepEqual(read, many)
   })
 
-  it('never throws, and rejects truncated frames and trailing bytes', () => {
+  it('does not throw on random bytes, and rejects truncated frames and trailing bytes', () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), bytes => void decodeInterestFrame(bytes)))
     fc.assert(
       fc.property(segments, fc.nat(), (original, at) => {
@@ -98,7 +98,7 @@ describe('interest frame codec', () => {
     )
   })
 
-  it('rejects item counts that exceed the frame, without iterating over them', () => {
+  it('rejects a segment or pattern count that exceeds what the frame contains', () => {
     const frames = [
       encodeSegments([{ index: 0, words: new Uint32Array(1024) }], 0).frame,
       encodePatterns([{ group: '', filter: 'a', members: 1 }], 0).frame,

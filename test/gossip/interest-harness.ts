@@ -163,7 +163,7 @@ export class InterestNode {
   readonly index = new ObservedRemoteIndex()
   readonly logger = new MemoryLogger()
   readonly filters = new Set<string>()
-  /** Members by `$share/<group>/<filter>`. */
+  /** This node's shared subscriptions, keyed by `$share/<group>/<filter>`. */
   readonly groups = new Map<string, LocalGroup>()
   readonly exchange: InterestExchange
   readonly #bus: SimGossip
@@ -234,14 +234,14 @@ export class InterestWorld {
   readonly network = new SimPeerNetwork(this.clock)
   readonly bus = new SimGossipBus(this.clock)
   readonly #nodes: InterestNode[] = []
-  /** Every exact filter that any node has used. */
+  /** Exact filters that `seen` looks up, because a Bloom filter's contents cannot be enumerated. */
   readonly mentioned = new Set<string>()
 
   mention(filter: string): void {
     if (!hasWildcard(filter)) this.mentioned.add(filter)
   }
 
-  /** Starts a node, replacing any with the same id. */
+  /** Starts a node and adds it to the membership, in place of any member with the same id. */
   join(nodeId: NodeId, incarnation: Incarnation, filters: readonly string[] = []): InterestNode {
     const node = new InterestNode(this, nodeId, incarnation, filters)
     const before = this.#nodes.findIndex(({ address }) => address.nodeId === nodeId)

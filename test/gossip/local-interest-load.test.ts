@@ -15,7 +15,7 @@ function interestOf(filters: Set<string>, clock: VirtualClock): LocalInterest {
 }
 
 describe('LocalInterest.load', () => {
-  it('includes the changes that are reported before it and while it runs', async () => {
+  it('includes the subscription changes that are reported before and during the load', async () => {
     const clock = new VirtualClock()
     const filters = new Set(Array.from({ length: 3 * FILTERS_PER_TURN }, (_, i) => `devices/${i}`))
     const interest = interestOf(filters, clock)

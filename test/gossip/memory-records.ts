@@ -6,7 +6,7 @@ import type {
   InterestRecordWatcher,
 } from '../../src/core/ports/interest-records.ts'
 
-/** One incarnation's records in a Map. A write takes 1 ms and can be made to fail. */
+/** In-memory interest records of one node incarnation. A write takes 1 ms; set `next` to make the next one fail. */
 export class MemoryRecords implements InterestRecords {
   readonly #clock: Clock
   readonly #watchers = new Map<InterestRecordWatcher, string>()

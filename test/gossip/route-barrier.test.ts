@@ -31,7 +31,7 @@ describe('a route barrier', () => {
     world = new InterestWorld()
   })
 
-  it('`all` is reached when every member has applied the change, and not before', async () => {
+  it('at level `all` is reached when every member has applied the change, and not before', async () => {
     await cluster(3)
     a.subscribe('new')
     const outcomes = barrier('all')
@@ -40,7 +40,7 @@ describe('a route barrier', () => {
     for (const node of nodes.slice(1)) assert.deepEqual(node.seen('node-0'), ['new'])
   })
 
-  it('`all` waits for a lagging member, `quorum` only for a majority', async () => {
+  it('waits for lagging members at level `all`, but only for a majority at level `quorum`', async () => {
     await cluster(5)
     deafen(3, 4)
     a.subscribe('new')
@@ -53,7 +53,7 @@ describe('a route barrier', () => {
     assert.equal(a.exchange.stats.barriersTimedOut, 1)
   })
 
-  it('`settled` waits only for linked members', async () => {
+  it('at level `settled` waits only for members that have a link to this node', async () => {
     await cluster(3)
     deafen(1, 2)
     await nodes[2]?.die() // still a member
@@ -66,7 +66,7 @@ describe('a route barrier', () => {
     assert.deepEqual([settled, all], [[true], []])
   })
 
-  it('`settled` is reached at once on a node without links, even with unannounced changes', async () => {
+  it('at level `settled` is reached at once on a node without links, even with unannounced changes', async () => {
     await cluster(2)
     await nodes[1]?.die() // still a member
     await world.advance(5)
@@ -77,7 +77,7 @@ describe('a route barrier', () => {
     assert.deepEqual(outcomes, [true])
   })
 
-  it('`quorum` is not reached with exactly half of the members', async () => {
+  it('at level `quorum` is not reached if exactly half of the members have applied the change', async () => {
     await cluster(4)
     deafen(2, 3)
     a.subscribe('new')
@@ -110,7 +110,7 @@ describe('a route barrier', () => {
     assert.deepEqual(outcomes, [true])
   })
 
-  it('is blocked by an unseen incarnation at `all`, and at `quorum` if it prevents a majority', async () => {
+  it('treats members that setUnseen() reports as not having applied the change, which blocks `all` and can block `quorum`', async () => {
     await cluster(3)
     a.exchange.setUnseen(1)
     a.subscribe('new')
@@ -130,7 +130,7 @@ describe('a route barrier', () => {
     assert.equal(isApplied(), true)
   })
 
-  it('waits for a member that joins meanwhile', async () => {
+  it('also covers a member that joins while the barrier is pending', async () => {
     await cluster(2)
     deafen(1)
     a.subscribe('new')
@@ -155,7 +155,7 @@ describe('a route barrier', () => {
     assert.deepEqual(alone, [[true], [true]])
   })
 
-  it('reports synchronously whether changes up to a given time are applied everywhere, ignoring later ones', async () => {
+  it('can be queried with isAppliedUpTo(), which ignores changes made after the given time', async () => {
     await cluster(3)
     a.subscribe('old')
     const oldMs = world.clock.now()
@@ -170,7 +170,7 @@ describe('a route barrier', () => {
     assert.equal(a.exchange.isAppliedUpTo(newMs), true)
   })
 
-  it('covers a shared subscription and a removal', async () => {
+  it('covers a new shared subscription and an unsubscribe', async () => {
     await cluster(2)
     a.subscribe('gone')
     await world.advance(50)
@@ -182,7 +182,7 @@ describe('a route barrier', () => {
     assert.deepEqual(nodes[1]?.seen('node-0'), ['$share/g/jobs/+ × 2'])
   })
 
-  it('measures how long changes take to be applied everywhere', async () => {
+  it('has statistics of how long changes take to be applied on all members', async () => {
     await cluster(3)
     a.subscribe('fast')
     await world.advance(50)

@@ -19,7 +19,7 @@ function patternsAt(node: InterestNode): string[] {
 }
 
 describe('WildcardSummaries', () => {
-  it('announces a cover for every topic that a hashed filter matches, and none once they are removed', () => {
+  it('announces a summary filter for every topic that a summarized filter matches, and withdraws all once those are removed', () => {
     const toggles = fc.array(filters.filter(hasWildcard), { maxLength: 60, size: 'max' })
     fc.assert(
       fc.property(toggles, fc.array(topics, { minLength: 20, maxLength: 20 }), (toggled, asked) => {
@@ -46,7 +46,7 @@ describe('WildcardSummaries', () => {
     )
   })
 
-  it('summarizes a bounded number of shapes, and no filters of durable queues', () => {
+  it('summarizes at most wildcardShapesMax filter shapes, and no $queue filters', () => {
     const summaries = new WildcardSummaries(0, () => {})
     assert.equal(summaries.add('$queue/jobs/#'), false)
     const shapes = Array.from({ length: 2000 }, (_, i) => `${'x/'.repeat(i)}#`)
@@ -58,7 +58,7 @@ describe('Per-device wildcard filters on another node', () => {
   let world: InterestWorld
   beforeEach(() => (world = new InterestWorld()))
 
-  it('cost a bounded number of patterns, and route only the topics of subscribed devices', async () => {
+  it('are announced as a bounded number of patterns, and rarely match the topics of unsubscribed devices', async () => {
     world.join('a', 1, deviceFilters(0, 6000))
     const b = world.join('b', 2)
     await world.advance(500)
@@ -74,7 +74,7 @@ describe('Per-device wildcard filters on another node', () => {
     assert.equal(b.index.inner.reasonsFor('devices/3000/x').exact.length, 1)
   })
 
-  it('route without a gap while the summary appears and widens, and the Bloom filter grows', async () => {
+  it('keep matching while their summary filter is created and widened', async () => {
     const a = world.join('a', 1)
     const b = world.join('b', 2)
     await world.advance(500)

@@ -33,7 +33,7 @@ describe('authentication and ACLs', () => {
     return client
   }
 
-  it('accepts a valid password, and anonymous clients where allowed', async () => {
+  it('accepts an anonymous client, and refuses a wrong or missing password and an unknown user', async () => {
     const codes = []
     for (const credentials of [
       {},
@@ -88,7 +88,7 @@ describe('authentication and ACLs', () => {
     await writer.disconnect()
   })
 
-  it('does not deliver messages queued for another user with the same client id', async () => {
+  it('applies the ACL of the new user to queued and new messages when another user resumes the session', async () => {
     const session = { clientId: 'device', clean: false, properties: { sessionExpiryInterval: 100 } }
     const writer = await open('writer')
     const first = await open('writer', session)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { MqttClient } from 'mqtt'
 import { RealMesh } from '../support/real-mesh.ts'
 
-describe('kick and ban through one node', function () {
+describe('kick and ban through the admin API of one node of a cluster', function () {
   this.timeout(30_000)
   let mesh: RealMesh
 
@@ -48,7 +48,7 @@ describe('kick and ban through one node', function () {
     assert.deepEqual(await ask('GET', '/api/v1/bans'), { nodeId: 'node-0', bans: [] })
   })
 
-  it('bans a network on all nodes until the ban expires or is lifted', async () => {
+  it('bans a network on all nodes until the ban is lifted, and kicks clients by network', async () => {
     const client = await mesh.connect(1, 'n')
     const gone = nextDisconnectCode(client)
     await ask('POST', '/api/v1/bans', { by: 'address', value: '10.0.0.0/8' })

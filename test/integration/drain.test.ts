@@ -7,7 +7,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 const REFERENCE = 'elsewhere.example:1883'
 const LASTING: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
 
-/** Two nodes with libp2p over TCP, level on disk and MQTT.js clients, but without etcd. */
+/** Uses libp2p over TCP, LevelDB on disk and MQTT.js clients, but no etcd. */
 describe('draining one of two nodes', () => {
   let mesh: RealMesh
   let leaving: GrapevineNode
@@ -41,7 +41,7 @@ describe('draining one of two nodes', () => {
       await new Promise(resolve => setTimeout(resolve, 10))
   }
 
-  /** Resolves when `node` sees `other` in that state. */
+  /** Resolves when `node` lists the member `other` with the given `state`. */
   const seenAs = async (node: GrapevineNode, other: string, state: string): Promise<void> => {
     const isSeen = (): boolean =>
       node.clusterStatus().members.some(member => member.nodeId === other && member.state === state)
@@ -93,7 +93,7 @@ describe('draining one of two nodes', () => {
     assert.deepEqual(received, [...Array.from({ length: 20 }, (_, i) => String(i)), 'last'])
   })
 
-  it('redirects connected clients to the given server, refuses new ones, and reports not ready', async () => {
+  it('redirects clients to sessions.serverReference, refuses new ones, and reports not ready until it is cancelled', async () => {
     const client = await mesh.connect(0, 'connected')
     const farewell = new Promise<{ reasonCode?: number; properties?: { serverReference?: string } }>(
       resolve => client.once('disconnect', resolve),
@@ -112,7 +112,7 @@ describe('draining one of two nodes', () => {
     await mesh.connect(0, 'again')
   })
 
-  it('ends at its deadline even if some clients have not been disconnected yet', async () => {
+  it('returns at its timeout, still draining, if some clients have not been disconnected yet', async () => {
     const ids = ['one', 'two', 'three', 'four']
     const clients = await Promise.all(ids.map(clientId => mesh.connect(0, clientId, LASTING)))
     const status = await leaving.drain({ timeoutMs: 300, ratePerSecond: 1 })

@@ -21,7 +21,7 @@ interface ExportedTraces {
   }[]
 }
 
-/** Uses real etcd, libp2p over TCP, level on disk, the admin API and MQTT.js clients. */
+/** Uses real etcd, libp2p over TCP, LevelDB on disk, the admin API and MQTT.js clients. */
 describe('explain, routes and trace on a mesh of two nodes', function () {
   this.timeout(60_000)
   let mesh: RealMesh
@@ -108,7 +108,7 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
     assert.equal(found.groups.list[0]?.chosenNode, 'node-1')
     assert.equal(found.groups.list[0].because, 'the only node with a member')
     assert.match(found.waitsFor.join('\n'), /node-1 to accept it/)
-    // The other node reports the same version that this node has applied.
+    // node-1 reports the same interest sequence and incarnation that node-0 has applied.
     const own = await ask<RoutesView>(1, '/api/v1/routes')
     assert.equal(own.nodes.find(({ self }) => self)?.sequence, node.sequence)
     assert.equal(own.nodes.find(({ self }) => self)?.incarnation, node.incarnation)
@@ -147,7 +147,7 @@ describe('explain, routes and trace on a mesh of two nodes', function () {
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify({ filter: 'way/#', seconds: 30 }),
     })
-    // The start request precedes any later frame on the same stream.
+    // node-0 starts tracing asynchronously, so publish until one of its spans appears.
     const isTracing = async (): Promise<boolean> => {
       await publisher.publishAsync('way/1', 'x', { qos: 1 })
       return (await ask<TracePageView>(1, `/api/v1/traces/${name}`)).spans.some(

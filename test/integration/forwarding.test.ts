@@ -4,7 +4,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 
 const DURABLE: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
 
-/** Uses real etcd, libp2p over TCP, level on disk and MQTT.js clients. */
+/** Uses real etcd, libp2p over TCP, LevelDB on disk and MQTT.js clients. */
 describe('forwarding in a mesh of three nodes', () => {
   let mesh: RealMesh
 
@@ -26,7 +26,7 @@ describe('forwarding in a mesh of three nodes', () => {
 
   afterEach(() => mesh.close())
 
-  it('spools acknowledged messages for the sessions of an offline node, even across a restart of the ingress', async () => {
+  it("spools acknowledged messages for the sessions of an offline node, even across a restart of the publisher's node", async () => {
     const durable = await mesh.connect(2, 'durable', DURABLE)
     await durable.subscribeAsync('kept/+', { qos: 1 })
     await interestSpread({ 'node-2': 1 })
@@ -58,7 +58,7 @@ describe('forwarding in a mesh of three nodes', () => {
     )
   })
 
-  it('spools on a node that started after the other went offline, until that node is forgotten', async () => {
+  it('spools for an offline node even on a node that started later, until an operator forgets the offline node', async () => {
     const durable = await mesh.connect(2, 'durable', DURABLE)
     await durable.subscribeAsync('kept/+', { qos: 2 })
     await interestSpread({ 'node-2': 1 })
@@ -121,7 +121,7 @@ describe('forwarding in a mesh of three nodes', () => {
     const publisher = await mesh.connect(0, 'publisher')
     for (let i = 0; i < total; i++) await publisher.publishAsync('work', `${i}`, { qos: 1 })
     await isComplete
-    // A final message to all members arrives after the others on every path.
+    // Each member receives a final message after all the others, so any duplicate has arrived by then.
     for (const member of members) await member.subscribeAsync('end', { qos: 1 })
     await interestSpread({ 'node-0': 2, 'node-1': 2, 'node-2': 2 })
     const ends = members.map(

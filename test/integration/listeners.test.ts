@@ -46,7 +46,7 @@ describe('additional listeners', () => {
     await rm(directory, { recursive: true })
   })
 
-  /** Connects, subscribes and publishes to a topic, and returns the outcome. */
+  /** Connects, subscribes and publishes to `topic`. Returns the payload that the client receives back. */
   async function visit(url = '', topic = '', options: IClientOptions = {}): Promise<string> {
     const terms = { protocolVersion: 5, rejectUnauthorized: false, reconnectPeriod: 0, ...options } as const
     const client = await mqtt.connectAsync(url, terms, false)
@@ -94,7 +94,7 @@ describe('additional listeners', () => {
     ])
   })
 
-  /** Returns the name in the certificate served at `url`. */
+  /** Returns the common name (CN) of the certificate served at `url`. */
   async function nameAt(url = ''): Promise<unknown> {
     const { cert, key } = lamp
     const socket = connect({

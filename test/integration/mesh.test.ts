@@ -4,12 +4,12 @@ import { RealMesh } from '../support/real-mesh.ts'
 
 const DURABLE: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 600 } }
 
-/** The arguments of the client's next event of that name. */
+/** Resolves with the arguments of the client's next `event`. */
 function next(client: MqttClient, event: 'connect' | 'disconnect' | 'message'): Promise<unknown[]> {
   return new Promise(resolve => client.once(event, (...args: unknown[]) => resolve(args)))
 }
 
-/** Three nodes with real etcd, libp2p over TCP, level on disk and MQTT.js clients. */
+/** Uses real etcd, libp2p over TCP, LevelDB on disk and MQTT.js clients. */
 describe('a mesh of three nodes on etcd', () => {
   let mesh: RealMesh
 
@@ -91,7 +91,7 @@ describe('a mesh of three nodes on etcd', () => {
     assert.equal(mesh.node(1).clusterStatus().local.sessions, 1)
   })
 
-  it('replicates a retained message and its deletion to every node', async () => {
+  it('delivers a retained message on another node, and stops delivering it once it is deleted', async () => {
     const publisher = await mesh.connect(0, 'retainer')
     await publisher.publishAsync('retained/a', 'kept', { qos: 1, retain: true })
     const late = await mesh.connect(2, 'late')
@@ -109,7 +109,7 @@ describe('a mesh of three nodes on etcd', () => {
     assert.equal(((await first) as [string])[0], 'retained/b')
   })
 
-  it('with the barrier `all`, delivers a message published on any node right after SUBACK', async () => {
+  it('delivers a message published on another node right after SUBACK, if SUBSCRIBE has `suback-barrier: all`', async () => {
     const publishers = [await mesh.connect(1, 'right-after-1'), await mesh.connect(2, 'right-after-2')]
     const subscriber = await mesh.connect(0, 'behind-barrier')
     const received: string[] = []

@@ -6,7 +6,7 @@ import { LoadPublisher } from '../durability/load-publisher.ts'
 import { LoadSubscriber } from '../durability/load-subscriber.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
-/** The load continues until it has exceeded these, however slow the machine is. */
+/** The load continues until these message and round counts are exceeded, however slow the machine is. */
 const MESSAGES_MIN = 1000
 const ROUNDS_MIN = 20
 
@@ -99,7 +99,7 @@ describe('grapevine mode on a live cluster', () => {
     }
   }).timeout(120_000)
 
-  it('a restarted node adopts the mode of the cluster, regardless of its configuration', async () => {
+  it("makes a restarted node adopt the cluster's routing mode, regardless of its own configuration", async () => {
     await mesh.node(1).stop()
     const { code, stdout } = await runCli(['mode', 'set', 'gossip', '--admin', adminUrl(0)])
     assert.equal(code, 0, stdout)

@@ -68,7 +68,7 @@ const topics = [
   ),
 ]
 
-/** Connects as that client. All users have the same password. */
+/** Connects with the given client id and user name. All users have the same password. */
 async function open(port: number, { clientId, username }: Client): Promise<RawClient> {
   const client = await RawClient.open(port, 5)
   const credentials = username === undefined ? {} : { username, password: Buffer.from('secret') }

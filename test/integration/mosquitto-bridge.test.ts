@@ -56,7 +56,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
       return received
     }
 
-    /** Resolves when the other node sees the bridge in that state. */
+    /** Resolves when the bridge's retained state message on node-1 is `state` ('1' means connected). */
     async function bridgeIs(state: '0' | '1'): Promise<void> {
       const client = await mesh.connect(1, `watcher-of-${state}`)
       const received = new Received(client, STATE)
@@ -65,7 +65,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
       await client.endAsync()
     }
 
-    /** Resolves when the other node knows that the bridge has subscribed. */
+    /** Resolves when node-1 has learned of the bridge's subscription on node-0. */
     async function bridgeListens(): Promise<void> {
       const isKnown = (): boolean =>
         mesh

@@ -6,7 +6,7 @@ interface Listing {
   readonly next: string | null
 }
 
-describe('messages that an operator publishes and looks up', function () {
+describe('messages published through the admin API of a two-node cluster', function () {
   this.timeout(30_000)
   let mesh: RealMesh
 
@@ -45,7 +45,7 @@ describe('messages that an operator publishes and looks up', function () {
     assert.deepEqual(await got, ['site/lamp', 'on'])
   })
 
-  it('are retained on all nodes, listed in pages, and deleted everywhere', async () => {
+  it('can be retained, and then listed in pages, searched, read and deleted through the other node', async () => {
     for (let i = 0; i < 7; i++)
       await ask(0, 'POST', 'publish', { topic: `rooms/${i}/Lamp`, payload: `${i}`, qos: 1, retain: true })
     await ask(0, 'POST', 'publish', { topic: 'rooms/1/door', payload: 'x', qos: 1, retain: true })
@@ -63,7 +63,7 @@ describe('messages that an operator publishes and looks up', function () {
     )
   })
 
-  it('are returned with their payload even if another node holds it', async () => {
+  it('can be retained with a 50 KB payload, which both nodes return', async () => {
     const payload = 'x'.repeat(50_000)
     await ask(0, 'POST', 'publish', { topic: 'large', payload, qos: 1, retain: true })
     for (const index of [0, 1]) {

@@ -14,7 +14,7 @@ const acl = [
   'topic #',
 ]
 
-describe('reload', () => {
+describe('a reload of the password and ACL files', () => {
   let broker: TestBroker
   let passwords: readonly string[]
 
@@ -54,7 +54,7 @@ describe('reload', () => {
     await staying.disconnect()
   })
 
-  it('applies a stricter ACL to connected clients, including their queued messages', async () => {
+  it('applies a stricter ACL to an existing session, including its queued messages', async () => {
     const [staying, limited] = [await open('staying'), await open('limited')]
     await limited.subscribe('#', { qos: 1 })
     await staying.publishThrough('a', 'before', { qos: 1 })

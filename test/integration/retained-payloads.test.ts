@@ -5,7 +5,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 const CLUSTER = 'payloads'
 const PAYLOAD = 'firmware plan '.repeat(1000)
 
-/** Uses real etcd, libp2p over TCP, level on disk and MQTT.js clients. */
+/** Uses real etcd, libp2p over TCP, LevelDB on disk and MQTT.js clients. */
 describe('large retained messages in a mesh of three nodes', function () {
   this.timeout(60_000)
   let mesh: RealMesh
@@ -32,7 +32,7 @@ describe('large retained messages in a mesh of three nodes', function () {
 
   after(() => mesh.close())
 
-  it('are stored on two nodes and reach subscribers of the third, even when a holder is down', async () => {
+  it('are stored on two nodes and reach subscribers of the third, even when one of the two is down', async () => {
     const holders = new RetainedHolders('', CLUSTER)
     holders.setNodes([{ nodeId: 'node-0' }, { nodeId: 'node-1' }, { nodeId: 'node-2' }])
     // Pick a topic that the third node does not hold, and publish it there.

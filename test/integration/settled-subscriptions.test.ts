@@ -5,7 +5,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 const SUBSCRIBERS = 8
 const COUNT = 25
 
-/** Uses real libp2p over TCP, level on disk and MQTT.js clients. */
+/** Uses real libp2p over TCP, LevelDB on disk and MQTT.js clients. */
 describe('a subscription in a mesh of three nodes, with default settings', () => {
   let mesh: RealMesh
 
@@ -15,7 +15,7 @@ describe('a subscription in a mesh of three nodes, with default settings', () =>
 
   after(() => mesh.close())
 
-  it('receives every message published on another node right after its SUBACK', async () => {
+  it('receives every message published on another node right after its SUBACK, unless the SUBACK barrier timed out', async () => {
     const publishers = [await mesh.connect(1, 'publisher-1'), await mesh.connect(2, 'publisher-2')]
     const missed = await Promise.all(
       Array.from({ length: SUBSCRIBERS }, async (_, number) => {
@@ -33,7 +33,7 @@ describe('a subscription in a mesh of three nodes, with default settings', () =>
         for (const [i, topic] of topics.entries()) {
           const startedMs = performance.now()
           await subscriber.subscribeAsync(topic, { qos: 1 })
-          // On a stalled machine the barrier gives up, and then guarantees nothing. Timers can fire a little early.
+          // On a stalled machine the barrier times out and guarantees nothing. The 10 ms allow for early timers.
           if (performance.now() - startedMs > limits.settledMs - 10) timedOut.add(topic)
           await publishers[i % 2]?.publishAsync(topic, '', { qos: 1 })
         }

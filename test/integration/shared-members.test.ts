@@ -6,7 +6,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 const GROUP = '$share/workers/work'
 const COUNT = 60
 
-/** Real nodes, streams and disks, MQTT.js as the client. */
+/** Uses real nodes with TCP links and on-disk stores, and MQTT.js clients. */
 describe('a shared subscription with offline members in a two-node cluster', () => {
   let mesh: RealMesh
 
@@ -46,7 +46,7 @@ describe('a shared subscription with offline members in a two-node cluster', () 
     }
   }
 
-  it('delivers to connected members at every QoS, and to offline ones once none is connected', async () => {
+  it('delivers to connected members at every QoS, and queues for offline members only when none is connected', async () => {
     const away = await member(0, 'away')
     const there = await member(1, 'there')
     await away.client.endAsync()

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Store, type IConnackPacket, type IPublishPacket, type MqttClient } from 'mqtt'
 import { RealMesh } from '../support/real-mesh.ts'
 
-/** Two nodes over real libp2p and disks, one embedded coordination store for both, MQTT.js as the clients. */
+/** Uses real libp2p links, on-disk stores, one shared embedded coordination store and MQTT.js clients. */
 describe('takeover between two nodes', function () {
   this.timeout(30_000)
   let mesh: RealMesh
@@ -97,7 +97,7 @@ describe('takeover between two nodes', function () {
     )
   })
 
-  it('disconnects the old connection with 0x8E and keeps its subscriptions', async () => {
+  it("disconnects the old connection with 0x8E Session taken over and keeps the session's subscriptions", async () => {
     const first = await connect(0, 'mover', false)
     await first.client.subscribeAsync('mover', { qos: 1 })
     const said = new Promise<number | undefined>(resolve =>

@@ -122,7 +122,7 @@ describe('clients authenticated by token, certificate or external service', () =
     assert.equal(await mosquittoPub(...shown, '-t', 'lamps/1'), '')
   })
 
-  it('are refused with an invalid certificate, but may connect without one', async () => {
+  it('are refused with an expired certificate, but may use a password if they present no certificate', async () => {
     const old = authority.issue('/CN=lamp', { hasExpired: true })
     const alice = { username: 'alice', password: 'secret' }
     await assert.rejects(open('mqtts', { ...alice, cert: old.cert, key: old.key }), /Not authorized/)
@@ -146,7 +146,7 @@ describe('clients authenticated by token, certificate or external service', () =
     await Promise.all([owner, other, thief].map(client => client.endAsync()))
   })
 
-  it('are authenticated by the service when no other method knows them', async () => {
+  it('are checked by the HTTP service only when no other authentication method recognizes them', async () => {
     const client = await open('mqtt', { username: 'guest', password: 'x' })
     assert.equal(await mayPublish(client, 'guests'), true)
     assert.equal(await mayPublish(client, 'lamps/1'), false)

@@ -28,7 +28,7 @@ describe('Listener streams', () => {
 
   for (const protocol of ['mqtt', 'mqtts', 'ws', 'wss'] as const) {
     for (const failing of ['read', 'write'] as const) {
-      it(`deliver all input received on ${protocol} before a reset that fails a ${failing}`, async () => {
+      it(`deliver all input received on ${protocol} before a connection reset that a ${failing} detects`, async () => {
         const pair = await connect({ ...WEB_SOCKET, protocol, tls })
         const { stream, peer } = pair
         const closed = Promise.withResolvers<string | undefined>()

@@ -118,7 +118,7 @@ describe('Client certificates', () => {
     )
   })
 
-  it('require a valid CA file and CRL file', async () => {
+  it('cannot be configured with an invalid CA file or CRL file', async () => {
     listener = { close: () => Promise.resolve() } as Listener
     await assert.rejects(
       start({ clientCaFile: tls.keyFile }),

@@ -28,7 +28,7 @@ describe('X-Forwarded-For', () => {
     it(title, () => assert.equal(proxies.forwardedClient(peer, header), client))
   }
 
-  it('sets the address that authentication sees, on listeners that trust the peer only', async () => {
+  it('sets the client address that authentication sees only on listeners that trust the proxy', async () => {
     const remotes: string[] = []
     const listener = { host: '127.0.0.1', port: 0, ws: {} }
     const broker = await startBroker({

@@ -109,7 +109,7 @@ describe('listen', () => {
     client.destroy()
   })
 
-  it('survives connections that it closes immediately and the client resets', async () => {
+  it('keeps accepting after clients reset connections that the server is closing', async () => {
     const listener = await listenTcp(0, stream => {
       stream.write(Buffer.from('x'))
       stream.end()
@@ -138,7 +138,7 @@ describe('listen', () => {
         .on('error', () => {})
         .resume(),
     )
-    await Promise.race(clients.map(closed)) // one was closed for lack of descriptors
+    await Promise.race(clients.map(closed)) // the listener closed a connection for lack of file descriptors
     for (const client of clients) if (!client.closed) await closed(client.destroy())
     let answer = ''
     while (answer !== 'hello') answer = await echo(port)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { Worker } from 'node:worker_threads'
 
-/** Worker thread script: grows its heap through one major collection and posts each change of `isHeapMarked`. */
+/** Worker script: grows its heap through one major collection, then posts the successive `isHeapMarked` values. */
 const growing = `
   import { nursery } from ${JSON.stringify(new URL('../../src/listeners/nursery.ts', import.meta.url).href)}
   import { parentPort } from 'node:worker_threads'
@@ -16,8 +16,8 @@ const growing = `
   parentPort.postMessage(said)
 `
 
-describe('The young generation monitor', () => {
-  it('reports when V8 starts and finishes incremental marking', async () => {
+describe('nursery()', () => {
+  it('sets isHeapMarked while V8 is marking incrementally, and clears it afterwards', async () => {
     const thread = new Worker(new URL(`data:text/javascript,${encodeURIComponent(growing)}`))
     const said = await new Promise((resolve, reject) => thread.on('message', resolve).on('error', reject))
     assert.deepEqual(said, [false, true, false])

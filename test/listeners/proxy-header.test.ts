@@ -40,7 +40,7 @@ const anyInput = fc.oneof(
 )
 
 describe('parseProxyHeader', () => {
-  it('returns a header with a valid address and port, an error, or a request for a bounded number of bytes', () => {
+  it('returns a valid header or an error message for any input, after at most 65,551 more bytes', () => {
     const property = fc.property(anyInput, input => {
       let found = parseProxyHeader(input)
       if (found === undefined)
@@ -65,7 +65,7 @@ describe('parseProxyHeader', () => {
     fc.assert(property, RUNS)
   })
 
-  it('reports the same client for both protocol versions', () => {
+  it('reports the same IPv6 client address for version 1 and version 2 headers', () => {
     const property = fc.property(bytes(16), port, (address, from) => {
       const text = address.toString('hex').toUpperCase().match(/.{4}/g)?.join(':')
       const body = Buffer.concat([address, Buffer.alloc(20)])

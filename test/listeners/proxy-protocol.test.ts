@@ -169,7 +169,7 @@ describe('PROXY protocol', () => {
     try {
       const socket = await open()
       socket.write(V1.subarray(0, 20))
-      // Once a later connection is served, the broker has accepted the first.
+      // Once a later connection is served, the broker has also accepted `socket`.
       assert.equal(await send(await open(), V1, CONNECT), 'answered')
       mock.timers.tick(limits.connectTimeoutMs)
       await once(socket.resume(), 'close')

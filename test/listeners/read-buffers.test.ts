@@ -10,7 +10,7 @@ describe('ReadBuffers', () => {
     for (let i = 0; i < count * 16; i++) buffers.read(chunk, false)
   }
 
-  it('triggers a minor collection after every 24 MiB read', () => {
+  it('triggers a minor garbage collection after every 24 MiB read', () => {
     let emptied = 0
     const buffers = new ReadBuffers({ isHeapMarked: false, empty: () => emptied++ })
     readMib(buffers, 23)
@@ -21,7 +21,7 @@ describe('ReadBuffers', () => {
     assert.equal(emptied, 2)
   })
 
-  it('postpones the minor collection during incremental marking, up to 240 MiB', () => {
+  it('postpones the minor garbage collection during incremental marking, until 240 MiB have been read', () => {
     let emptied = 0
     const process = { isHeapMarked: true, empty: () => emptied++ }
     const buffers = new ReadBuffers(process)

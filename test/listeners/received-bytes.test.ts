@@ -1,4 +1,4 @@
-/** The contract that no received byte is dropped, checked on every listener type, with and without workers, PROXY and rate limits. */
+/** Checks that no received byte is dropped, on every listener type, with and without workers, PROXY and rate limits. */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -32,7 +32,7 @@ interface Endpoint {
 }
 
 for (const { title, workers, isLimited, isMac } of setups) {
-  describe(`Received bytes on TCP, TLS, WebSocket and secure WebSocket, with and without PROXY: ${title}`, function () {
+  describe(`A node (${title}) on TCP, TLS, WebSocket and secure WebSocket listeners, with and without PROXY`, function () {
     this.timeout(60_000)
     let certificates: Certificates
     let dataDir: string
@@ -210,7 +210,7 @@ class Client {
       assert.equal(String((await this.#subscriber.take('publish')).payload), payload)
   }
 
-  /** Reconnects, which ends the previous connection, and checks that a marker is the next message. */
+  /** Asserts that no will was published: reconnects, publishes a marker and expects it as the next message. */
   async expectNoWill(): Promise<void> {
     const next = await RawClient.open(this.#plainPort, 4)
     await next.connect({ clientId: this.#id })

@@ -10,7 +10,7 @@ import { testComponents } from './support/components.ts'
 const PARTIAL_HELLO = Buffer.from('1603010200010001fc', 'hex')
 
 describe('A connection that stalls before MQTT starts', () => {
-  it('is closed and logged once, whether it is silent or trickles', async function () {
+  it('is closed with one recorded cause, whether it sends nothing or one byte per second', async function () {
     this.timeout(6 * limits.connectTimeoutMs)
     const certificates = new Certificates()
     const tls = certificates.make('server')
@@ -30,7 +30,7 @@ describe('A connection that stalls before MQTT starts', () => {
   })
 })
 
-/** Connects, sends `start` and then a byte per second, or nothing, and waits for the listener to close the connection. */
+/** Connects and asserts that the listener closes with `cause`. With `start`, sends it and then a byte per second. */
 async function stall(options: ListenerOptions, cause: string, start?: Buffer): Promise<void> {
   const causes: string[] = []
   const ended = { note: (noted: string) => void causes.push(noted) }

@@ -97,7 +97,7 @@ describe('TLS listener', () => {
     }
   })
 
-  it('reads files that Windows saved as UTF-16', async () => {
+  it('reads certificate and key files encoded as UTF-16 with a byte order mark', async () => {
     const asUtf16 = (path: string): string => {
       writeFileSync(`${path}.utf16`, Buffer.from(`\ufeff${readFileSync(path, 'utf8')}`, 'utf16le'))
       return `${path}.utf16`
@@ -108,7 +108,7 @@ describe('TLS listener', () => {
     socket.destroy()
   })
 
-  it('names a key file that cannot be read', async () => {
+  it('names mqtt.tls.keyFile in the error when the key file cannot be read', async () => {
     await assert.rejects(
       start({ ...tls, keyFile: certificates.dir }),
       /mqtt\.tls\.keyFile: .* cannot be read \(EISDIR\)/,
@@ -209,7 +209,7 @@ describe('TLS listener', () => {
     const listener = await start(tls)
     const raw = connectTcp(Number(new URL(listener.url).port), '127.0.0.1')
     await once(raw, 'connect')
-    await assertEchoes(await connectTo(listener)) // the first has been accepted by now
+    await assertEchoes(await connectTo(listener)) // ensures that the listener has accepted `raw`
     await listener.close()
     const socket = connect({ socket: raw, rejectUnauthorized: false }).on('error', () => {})
     await once(socket, 'close')

@@ -147,7 +147,7 @@ describe('WebSocket listener', () => {
     assert.equal(received, 'early?')
   })
 
-  it('[MQTT-6.0.0-1] closes the connection on a text message with 1003', async () => {
+  it('[MQTT-6.0.0-1] closes the connection with status 1003 on a text message', async () => {
     const client = open()
     await once(client, 'open')
     client.send(Buffer.from('binary '))
@@ -179,7 +179,7 @@ describe('WebSocket listener', () => {
     assert.equal(received, '')
   })
 
-  it('closes on frames that break the protocol', async () => {
+  it('closes the connection on an unmasked client frame', async () => {
     const socket = connect(port, '127.0.0.1')
     clients.push(socket)
     socket.write(upgradeRequest('/mqtt'))
@@ -197,7 +197,7 @@ describe('WebSocket listener', () => {
     assert.equal(String((await once(client, 'pong'))[0]), 'hello')
   })
 
-  it('does not pile up pongs for a client that pings and never reads', async function () {
+  it('closes the connection of a client that pings and never reads, before 1 MiB of pongs is buffered', async function () {
     this.timeout(20_000)
     const socket = connect(port, '127.0.0.1')
     clients.push(socket)
@@ -221,7 +221,7 @@ describe('WebSocket listener', () => {
     await once(idle, 'connect')
     idle.write('GET /mqtt HTTP/1.1\r\n')
     client.send(Buffer.from('?'))
-    await once(client, 'message') // the other has been accepted by now
+    await once(client, 'message') // ensures that the listener has accepted `idle`
     await listener.close()
     await once(
       idle.resume().on('error', () => {}),

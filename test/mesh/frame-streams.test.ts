@@ -88,7 +88,7 @@ describe('FrameWriter', () => {
     assert.ok(sizes.filter(size => size > 60_000).length >= 38, sizes.join())
   })
 
-  it('preserves the bytes and order of pieces and whole frames, however they are interleaved', () => {
+  it('preserves the bytes and order of any mix of push() and pushPiece() calls', () => {
     const source = Uint8Array.from({ length: 100_000 }, (_, i) => i * 7)
     const heads = [Uint8Array.of(1), Uint8Array.of(2, 2)] as const
     const step = fc.oneof(
@@ -128,7 +128,7 @@ describe('FrameWriter', () => {
         const frames: Uint8Array[] = []
         const reader = new FrameReader(frame => frames.push(frame))
         for (const chunk of chunks) assert.equal(reader.read(chunk), undefined)
-        // Each frame must be a head followed by the bytes of the next pieces.
+        // A frame from pushPiece() must be one head followed by the bytes of one or more consecutive pieces.
         let next = 0
         for (const frame of frames) {
           const first = expected[next]
@@ -160,7 +160,7 @@ describe('FrameWriter', () => {
     )
   })
 
-  it('puts consecutive pieces in one frame only if they share the same head object', () => {
+  it('joins consecutive pushPiece() calls into one frame only if they pass the same head object', () => {
     const written: Uint8Array[] = []
     const writer = new FrameWriter(
       bytes => written.push(bytes) > 0,
@@ -212,7 +212,7 @@ describe('FrameWriter', () => {
     for (const [bytes, copy] of kept) assert.ok(Buffer.from(bytes).equals(copy))
   })
 
-  it('signals drain once, after a refused frame and only when the queue has space', () => {
+  it('signals drain once after refusing a frame, when the sink has accepted the queued bytes', () => {
     let drains = 0
     let answer = false
     const writer = new FrameWriter(

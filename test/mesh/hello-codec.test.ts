@@ -19,7 +19,7 @@ describe('hello codec', () => {
     fc.assert(fc.property(hello, hello => assert.deepEqual(decodeHello(encodeHello(hello)), hello)))
   })
 
-  it('rejects a truncated hello and never throws', () => {
+  it('rejects a hello that is truncated before its features, and does not throw on random bytes', () => {
     fc.assert(
       fc.property(hello, fc.nat(), (hello, at) => {
         const frame = encodeHello(hello)

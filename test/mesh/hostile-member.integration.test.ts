@@ -154,7 +154,7 @@ describe('a misbehaving member of a real mesh', () => {
     await isUndisturbed()
   })
 
-  it('is temporarily ignored after sending unsigned gossip', async () => {
+  it('has its signed gossip ignored too after it repeatedly sends unsigned gossip', async () => {
     let heard = 0
     nodes[0]?.gossip.onMessage(() => heard++)
     const stream = await open('/meshsub/1.2.0')
@@ -180,7 +180,7 @@ describe('a misbehaving member of a real mesh', () => {
     }
   }
 
-  /** Builds a message for gossipsub's StrictSign policy, signed with the rogue's key. */
+  /** Builds a message for gossipsub's StrictSign policy, signed with the misbehaving member's key. */
   async function signed(from: string, sequence: bigint, text: string): Promise<RPC.Message> {
     const message = said(from, sequence, text)
     const signature = await rogueKey.sign(
@@ -217,7 +217,7 @@ function framed(payload: Uint8Array): Uint8Array {
   return frame
 }
 
-/** A length-prefixed gossipsub RPC: field 1 (subscriptions), each with field 1 (true) and field 2 (a topic). */
+/** Returns a length-prefixed gossipsub RPC that subscribes to 200,000 topics, encoded as protobuf by hand. */
 function subscriptions(round: number): Uint8Array {
   const parts: Buffer[] = []
   for (let i = 0; i < 200_000; i++) {

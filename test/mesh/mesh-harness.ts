@@ -52,7 +52,7 @@ export interface MeshNode {
   close(): Promise<void>
 }
 
-/** Real hosts in this process, closed together. */
+/** Creates real libp2p nodes in this process, and closes them all in `close`. */
 export class MeshHarness implements Harness<MeshHarness> {
   readonly subject = this
   readonly #closers: (() => Promise<void>)[] = []

@@ -106,7 +106,7 @@ describe('MeshHost', () => {
     )
   })
 
-  it('survives sockets that send garbage, or are reset at any moment of the handshake', async () => {
+  it('still accepts a member after other sockets sent garbage or were reset during the handshake', async () => {
     const target = await host({})
     const port = Number(/tcp\/(\d+)/.exec(target.addresses[0] ?? '')?.[1])
     const opening = Buffer.from('\x13/multistream/1.0.0\n\x07/noise\n')

@@ -15,7 +15,7 @@ describe('a mesh of real libp2p hosts', () => {
     await harness.close()
   })
 
-  it('carries large frames and many small ones in order, in both directions at once', async () => {
+  it('carries 1 MiB frames intact and small frames in order, in both directions at once', async () => {
     const nodes = [await harness.node(), await harness.node(), await harness.node()]
     await linkAll(harness, nodes)
     const [a, b] = [nodes[0]?.transport, nodes[1]?.transport]

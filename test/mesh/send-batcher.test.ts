@@ -47,7 +47,7 @@ function batched(hold: (message: Uint8Array) => boolean = () => false): {
 const endOfTurn = (): Promise<void> => new Promise(resolve => queueMicrotask(resolve))
 
 describe('batchSends', () => {
-  it('coalesces the messages of one turn, in order', async () => {
+  it('coalesces the messages sent before the next microtask into one, in order', async () => {
     const { fake, stream } = batched()
     for (const text of ['one ', 'two ', 'three']) assert.equal(stream.send(Buffer.from(text)), true)
     assert.deepEqual(fake.sent, [])

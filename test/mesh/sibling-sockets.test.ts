@@ -43,7 +43,7 @@ describe('Libp2pPeerTransport between nodes on one machine', () => {
   // No `copies` channel: a replica is never on the same machine as its owner.
   peerTransportContract(siblingHarness, ['forward', 'interest', 'session', 'retained'])
 
-  describe('sibling sockets', () => {
+  describe('Unix sockets between sibling nodes', () => {
     let harness: SiblingHarness
 
     beforeEach(async () => {
@@ -54,7 +54,7 @@ describe('Libp2pPeerTransport between nodes on one machine', () => {
       await harness.close()
     })
 
-    /** Registers the nodes as node-0, node-1 … with each other. */
+    /** Starts the nodes as node-0, node-1 and so on, and gives each one the others as members. */
     function introduce(...nodes: readonly MeshNode[]): void {
       const addresses = nodes.map(({ transport }, i) => ({
         nodeId: `node-${i}`,
@@ -75,7 +75,7 @@ describe('Libp2pPeerTransport between nodes on one machine', () => {
       assert.equal(a.host.isConnected(elsewhere.host.peerId), true)
     })
 
-    it('leave admin requests between siblings to libp2p', async () => {
+    it('are not required for admin requests between siblings, which use libp2p', async () => {
       const [a, b] = [await harness.sibling('node-0'), await harness.sibling('node-1')]
       const [asking, answering] = await Promise.all(
         [a, b].map(({ host, transport }) => MeshRequests.create(host, transport)),

@@ -40,7 +40,7 @@ describe('a connection between hosts', () => {
     assert.equal((await a.connect(to, signal)).encryption, '/grapevine/tls/1')
   })
 
-  it('opens at neither end if the callee has not admitted the caller', async () => {
+  it('opens at neither end if the listening host has not admitted the dialling host', async () => {
     const [{ host: a }, { host: b }] = [await harness.node(), await harness.node()]
     const opened: string[] = []
     for (const host of [a, b]) host.onConnection(peerId => opened.push(peerId))

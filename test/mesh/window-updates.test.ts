@@ -22,7 +22,7 @@ function grantOf(sent: Uint8Array): number {
   return new DataView(sent.buffer).getUint32(8)
 }
 
-describe('WindowUpdates', () => {
+describe('WindowUpdates (batching of yamux window updates)', () => {
   it('withholds small updates and adds them to the one that reaches the threshold', () => {
     const updates = new WindowUpdates()
     for (let i = 0; i < 3; i++) assert.equal(updates.hold(update(1, 20_000)), true)
@@ -32,7 +32,7 @@ describe('WindowUpdates', () => {
     assert.equal(updates.hold(update(1, 20_000)), true, 'and begins anew')
   })
 
-  it('always withholds less than a quarter of the smallest window', () => {
+  it("always withholds less than 64 KiB of a stream's window", () => {
     const updates = new WindowUpdates()
     let granted = 0
     let consumed = 0
@@ -68,7 +68,7 @@ describe('WindowUpdates', () => {
     assert.equal(updates.hold(new Uint8Array(13).fill(1)), false, 'no header alone')
   })
 
-  it('tracks a bounded number of streams', () => {
+  it('withholds updates for at most 64 streams', () => {
     const updates = new WindowUpdates()
     for (let streamId = 1; streamId <= 64; streamId++) assert.equal(updates.hold(update(streamId, 1)), true)
     assert.equal(updates.hold(update(65, 1)), false)

@@ -16,7 +16,7 @@ const publish = (
   messageId,
 })
 
-describe('PUBACK', () => {
+describe('the acknowledgement of a PUBLISH', () => {
   it('waits for every node with a matching subscriber', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['a'])
@@ -49,7 +49,7 @@ describe('PUBACK', () => {
     )
   })
 
-  it('is withheld and no state changes while the node is suspended, but QoS 0 is still delivered', async () => {
+  it('is withheld, and the QoS 1 message is not routed, while the node is suspended; QoS 0 is still delivered', async () => {
     const harness = new MqttHarness()
     const subscriber = await harness.connect('s')
     await harness.subscribe(subscriber, 'a', 1)
@@ -73,7 +73,7 @@ describe('PUBACK', () => {
     assert.equal(client.of('puback')[0]?.messageId, 1)
   })
 
-  it('is delayed, not lost, if it was ready when the lease expired', async () => {
+  it('is delayed, not lost, if the node is suspended just before sending it', async () => {
     const harness = new MqttHarness()
     const client = await harness.connect('c')
     client.send(publish(1)) // routed; its PUBACK is sent at the end of the tick
@@ -98,7 +98,7 @@ describe('PUBACK', () => {
     assert.ok(!idle.isClosed)
   })
 
-  it('[MQTT-3.3.4-9] outstanding for more than Receive Maximum publishes disconnects a v5 client with 0x93', async () => {
+  it('[MQTT-3.3.4-9] may be pending for Receive Maximum publishes; one more disconnects a v5 client with 0x93', async () => {
     const harness = new MqttHarness({ receiveMax: 2 })
     harness.remote.node('node-1') // matches every topic and never accepts
     const client = await harness.connect('c')
@@ -107,7 +107,7 @@ describe('PUBACK', () => {
     assert.equal(client.of('disconnect')[0]?.reasonCode, 0x93)
   })
 
-  it('must be sent before a 3.1.1 client with Receive Maximum unacknowledged publishes is read again', async () => {
+  it('if pending for Receive Maximum publishes of a 3.1.1 client, pauses reading from that client', async () => {
     const harness = new MqttHarness({ receiveMax: 4 })
     wantRemotely(harness.remote, 'node-1', ['a'])
     const client = await harness.connect('c', {}, 4)
@@ -135,7 +135,7 @@ describe('PUBACK', () => {
     )
   })
 
-  it('is delayed by a full forward queue only for the publishers that use that queue', async () => {
+  it('is delayed by a full forward queue only for QoS 1 publishers that use that queue', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['a'])
     wantRemotely(harness.remote, 'node-2', ['b'])
@@ -152,7 +152,7 @@ describe('PUBACK', () => {
     assert.deepEqual([affected.isPaused, other.isPaused], [true, false])
     const topics = (): string[] => harness.forwarder.forwarded.map(({ topic }) => topic)
     assert.deepEqual(topics(), ['a', 'b', 'b', 'a']) // QoS 0 is not paused
-    harness.broker.wake() // another queue has space
+    harness.broker.wake() // a wake-up while the queue for node-1 is still full
     await harness.settle()
     assert.ok(affected.isPaused)
     harness.forwarder.full.clear()
@@ -164,7 +164,7 @@ describe('PUBACK', () => {
 })
 
 describe('a slow consumer', () => {
-  it('is the only one to lose QoS 0 messages beyond its limit, and they are counted', async () => {
+  it('loses QoS 0 messages once its output buffer is full, without affecting other subscribers, and the drops are counted', async () => {
     const harness = new MqttHarness()
     const slow = await harness.connect('slow')
     const quick = await harness.connect('quick')
@@ -196,7 +196,7 @@ describe('a slow consumer', () => {
     assert.equal(slow.of('publish').length, 4)
   })
 
-  it('[MQTT-3.1.2-24] is not sent more than its Maximum Packet Size', async () => {
+  it('[MQTT-3.1.2-24] is not sent a packet larger than its Maximum Packet Size', async () => {
     const harness = new MqttHarness()
     const small = await harness.connect('small', { properties: { maximumPacketSize: 50 } })
     await harness.subscribe(small, 'a', 1)
@@ -226,7 +226,7 @@ describe('a will', () => {
     assert.equal(String(witnessed.of('publish')[0]?.payload), 'bye')
   })
 
-  it('[MQTT-3.14.4-3] is not published after DISCONNECT', async () => {
+  it('[MQTT-3.14.4-3] is not published after a normal DISCONNECT', async () => {
     const harness = new MqttHarness()
     const witnessed = await witness(harness)
     ;(await harness.connect('c', { will })).send({ cmd: 'disconnect', reasonCode: 0 })

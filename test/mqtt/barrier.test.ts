@@ -22,7 +22,7 @@ describe('the SUBACK barrier', () => {
   const isSubscribed = (clientId: string, filter: string): boolean =>
     harness.local.match(filter).some(({ subscriber }) => subscriber.clientId === clientId)
 
-  it('at `settled` delays SUBACK by at most 200 ms and never fails', async () => {
+  it('at level `settled` has a 200 ms timeout, after which the subscription is still granted', async () => {
     const client = await harness.connect('c')
     client.send(subscribe('a', 'settled'))
     await harness.settle()
@@ -38,7 +38,7 @@ describe('the SUBACK barrier', () => {
     assert.equal(harness.broker.stats.subacksUnsettled, 1)
   })
 
-  it('at `local` does not wait for other nodes', async () => {
+  it('at level `local` does not wait for other nodes', async () => {
     const client = await harness.connect('c')
     client.send(subscribe('a', undefined))
     await harness.settle()
@@ -47,7 +47,7 @@ describe('the SUBACK barrier', () => {
   })
 
   for (const level of ['quorum', 'all']) {
-    it(`at ${level} delays SUBACK until it is reached, while the subscription already works locally`, async () => {
+    it(`at level ${level} delays SUBACK until it is reached, while the subscription already works locally`, async () => {
       const client = await harness.connect('c')
       client.send(subscribe('a', level))
       await harness.settle()
@@ -60,7 +60,7 @@ describe('the SUBACK barrier', () => {
     })
   }
 
-  it('answers 0x80 and removes the subscription on timeout', async () => {
+  it('at level `all` returns 0x80 Unspecified error and removes the subscription on timeout', async () => {
     const client = await harness.connect('c')
     client.send(subscribe('a', 'all'))
     await harness.settle()
@@ -71,7 +71,7 @@ describe('the SUBACK barrier', () => {
     assert.equal(harness.broker.stats.barriersMissed, 1)
   })
 
-  it('restores the replaced subscription on timeout', async () => {
+  it('at level `all` restores the subscription that the SUBSCRIBE replaced on timeout', async () => {
     const client = await harness.connect('c')
     client.send(subscribe('a', undefined, 0))
     await harness.settle()
@@ -110,7 +110,7 @@ describe('the SUBACK barrier', () => {
     assert(!isSubscribed('c', 'a'))
   })
 
-  it('defaults to the configured level, also for 3.1.1 clients', async () => {
+  it('uses the configured default level for a 3.1.1 client', async () => {
     harness = new MqttHarness({ subackBarrier: 'quorum' })
     harness.barrier.isHeld = true
     const client = await harness.connect('c', {}, 4)

@@ -21,7 +21,7 @@ describe('a client that sets the bridge bit in the CONNECT protocol level', () =
   })
 
   for (const version of [3, 4] as const) {
-    it(`gets RETAIN as published and none of its own messages, at any QoS, with level 0x8${version}`, async () => {
+    it(`gets RETAIN as published and none of its own messages, at any QoS, with protocol level 0x8${version}`, async () => {
       const bridge = await harness.connect('bridge', asBridge, version)
       assert.equal(bridge.of('connack')[0]?.returnCode, 0)
       const other = await harness.connect('other')
@@ -50,7 +50,7 @@ describe('a client that sets the bridge bit in the CONNECT protocol level', () =
     assert.deepEqual(payloads(bridge), ['own'])
   })
 
-  it('keeps its bridge options across a node restart, before it subscribes again', async () => {
+  it('keeps No Local and Retain As Published on its stored subscriptions across a node restart', async () => {
     const clock = new VirtualClock()
     const store = new MemoryStore({ clock })
     const lasting = { ...asBridge, clean: false }

@@ -79,7 +79,7 @@ describe('ClientDirectory', () => {
       assert.equal(last.properties?.serverReference, REFERENCE)
     })
 
-    it('sends a v5 client Server shutting down if there is no other server', async () => {
+    it('sends a v5 client 0x8B Server shutting down if no Server Reference is configured', async () => {
       const { broker, clients } = start()
       const client = await broker.connect('one')
       clients.dismiss(1)
@@ -89,7 +89,7 @@ describe('ClientDirectory', () => {
       assert.equal(last.reasonCode, 0x8b)
     })
 
-    it('just closes the connection of a v3.1.1 client', async () => {
+    it('closes the connection of a v3.1.1 client without sending a packet', async () => {
       const { broker, clients } = start(REFERENCE)
       const client = await broker.connect('one', {}, 4)
       clients.dismiss(1)

@@ -56,7 +56,7 @@ describe('client events', () => {
     )
   })
 
-  it('report that a client is too slow for QoS 0, and how many messages it missed', async () => {
+  it('report that QoS 0 messages to a slow client are being dropped, and their number when it disconnects', async () => {
     const harness = new MqttHarness()
     const slow = await harness.connect('slow')
     await harness.subscribe(slow, 'a', 0)

@@ -44,7 +44,7 @@ describe('a grant from authentication', () => {
     start()
   })
 
-  it('is awaited beyond the CONNECT timeout', async () => {
+  it('is still accepted if it arrives after the CONNECT timeout', async () => {
     let allow: (() => void) | undefined
     harness.broker.setAccess({
       credentials: {
@@ -59,7 +59,7 @@ describe('a grant from authentication', () => {
     assert.equal(client.of('connack')[0]?.reasonCode, 0)
   })
 
-  it('disconnects the client with 0xA0 on expiry, and publishes its will', async () => {
+  it("disconnects the client with 0xA0 Maximum connect time when it expires, and the client's will is published", async () => {
     grants['u'] = { expiresAtMs: harness.clock.wallNow() + 60_000 }
     const watcher = await harness.connect('watcher', { username: 'root' })
     grants['root'] = { rules: 'any' }
@@ -98,7 +98,7 @@ describe('a grant from authentication', () => {
     assert.deepEqual(topicsOf(root), ['secret/1'])
   })
 
-  it('applies on reconnect to messages queued after a restart, when the ACL of the client was unknown', async () => {
+  it('filters, on reconnect, the messages that were queued for the offline client after a broker restart', async () => {
     const clock = Object.assign(new VirtualClock(), { defer: queueMicrotask }) // writes complete at once
     const store = new MemoryStore({ clock })
     const kept = { username: 'u', clean: false, properties: { sessionExpiryInterval: 600 } }

@@ -99,7 +99,7 @@ describe('connection limits', () => {
     assert.equal(harness.broker.ended.count('quota'), 3)
   })
 
-  it('still count a connection after its takeover was refused', async () => {
+  it("keep counting a user's connection after an attempt to take it over was refused", async () => {
     limitTo({ userConnectionsMax: 1 })
     const first = await connect('a', 'ann')
     const refused = await harness.connect('a', { username: 'ann', properties: { maximumPacketSize: 2 } }, 5)

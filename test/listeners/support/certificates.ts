@@ -8,7 +8,7 @@ import type { TlsFiles } from '../../../src/listeners/tls-files.ts'
 export class Certificates {
   readonly dir = mkdtempSync(join(tmpdir(), 'grapevine-certificates-'))
 
-  /** A self-signed certificate for 127.0.0.1. */
+  /** Creates a self-signed certificate for 127.0.0.1 and returns the paths of its files. */
   make(name: string): TlsFiles {
     const files = { certFile: join(this.dir, `${name}.crt`), keyFile: join(this.dir, `${name}.key`) }
     openssl(

@@ -31,12 +31,12 @@ describe('an interest summary', () => {
     )
   })
 
-  it('collapses the largest branch beyond 1,000 entries and keeps the others exact', () => {
+  it('replaces its largest subtree with a # filter when it exceeds 1,000 entries, and keeps other filters exact', () => {
     const summary = summaryOf(['fleet/us/7/cmd', ...numbered(5000, i => `fleet/eu/${i}/cmd`)])
     assert.deepEqual(summary.filters().sort(), ['fleet/eu/#', 'fleet/us/7/cmd'])
   })
 
-  it('stays bounded and matches every added filter, whatever their shape', () => {
+  it('keeps at most 1,000 filters and still matches all 4,000 added topics, whether nested or flat', () => {
     for (const name of [(i: number) => `t${i % 70}/d${i % 900}/${i}`, (i: number) => `device-${i}`]) {
       const topics = numbered(4000, name)
       const summary = summaryOf(topics)
@@ -45,7 +45,7 @@ describe('an interest summary', () => {
     }
   })
 
-  it('cuts a long filter to a prefix', () => {
+  it('shortens a long filter to a prefix followed by #', () => {
     assert.deepEqual(summaryOf([`a/b/${'x'.repeat(500)}/c`]).filters(), ['a/b/#'])
     assert.deepEqual(summaryOf(['x'.repeat(500)]).filters(), ['#'])
   })

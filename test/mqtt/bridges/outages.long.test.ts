@@ -4,7 +4,7 @@ import { assertDeliveredInOrder, Regions, type Client } from './regions.ts'
 describe('three linked clusters with a round trip of 100 ms', function () {
   this.timeout(300_000)
 
-  it('lose nothing, loop nothing and converge across partitions, and send no unsubscribed topics', async () => {
+  it('lose no message, create no loop and converge their retained messages across partitions, and send no unsubscribed topics', async () => {
     const regions = new Regions()
     const [eu, us, asia] = [
       await regions.add('eu', 3, 2),
@@ -59,7 +59,7 @@ describe('three linked clusters with a round trip of 100 ms', function () {
   })
 })
 
-describe('under QoS 1 load, with the destination down for a minute and the owner permanently lost', function () {
+describe("under QoS 1 load, with the destination unreachable for a minute and the connector's node permanently lost", function () {
   this.timeout(300_000)
 
   for (const type of ['bridge', 'link'])

@@ -71,7 +71,7 @@ export class Regions {
     return region
   }
 
-  /** Links every cluster to every other, for `fleet/#`, and waits until the links have the remote interest. */
+  /** Links every cluster to every other for `fleet/#`, and waits for the links to connect and exchange interest. */
   async link(options: object = {}): Promise<void> {
     for (const region of this.all)
       for (const { name, urls } of this.all.filter(other => other !== region))
@@ -264,7 +264,7 @@ function textOf({ topic, payload }: Publication): string {
   return `${topic}=${Buffer.from(payload).toString()}`
 }
 
-/** Calls `pass` when the chunk has crossed the network. An empty chunk stands for the end of the connection. */
+/** Simulates one network direction: calls `pass` when the chunk arrives. An empty chunk marks the connection's end. */
 type Hop = (pass: () => void, chunk: Uint8Array) => void
 
 function streamTo(node: SimNode, up: Hop, down: Hop): ByteStream {

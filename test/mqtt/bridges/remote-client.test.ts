@@ -8,7 +8,7 @@ import { MemoryStream } from '../../../src/mqtt/in-process/memory-stream.ts'
 
 const V5 = { protocolVersion: 5 }
 
-/** A client whose broker is played by the test. */
+/** A `RemoteClient` on an in-memory stream, whose broker side the test controls. */
 class Script {
   readonly clock = new VirtualClock()
   readonly client: RemoteClient
@@ -67,7 +67,7 @@ class Script {
 }
 
 describe('the MQTT client of bridges and links', () => {
-  it('keeps within the Receive Maximum of CONNACK, in order', async () => {
+  it("keeps within the broker's Receive Maximum and sends queued messages in order", async () => {
     const script = await Script.connected({ receiveMaximum: 2 })
     await script.publish('1', '2', '3')
     assert.equal(script.published.length, 2)
@@ -105,7 +105,7 @@ describe('the MQTT client of bridges and links', () => {
     assert.match(script.lost?.message ?? '', /has not responded for 5000 ms/)
   })
 
-  it('does not take a socket write for an acknowledgement, or blame the message for a timeout', async () => {
+  it('fails an unacknowledged publish at the timeout, without marking the message as the cause', async () => {
     const script = await Script.connected()
     await script.publish('1')
     await script.clock.advance(4000)
@@ -135,7 +135,7 @@ describe('the MQTT client of bridges and links', () => {
     assert.equal(script.packets.at(-1)?.messageId, 7)
   })
 
-  it('names the reason of a refusal', async () => {
+  it('reports the reason code and Reason String of a refusing CONNACK', async () => {
     const script = new Script()
     const refused = assert.rejects(script.client.connected, /0x86 Bad user name or password \(who\?\)/)
     await script.reply({

@@ -39,7 +39,7 @@ describe('a bridge in a simulated cluster', () => {
     assert.deepEqual([here.received, there.received], [['fleet/a=1'], ['fleet/a=1']])
   })
 
-  it('echoes once, and only once, through a broker without No Local', async () => {
+  it('gets its own message back exactly once over MQTT 3.1.1, which lacks No Local', async () => {
     await start({ protocolVersion: '3.1.1' })
     const [here, there] = [await plant.client('fleet/#'), await cloud.client('fleet/#')]
     here.publish('fleet/a', 1)
@@ -73,7 +73,7 @@ describe('a bridge in a simulated cluster', () => {
       await regions.until(() => subscriber.received.includes('fleet/a=1'))
     })
 
-  it('drops an inbound message that is invalid here, and imports the next', async () => {
+  it('drops an inbound message whose topic is invalid locally, and imports the next', async () => {
     await start({ topics: [{ filter: 'fleet/#', direction: 'in', localPrefix: 'a/b/' }] })
     const [here, there] = [await plant.client('#'), await cloud.client()]
     there.publish(`fleet${'/x'.repeat(127)}`, 'too many levels with the prefix')
@@ -96,7 +96,7 @@ describe('a bridge in a simulated cluster', () => {
     assertDeliveredInOrder(here.acknowledged, there.received)
   })
 
-  it('dead-letters a message that makes the remote broker disconnect, but only after another succeeds', async () => {
+  it('retries a message that makes the remote broker disconnect, and gives it up only after another message succeeds', async () => {
     await start({ protocolVersion: '3.1.1', topics: [{ filter: 'fleet/#', remotePrefix: 'a/b/' }] })
     const [here, there] = [await plant.client(), await cloud.client('#')]
     here.publish(`fleet${'/x'.repeat(127)}`, 'too many levels with the prefix')
@@ -124,7 +124,7 @@ describe('a bridge in a simulated cluster', () => {
     other.stop()
     for (let i = 0; i < 100; i++) remote.publish('fleet/down', i)
     for (let i = 0; i < 1100; i++) publisher.publish('fleet/up', i)
-    // The outbound messages exceed one window, so PUBACKs must be read while the inbound messages still wait.
+    // The outbound messages exceed the in-flight window, so PUBACKs must be read while the inbound ones wait.
     await regions.pass(0.8)
     assert.equal(plant.statuses[0]?.queue.messages, 0)
     other.continue(false)

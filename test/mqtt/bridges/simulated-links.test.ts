@@ -30,7 +30,7 @@ describe('links between simulated clusters', () => {
     return regions.traffic.includes(topic)
   }
 
-  it('keeps QoS and properties, and echoes nothing when the reverse link runs on another node', async () => {
+  it('keep QoS and properties, and echo nothing back from a cluster of three nodes', async () => {
     await start(3)
     await regions.link({ partitions: 2 })
     const [here, there] = [await eu.client('fleet/#'), await us.client('fleet/#')]
@@ -47,7 +47,7 @@ describe('links between simulated clusters', () => {
     }
   })
 
-  it('carries a reply that has the properties of an imported request', async () => {
+  it('carry a reply that has the properties of an imported request', async () => {
     await start()
     await regions.link({ interest: false })
     const [responder, requester] = [await us.client('fleet/request'), await eu.client('fleet/reply')]
@@ -57,7 +57,7 @@ describe('links between simulated clusters', () => {
     await regions.until(() => requester.messages.length > 0)
   })
 
-  it('sends imported messages through a bridge only with includeRemote', async () => {
+  it('pass imported messages on to a bridge only if the bridge has includeRemote', async () => {
     await start()
     await regions.link()
     const cloud = await regions.add('cloud')
@@ -75,7 +75,7 @@ describe('links between simulated clusters', () => {
     assert.deepEqual(subscriber.received, ['fleet/a=2'])
   })
 
-  describe('refuses a link', () => {
+  describe('are refused', () => {
     const refusal = async (link: object, pattern: RegExp): Promise<void> => {
       await eu.apply({ name: 'us', type: 'link', urls: us.urls, filters: ['#'], username: 'eu', ...link })
       await regions.until(() => eu.statuses.some(({ lastError }) => pattern.test(lastError?.text ?? '')), 15)
@@ -83,18 +83,18 @@ describe('links between simulated clusters', () => {
     const reverse = (): object => ({ name: 'eu', type: 'link', urls: eu.urls, filters: ['#'] })
     beforeEach(() => start())
 
-    it('whose URL leads to its own cluster', () => refusal({ urls: eu.urls }, /leads to its own cluster/))
+    it("if the URL leads to the link's own cluster", () => refusal({ urls: eu.urls }, /leads to its own cluster/))
 
-    it('that is named after its own cluster', async () => {
+    it('if the link is named after its own cluster', async () => {
       const link = connectorSchema.parse(reverse())
       assert.match(JSON.stringify(await eu.brokers[0]?.connectors.apply(link)), /another node.cluster/)
       const config = configSchema.parse({ node: { cluster: 'eu' }, connectors: [link] })
       assert.match(JSON.stringify(crossFieldFaults(config)), /another node.cluster/)
     })
 
-    it('that is named after a third cluster', () => refusal({ name: 'asia' }, /this cluster is us/))
+    it("if the link's name differs from the name of the remote cluster", () => refusal({ name: 'asia' }, /this cluster is us/))
 
-    it('whose user is not acceptUser, even if it is already connected', async () => {
+    it("if the link's user is not the remote acceptUser, even after the link has connected", async () => {
       await us.apply({ ...reverse(), acceptUser: 'eu' })
       await refusal({ username: 'intruder' }, /refused the connection.*acceptUser/)
       await eu.apply({ name: 'us', type: 'link', urls: us.urls, filters: ['#'], username: 'eu' })
@@ -104,8 +104,8 @@ describe('links between simulated clusters', () => {
     })
   })
 
-  describe('interest', () => {
-    it('covers ordinary and shared subscriptions and queues, and nothing else', async () => {
+  describe('remote interest', () => {
+    it("covers the remote cluster's ordinary subscriptions, shared subscriptions and queues, but not an unsubscribed topic", async () => {
       await start(2)
       await us.client('fleet/before/+')
       await regions.link()
@@ -118,7 +118,7 @@ describe('links between simulated clusters', () => {
       assert.equal(await crosses('fleet/other'), false)
     })
 
-    it('includes a filter that the reverse link has too, and drops it a minute or two after its last subscriber', async () => {
+    it('covers a subscription with the same filter as the reverse link, and drops it one to two minutes after it ends', async () => {
       await start()
       await regions.link()
       const subscriber = await us.client('fleet/#')
@@ -130,7 +130,7 @@ describe('links between simulated clusters', () => {
       assert.equal(await crosses('fleet/a'), false)
     })
 
-    it('keeps the summary of a retired node for a minute, then deletes it', async () => {
+    it('of a node that has left the cluster is kept for about a minute, then deleted', async () => {
       await start(2)
       await regions.link()
       const [remaining, leaving] = us.world.nodes as [SimNode, SimNode]
@@ -170,7 +170,7 @@ describe('links between simulated clusters', () => {
   })
 
   describe('retained messages', () => {
-    it('converge after a partition, rather than swap', async () => {
+    it('converge on the newer value in both clusters after a partition', async () => {
       await start()
       await regions.link({ timeoutMs: 2000 })
       const [here, there] = [await eu.client(), await us.client('fleet/a')]
@@ -191,7 +191,7 @@ describe('links between simulated clusters', () => {
       assert.deepEqual(new Set(old.map(({ retain }) => retain)), new Set([false]))
     })
 
-    it('that predate the link are copied, with their deletions, and only the winners reach subscribers', async () => {
+    it('that predate the link are synchronized, including deletions, and outdated values are not delivered', async () => {
       await start(3)
       const [here, there] = [await eu.client(), await us.client()]
       const large = 'x'.repeat(5000)
@@ -213,7 +213,7 @@ describe('links between simulated clusters', () => {
       assert.deepEqual(reader.received.sort(), ['fleet/a=new', `fleet/large=${large}`])
     })
 
-    it('are sent again after the backlog has dropped them', async () => {
+    it("are sent again if the link's full queue dropped them", async () => {
       await start()
       await regions.link({ timeoutMs: 1000, keepAlive: 1, maxBytes: 4096, interest: false })
       const publisher = await eu.client()
