@@ -16,7 +16,7 @@ describe('ConnectMemory', () => {
     return client
   }
 
-  it('refuses large CONNECTs as busy while incomplete ones fill it, still accepts small ones, and recovers', async () => {
+  it('refuses large CONNECTs with 0x89 while incomplete ones fill its limit, still accepts small ones, and recovers', async () => {
     const harness = new MqttHarness({ connectionsMax: 2000 })
     const waiting: MemoryClient[] = []
     for (let held = 65_000; held <= limits.connectBytesTotalMax; held += 65_000)

@@ -81,7 +81,7 @@ describe('a node that is out of space', () => {
     )
   })
 
-  it('refuses only new persistent sessions, with 0x97 or return code 3', async () => {
+  it('refuses new persistent sessions with 0x97 or return code 3, and all new sessions once space is exhausted', async () => {
     const known = await harness.connect('known', durable)
     known.vanish()
     harness.room.isFull = true
@@ -118,7 +118,7 @@ describe('a node that is out of space', () => {
     )
   })
 
-  it('drops the oldest message for the newest if queues.sessionDrop is set that way', async () => {
+  it('drops the oldest queued message to store a new one if queues.sessionDrop is "oldest"', async () => {
     harness = new MqttHarness({ queueDrop: 'oldest' })
     publisher = await harness.connect('publisher')
     const away = await harness.connect('away', durable)

@@ -16,7 +16,7 @@ describe('OutputBuffer', () => {
     fc.record({ what: fc.constant('flush' as const) }),
   )
 
-  it('reports when appending would force a copy of a long run', () => {
+  it('reports when appending from another buffer would force it to copy a long contiguous range', () => {
     const output = new OutputBuffer(new BufferPool())
     const [source, other] = [new Uint8Array(40_000), new Uint8Array(100)]
     output.appendRun(source, 0, 100)
@@ -74,7 +74,7 @@ describe('OutputBuffer', () => {
   })
 })
 
-describe('a client with a large window', () => {
+describe('a client with a large in-flight window', () => {
   it('receives a burst of retained messages many times larger than its output buffer', async () => {
     const harness = new MqttHarness({
       inflightMax: 1000,
@@ -111,7 +111,7 @@ describe('a client with a large window', () => {
     assert.equal(acknowledging.of('publish').length, 2001)
   })
 
-  it('receives a QoS 1 backlog many times larger than its output buffer, once and in order', async () => {
+  it('receives all of a QoS 1 backlog many times larger than its output buffer, in packet identifier order', async () => {
     const harness = new MqttHarness({
       inflightMax: 1000,
       queueMessagesMax: 10_000,

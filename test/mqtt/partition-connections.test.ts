@@ -54,7 +54,7 @@ class Scene {
 }
 
 describe('the consumer of a queue on another node', () => {
-  it('reads the field names that released nodes send', async () => {
+  it('understands the wire fields isToBeSaid and isNeeded that released versions send', async () => {
     const scene = new Scene()
     const requests: boolean[] = []
     scene.consumer.requestCredit = hasPriority => requests.push(hasPriority)
@@ -66,7 +66,7 @@ describe('the consumer of a queue on another node', () => {
     scene.connections.stop()
   })
 
-  it('ignores deliveries from a previous owner', async () => {
+  it('is not given messages that a previous owner of the queue sends', async () => {
     const scene = new Scene()
     await scene.clock.advance(1)
     scene.give('a', 1)

@@ -19,7 +19,7 @@ describe('presence events', () => {
   const events = (): Record<string, unknown>[] =>
     watcher.of('publish').map(({ payload }) => JSON.parse(String(payload)) as Record<string, unknown>)
 
-  it('are off by default', async () => {
+  it('are not published if the option is off', async () => {
     await start(false)
     await harness.connect('c')
     assert.deepEqual(topics(), [])
@@ -66,7 +66,7 @@ describe('presence events', () => {
     assert.equal(events()[1]?.['reason'], 'takenover')
   })
 
-  it('keep their order, as client events do, if DISCONNECT arrives together with CONNECT', async () => {
+  it('report connected before disconnected if DISCONNECT arrives together with CONNECT', async () => {
     const packets = [generate({ cmd: 'connect', clientId: 'c' }), generate({ cmd: 'disconnect' })]
     harness.events.length = 0
     harness.open(4).sendBytes(Buffer.concat(packets))
@@ -78,13 +78,13 @@ describe('presence events', () => {
     )
   })
 
-  it('ignore a refused connection', async () => {
+  it('are not published for a refused connection', async () => {
     harness.ownership.mayAct = false
     await harness.connect('c')
     assert.deepEqual(topics(), [])
   })
 
-  it('give every client id a topic level of its own', async () => {
+  it('escape "/", "+", "#" and "%" so that a client id is a single topic level', async () => {
     const clientIds = ['victim/connected', '+', '#', 'a/b', 'a%2Fb', 'ü $']
     for (const clientId of clientIds) await harness.connect(clientId)
     const levels = ['victim%2Fconnected', '%2B', '%23', 'a%2Fb', 'a%252Fb', 'ü $']
@@ -106,7 +106,7 @@ describe('presence events', () => {
     assert.deepEqual(topics(), [])
   })
 
-  it('report many crashed clients in slices, each before it connects again', async () => {
+  it('report clients disconnected by a node crash in batches, and a returning client before its new connection', async () => {
     const { presence } = harness.broker
     const record = {
       token: { epoch: 1, revision: 1 },

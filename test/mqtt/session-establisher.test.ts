@@ -15,7 +15,7 @@ const withWill = (topic: string, willDelayInterval: number): Partial<IConnectPac
   will: { topic, payload: Buffer.from('x'), qos: 1, retain: false, properties: { willDelayInterval } },
 })
 
-/** Returns a harness whose journal commits only on demand. */
+/** Returns a harness whose journal commits only when `commit` is called. */
 function slowHarness(): { slow: MqttHarness; commit: () => void } {
   const due: (() => void)[] = []
   const store = new MemoryStore({ clock: { defer: task => void due.push(task) } })

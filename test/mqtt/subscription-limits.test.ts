@@ -62,7 +62,7 @@ describe('per-session subscription limits', () => {
     assert.deepEqual(await granted(client, '+/+/+', 'e'), [1, 0x97])
   })
 
-  it('cap the total number of levels from the first + on, which makes matching expensive', async () => {
+  it('cap the total number of filter levels from the first + onward, because these levels make matching expensive', async () => {
     limitedTo({ wildcardLevelsMax: 10 })
     const client = await harness.connect('c')
     assert.deepEqual(await granted(client, 'a/b/c/+/d', '$share/g/+/x/+/x', '+/x/x/x'), [1, 1, 1])

@@ -13,7 +13,7 @@ async function found(harness: MqttHarness): Promise<Map<string, string>> {
 }
 
 describe('$SYS/broker', () => {
-  it('reports the same values as Mosquitto for the same packets', async () => {
+  it('reports client, message and subscription counts under Mosquitto’s topic names', async () => {
     const harness = new MqttHarness({ sysIntervalMs: 1000 })
     const away = await harness.connect('persistent', { clean: false }, 4)
     await harness.subscribe(away, 'q')
@@ -41,7 +41,7 @@ describe('$SYS/broker', () => {
       'clients/inactive': 1,
       'clients/total': 3,
       'clients/maximum': 2,
-      // 3 CONNECT, 3 SUBSCRIBE, DISCONNECT, 8 PUBLISH, PINGREQ; and 3 CONNACK, 3 SUBACK, 5 PUBLISH, 3 PUBACK, PINGRESP
+      // In: 3 CONNECT, 3 SUBSCRIBE, DISCONNECT, 8 PUBLISH, PINGREQ. Out: 5 PUBLISH and 10 responses.
       'messages/received': 16,
       'messages/sent': 15,
       'publish/messages/received': 8,

@@ -103,7 +103,7 @@ describe('Input of a throttled client', () => {
     assert.deepEqual(delivered(), [...BURST.slice(0, 11), 'will'])
   })
 
-  it('is read ahead only up to a limit, and then read again', async () => {
+  it('is buffered only up to a limit, at which the socket is paused until the backlog drains', async () => {
     const client = await sendBurst(0)
     const large = publish(Buffer.alloc(limits.readAheadBytesMax / 4))
     assert.equal(client.isPaused, false)
@@ -136,7 +136,7 @@ describe('InputBacklog', () => {
     fc.assert(property, { seed: 1 })
   })
 
-  it('is full at the minimum size while the backlogs of a node exceed their total', () => {
+  it('is full at readAheadBytesMin while all backlogs together exceed readAheadBytesTotalMax', () => {
     const total = { bytes: 0 }
     const [small, large] = [new InputBacklog(total, () => {}), new InputBacklog(total, () => {})]
     small.push(publish(Buffer.alloc(limits.readAheadBytesMin)))

@@ -15,7 +15,7 @@ describe('the data directory', () => {
 
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  it('can be claimed after the first start failed on a full disk', async () => {
+  it('can be claimed after a failed first start left an empty grapevine.json and a partial temporary file', async () => {
     await writeFile(join(directory, 'grapevine.json'), '')
     await writeFile(join(directory, 'grapevine.json.new'), '{')
     await claimDataDir(directory, identity)

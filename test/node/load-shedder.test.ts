@@ -96,7 +96,7 @@ describe('Load shedding', () => {
     assert.deepEqual([metrics(), warnings], [[0, 60], ['node.overloaded']])
   })
 
-  it('gives no turn to clients that have timed out while waiting', async () => {
+  it('does not spend admission slots on clients that have timed out while waiting', async () => {
     await sample(5, 200)
     await connectMany(30)
     await harness.clock.advance(12_000)
@@ -105,7 +105,7 @@ describe('Load shedding', () => {
     assert.ok(isConnected(patient))
   })
 
-  it('keeps serving connected clients', async () => {
+  it('keeps serving connected clients during an overload', async () => {
     const client = await harness.connect('a')
     await sample(5, 200)
     await harness.subscribe(client, 't')

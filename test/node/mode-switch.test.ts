@@ -42,7 +42,7 @@ async function assertMode(world: ModeWorld, mode: SubscriptionMode): Promise<voi
 }
 
 describe('switching the subscription mode', () => {
-  it('goes etcd → gossip → etcd under churn without one false negative', async () => {
+  it('goes etcd → gossip → etcd under subscription churn without a false negative in routing', async () => {
     const [world, [first, second]] = await switching('etcd')
     assert.ok(first !== undefined && second !== undefined)
     const published = (): number => world.nodes.reduce((sum, { gossip }) => sum + gossip.published, 0)
@@ -83,7 +83,7 @@ describe('switching the subscription mode', () => {
     const to = other(from)
 
     for (const phase of PHASES) {
-      it(`${from} → ${to}: a new leader continues from ${phase}`, async () => {
+      it(`${from} → ${to}: a new leader continues the switch from the ${phase} phase`, async () => {
         const [world, [first]] = await switching(from)
         assert.ok(first !== undefined)
         first.hold(phase)
@@ -120,7 +120,7 @@ describe('switching the subscription mode', () => {
         }).timeout(60_000)
       }
 
-      it(`${from} → ${to}: a node that joins in ${phase} takes part`, async () => {
+      it(`${from} → ${to}: a node that joins in the ${phase} phase takes part in the switch`, async () => {
         const [world, [first]] = await switching(from)
         assert.ok(first !== undefined)
         first.hold(phase)
@@ -161,7 +161,7 @@ describe('switching the subscription mode', () => {
       await assertMode(world, to)
     }).timeout(60_000)
 
-    it(`${from} → ${to}: survives the loss of every lease`, async () => {
+    it(`${from} → ${to}: ends with converged routes after every node loses its lease`, async () => {
       const [world, nodes] = await switching(from)
       const [first] = nodes
       assert.ok(first !== undefined)
@@ -179,7 +179,7 @@ describe('switching the subscription mode', () => {
     }).timeout(60_000)
   }
 
-  it('gossip → etcd: a corrupt delta record aborts the switch without loss', async () => {
+  it('gossip → etcd: a corrupt delta record aborts the switch without losing a route', async () => {
     const [world, [first, second]] = await switching('gossip')
     assert.ok(first !== undefined && second !== undefined)
     second.store.alter = (key, value) => (key.includes('/d/') ? withCorruptHash(value, LOG_HASH_AT) : value)
@@ -205,7 +205,7 @@ describe('switching the subscription mode', () => {
     await world.assertConverged()
   }).timeout(60_000)
 
-  it('etcd → gossip: a delta corrupted in gossip aborts the switch without loss', async () => {
+  it('etcd → gossip: a delta corrupted in gossip aborts the switch without losing a route', async () => {
     const [world, [first, second, third]] = await switching('etcd')
     assert.ok(first !== undefined && second !== undefined && third !== undefined)
     third.gossip.alter = message => withCorruptHash(message, GOSSIP_HASH_AT)
@@ -276,7 +276,7 @@ describe('switching the subscription mode', () => {
     await assertMode(world, 'etcd')
   }).timeout(60_000)
 
-  it('etcd: recovers after the coordination store is wiped', async () => {
+  it('etcd: recovers after the route and mode keys are deleted from the coordination store', async () => {
     const [world] = await switching('etcd')
     for (const { key } of world.service.state.range('/grapevine/test/')) {
       if (!/\/(routes|settings\/mode)/.test(key)) continue

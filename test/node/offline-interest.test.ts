@@ -11,7 +11,7 @@ const DEATH_MS = 15_000
 /** Time for a killed node to serve again. */
 const RESTART_MS = 8000
 
-describe('The interest of an offline node', function () {
+describe('The subscription interest of an offline node, as other nodes remember it', function () {
   this.timeout(60_000)
   let world: World
   let history: History
@@ -132,7 +132,7 @@ describe('The interest of an offline node', function () {
     for (const node of [a, b, c]) assert.equal(outboxOf(node), 0)
   })
 
-  it('is passed to a node that was itself offline when it left', async () => {
+  it('is fetched from a peer by a node that was already down when the offline node failed', async () => {
     const [dead, a, b, c] = nodes
     const wanting = await subscriber(dead, 'wanted/exact', 'wanted/+/wild', '$share/g/jobs')
     kill(c)
@@ -181,7 +181,7 @@ describe('The interest of an offline node', function () {
     assert.equal(outboxOf(a) - everything, 2, 'one for each of its filters')
   })
 
-  it('is unknown to a node that was paused during its last change, which spools everything', async () => {
+  it('is unknown to a node that was paused during its last change, so that node spools the message anyway', async () => {
     const [dead, a, b, c] = nodes
     const subscribed = await subscriber(dead, 'early')
     a.stop()
@@ -198,7 +198,7 @@ describe('The interest of an offline node', function () {
     assert.deepEqual(arrived(dead), [payloadOf(`pub of ${a.nodeId}`, 1)])
   })
 
-  it('is used during a failover until the promoted replica is linked, so that only matching messages are spooled', async () => {
+  it('is used during a failover until the promoted replica is linked, so that only matching topics are routed to it', async () => {
     await start(2)
     const [dead] = nodes
     await subscriber(dead, 'wanted/exact', 'wanted/+/wild')
@@ -223,7 +223,7 @@ describe('The interest of an offline node', function () {
     await until(() => !at(peer).remoteIndex.nodes.has(dead.nodeId))
   })
 
-  it('is discarded by a node that missed a later incarnation, which accepted subscriptions', async () => {
+  it('is discarded by a node that missed a later incarnation in which subscriptions changed', async () => {
     const [dead, a, b, c] = nodes
     const wanting = await subscriber(dead, 'early')
     kill(dead)

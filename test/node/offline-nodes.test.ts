@@ -116,7 +116,7 @@ describe('Messages published while a node is offline', function () {
       assert.deepEqual(arrivals(a), [1])
     }))
 
-  it('reach its sessions when the publishing node was repairing its interest as it went offline', () =>
+  it('reach its sessions when the publishing node was repairing its copy of that node’s interest as it went offline', () =>
     simulate(async () => {
       const [a, b] = nodes
       await subscriber(a)
@@ -169,7 +169,7 @@ describe('Messages published while a node is offline', function () {
       assert.deepEqual([awayAt(b), awayAt(c)], [[a.nodeId], [a.nodeId]], 'it was a member again')
     }))
 
-  it('are not spooled for a node that left without sessions', () =>
+  it('have no outbox for that node if it stopped cleanly without sessions', () =>
     simulate(async () => {
       const [a, b, c] = nodes
       const leaving = c.broker?.stop()

@@ -60,7 +60,7 @@ describe('A node that is killed and restarted on a real data directory', () => {
     await rm(parent, { recursive: true })
   })
 
-  it('joins immediately with its sessions', async () => {
+  it('joins without waiting for its old lease to expire, and can resume its sessions', async () => {
     const disk = await open('data')
     const first = await joined(disk)
     const answer = await cluster.settled(first.claim('x', { expiryIntervalSeconds: 3600 }))
@@ -76,7 +76,7 @@ describe('A node that is killed and restarted on a real data directory', () => {
     assert.deepEqual(again.resumableToken, answer.token)
   })
 
-  it('waits if the directory is a copy, since the original may be in use on another machine', async () => {
+  it('is refused with NODE_ID_TAKEN on a copy of the directory while the original node is still a member', async () => {
     const disk = await open('data')
     await joined(disk)
     await disk.close()

@@ -40,7 +40,7 @@ describe('ResourceMonitor', () => {
 
   afterEach(() => room.stop())
 
-  it('is full from 85 % heap usage until it falls below 75 %, and logs the remedy once', async () => {
+  it('is full from 85 % heap usage until usage falls below 75 %, names the remedy, and logs each change once', async () => {
     assert.equal(room.isFull, false)
     heapMib = 860
     await clock.advance(250)
@@ -56,7 +56,7 @@ describe('ResourceMonitor', () => {
     assert.equal(logged.length, 2)
   })
 
-  it('detects a burst that arrives between two timer ticks', () => {
+  it('detects a nearly full heap between two timer ticks when isFull is read often', () => {
     let taken = 0
     while (!room.isFull) {
       taken++
@@ -99,7 +99,7 @@ describe('ResourceMonitor', () => {
     assert.deepEqual([room.isExhausted, collections], [true, 2])
   })
 
-  it('admits a promoted replica until 75 % of the heap is live, and does not count its garbage as full', async () => {
+  it('allows loading a replica only while live data is below 75 % of the heap, and does not count its garbage as full', async () => {
     ;[heapMib, garbageMib] = [810, 100]
     assert.equal(room.canLoadReplica(), true)
     heapMib = 810

@@ -43,7 +43,7 @@ describe('StatsHistory', () => {
     })
   })
 
-  it('fills every interval of a stall, and keeps ten minutes', () => {
+  it('spreads counts evenly over the intervals missed during a stall, and keeps ten minutes of samples', () => {
     received += 60
     stats.record(6000)
     assert.deepEqual(stats.series.received, [10, 10, 10])

@@ -87,7 +87,7 @@ describe('the package, installed in an empty folder', function () {
     })
   }
 
-  it('with npm 12, as docs/DEPLOY.md describes, has its own Node.js runtime', async () => {
+  it('runs on the Node.js runtime installed next to it with npm 12, as docs/DEPLOY.md describes', async () => {
     const [tools, project] = [join(directory, 'npm-12'), join(directory, 'opt')]
     await Promise.all([mkdir(tools), mkdir(project)])
     await npm(tools, 'install', '--prefix', tools, 'npm@12')

@@ -17,7 +17,7 @@ const REJECT = 0x99
 
 const propertiesOf = ({ properties }: IPublishPacket): object => ({ ...properties?.userProperties })
 
-describe('dead letters and counters of durable queues', function () {
+describe('dead letters of durable queues', function () {
   this.timeout(60_000)
   let mesh: RealMesh
   const clients: RawClient[] = []
@@ -123,7 +123,7 @@ describe('dead letters and counters of durable queues', function () {
     assert.deepEqual([message.topic, propertiesOf(message)], ['x', { attempt: '1' }])
   })
 
-  it('stay when their source is unknown, deleted or full, without blocking the others', async () => {
+  it('are not redriven if their source queue is unknown, deleted or full, and do not block the others', async () => {
     await create('e-dead', { inflightMax: 1 })
     const publisher = await connect()
     const userProperties = { 'dead-letter-source': 'e-open', 'dead-letter-reason': 'rejected' }
@@ -156,7 +156,7 @@ describe('dead letters and counters of durable queues', function () {
     assert.equal((await take(letters)).properties?.userProperties?.['dead-letter-reason'], 'deliveries-max')
   })
 
-  it('need a dead-letter queue if deliveriesMax is set', async () => {
+  it('must have a queue configured (deadLetters) if deliveriesMax is set', async () => {
     const response = await request('PUT', '/g', { deliveriesMax: 3 })
     assert.equal(response.status, 400)
     assert.match(await response.text(), /deliveriesMax: requires deadLetters/)
@@ -164,7 +164,7 @@ describe('dead letters and counters of durable queues', function () {
     assert.match(String(error), /requires deadLetters/)
   })
 
-  it('are still counted after the partitions that counted them were resized away', async () => {
+  it('are dropped if there is no dead-letter queue, and stay counted after a resize replaces the partitions', async () => {
     await create('h')
     const consumer = await connect('$queue/h')
     for (const [round, partitions] of [2, 3].entries()) {

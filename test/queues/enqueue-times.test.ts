@@ -10,7 +10,7 @@ const legacy: Publication = {
 }
 
 describe('enqueue times', () => {
-  it('keep increasing when the wall clock stands still or is set back, also across a restart', () => {
+  it('keep increasing when the wall clock does not advance or is set back, also across a restart', () => {
     let wallMs = 5000
     const clock = { wallNow: () => wallMs }
     const times = new EnqueueTimes(clock)

@@ -157,7 +157,7 @@ describe('a durable queue with partitions', function () {
     assert.deepEqual([messages, dropped], [6, 0])
   })
 
-  it('streams each partition in order', async () => {
+  it('delivers the messages of each key in order to a $stream reader, without removing them', async () => {
     const name = await make()
     const publisher = await come(0, 'publisher')
     for (const number of numbers(30))

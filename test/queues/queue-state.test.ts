@@ -49,19 +49,19 @@ describe('a durable queue on simulated nodes', function () {
     assert.deepEqual(await play('a refused message and a long backlog expire'), { messages: 0, expired: 701 })
   })
 
-  it('serves a reader while a partition is down, with offsets that do not skip that partition', async () => {
+  it('serves a stream reader while a partition is down, and a reader that resumes later does not miss that partition', async () => {
     const { before, resumed } = await play('a reader resumes after a partition was down')
     assert(before.length > 0 && before.length < 30)
     assert.deepEqual(new Set(payloadsOf([...before, ...resumed])), new Set(numbered(30)))
   })
 
-  it('gives a reader the whole backlog in offset order when a migration stalls and clocks differ', async () => {
+  it('gives a stream reader the whole backlog in offset order when a migration stalls and clocks differ', async () => {
     const { got } = await play('a reader follows a migration')
     assert.deepEqual(payloadsOf(got), numbered(605))
     assert.deepEqual(got.toSorted((a, b) => a.offsetUs - b.offsetUs), got) // prettier-ignore
   })
 
-  it('does not redrive to a queue with consumer groups while a member could deliver to those too', async () => {
+  it('does not redrive to a queue with consumer groups while an older member could deliver the message to the groups too', async () => {
     assert.deepEqual(await play('a redrive with an older member'), {
       mixed: { redriven: 0, remaining: 1 },
       upgraded: { redriven: 1, remaining: 0 },

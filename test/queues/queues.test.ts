@@ -24,7 +24,7 @@ function attemptOf({ properties }: IPublishPacket): unknown {
 }
 
 /** Durable queues as clients and operators see them, on two real nodes. */
-describe('durable queues', function () {
+describe('a durable queue', function () {
   this.timeout(30_000)
   let mesh: RealMesh
   const clients: RawClient[] = []
@@ -231,7 +231,7 @@ describe('durable queues', function () {
       assert.deepEqual([await take(a1), await take(a2)].toSorted(), both)
       const b = [await take(b1), await take(old)]
       assert.deepEqual(b.map(text => (text.startsWith(prefix) ? text : prefix + text)).toSorted(), both)
-      await until(name, ({ messages }) => messages === 2) // The consumers without a group have not acknowledged their messages.
+      await until(name, ({ messages }) => messages === 2) // The base queue has no consumer, so it keeps both.
     })
 
     it('drops and counts the oldest messages of a full group without refusing the publisher', async () => {
@@ -465,7 +465,7 @@ describe('durable queues', function () {
     assert.equal(again.dup, false)
   })
 
-  it('redelivers after answerMs and sends the late consumer nothing until it responds', async () => {
+  it('redelivers after answerMs, and marks the late consumer as silent until it responds', async () => {
     const name = await make({ answerMs: 1500, inflightMax: 1 })
     const silent = await come(0, 'silent')
     await silent.subscribe(`$queue/${name}`, { qos: 1 })
@@ -482,7 +482,7 @@ describe('durable queues', function () {
     )
   })
 
-  it('serves the consumer in QUEUES.md, whose pings never wait behind more than one job', async () => {
+  it('serves the example consumer from QUEUES.md one job at a time, and its keep-alive outlasts a job', async () => {
     const name = await make()
     const jobs: { resolve: () => void; reject: () => void }[] = []
     let options: IClientOptions = {}
@@ -539,7 +539,7 @@ describe('durable queues', function () {
     assert.deepEqual(topics, [`$queue/${name}/${name}/x`, `$queue/${name}/y`])
   })
 
-  it('refuses unsupported subscriptions with the appropriate reason codes', async () => {
+  it('refuses QoS 0, No Local, unknown queues, undeclared filters and $share, and grants QoS 2 as QoS 1', async () => {
     const name = await make()
     const client = await come(0, 'client')
     const subscriptions = [

@@ -24,13 +24,13 @@ describe('a message of a durable queue', function () {
     assert.deepEqual(await play('answer after the death of the owner'), { left: 0, got: [['p-1', 1]] })
   })
 
-  it('uses an attempt when it times out, while the messages behind it do not', async () => {
+  it('has an attempt counted when it times out, while the messages behind it do not', async () => {
     const { left, got } = await play('a slow message in front')
     assert.equal(left, 0)
     assert.deepEqual(new Map(got), new Map([['p-1', 2], ['p-2', 1], ['p-3', 1], ['p-4', 1]])) // prettier-ignore
   })
 
-  it('is not delivered to a consumer that has timed out, even if it is the only one', async () => {
+  it('is withheld from a consumer that is overdue on an earlier message, even if that is the only consumer', async () => {
     const { meanwhile, left, got } = await play('the only consumer is late')
     assert.deepEqual(meanwhile, [['p-1', 1]])
     assert.deepEqual([left, got], [0, [['p-1', 1], ['p-2', 1]]]) // prettier-ignore
@@ -56,7 +56,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual(await play('deleted and declared again'), { left: 1, got: [['p-1', 1], ['p-2', 1]] }) // prettier-ignore
   })
 
-  it('reaches a reader once across a restart of the owner', async () => {
+  it('reaches a stream reader once across a restart of the owner', async () => {
     const { left, got } = await play('a reader whose queue is away for a while')
     assert.deepEqual([left, got], [4, ['p-1', 'p-2', 'p-3', 'p-4']])
   })
@@ -75,7 +75,7 @@ describe('a message of a durable queue', function () {
     }
   })
 
-  it('keeps its position in an ordered queue during a long network partition in mid-migration', async () => {
+  it('keeps its position in an ordered queue when a long network partition interrupts the queue’s migration', async () => {
     const { hasMoved, meanwhile, got } = await play('a long ordered queue moves through a cut')
     assert.ok(hasMoved && (meanwhile ?? 0) < 63)
     const all = Array.from({ length: 63 }, (_, index) => `p-${index + 1}`)
@@ -88,7 +88,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([after.toSorted(), got], [['node-0', 'node-1'], 9]) // prettier-ignore
   })
 
-  it('cannot be in a partitioned queue while a member does not support partitions', async () => {
+  it('cannot be sent to a partitioned queue until every member supports partitions and the queue can be declared', async () => {
     assert.deepEqual(await play('partitions with an older node'), { before: ['node-1'], after: 'declared' })
   })
 

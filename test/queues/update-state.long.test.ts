@@ -27,7 +27,7 @@ describe('an update of a durable queue on simulated nodes', function () {
     assert.deepEqual(await play('inflightMax changes under a consumer of three partitions'), { held: [2, 5] })
   })
 
-  it('sends parked dead letters to a new dead-letter queue, and retries them if there is none', async () => {
+  it('sends parked dead letters to a new dead-letter queue, and retries them if deadLetters is removed', async () => {
     const { retried, ...counts } = await play('the dead-letter queue is replaced or removed')
     assert.deepEqual(counts, { parked: 2, left: 0, dead: 1 })
     assert.deepEqual(

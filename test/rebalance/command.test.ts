@@ -136,7 +136,7 @@ describe('grapevine rebalance', function () {
     assert.match(stdout, /no ready target/)
   })
 
-  it('exits with 2 for a rate that is not a positive number', async () => {
+  it('exits with 2 for --rate 0', async () => {
     const { code, stderr } = await runCli(['rebalance', '--rate', '0'])
     assert.equal(code, 2)
     assert.match(stderr, /--rate must be a whole number from 1/)

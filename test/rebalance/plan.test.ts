@@ -16,7 +16,7 @@ const planned = (nodes: readonly NodeLoad[], limit?: number): string[] =>
   planTransfers(nodes, 'offline', limit).map(({ from, to, count }) => `${count} ${from} → ${to}`)
 
 describe('the rebalance planner', () => {
-  it('treats a node within 10 % of the mean as balanced, and no other', () => {
+  it('treats a deviation of up to 10 % from the mean, per kind of session, as balanced', () => {
     assert.deepEqual(unevenKinds([node('a', [110], 90), node('b', [90], 110)]), [])
     assert.deepEqual(unevenKinds([node('a', [111], 100), node('b', [89], 100)]), [])
     assert.deepEqual(unevenKinds([node('a', [111]), node('b', [89])]), ['offline'])
@@ -39,7 +39,7 @@ describe('the rebalance planner', () => {
     assert.deepEqual(planned(nodes, 30), ['10 a → d', '10 b → d', '10 c → d'])
   })
 
-  it('gives a node a share for each worker, and takes from workers in proportion to their load', () => {
+  it('weights a node’s target by its number of workers, and takes from workers in proportion to their load', () => {
     assert.deepEqual(planned([node('a', [300, 100, 0]), node('b', [0])]), ['75 a → b', '25 a.w1 → b'])
   })
 

@@ -16,7 +16,7 @@ const CONNECTED = 60
 const OFFLINE = 120
 const RATE = 20
 
-describe('rebalancing after a fourth node joins three full ones', function () {
+describe('rebalancing after an empty fourth node joins three loaded ones', function () {
   this.timeout(120_000)
   let world: World
   let history: History
@@ -91,7 +91,7 @@ describe('rebalancing after a fourth node joins three full ones', function () {
 
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
-  it('balances within the rate under QoS 1 load, and loses no message or session', async () => {
+  it('balances the cluster within the rate limit under QoS 1 load, and loses no message or session', async () => {
     await begin()
     const backend = connect('backend', 0, false)
     let sent = 0
@@ -139,7 +139,7 @@ describe('rebalancing after a fourth node joins three full ones', function () {
     )
   })
 
-  it('responds in time when the target stalls, and counts the pending offers', async () => {
+  it('answers a step after two seconds when the target stalls, and counts the pending offers as done', async () => {
     await begin()
     world.node('node-3').stop()
     const startMs = world.clock.now()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { everyGroup, everyGroupBut, isEveryGroup, isExcluded } from '../../routing/index/every-group.ts'
 
-describe('the every-group target', () => {
+describe('the forward target that stands for every shared-subscription group', () => {
   it('excludes exactly the listed groups, whatever characters their names contain', () => {
     const named = [
       { group: 'g', filter: 't/+' },

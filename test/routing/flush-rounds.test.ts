@@ -26,7 +26,7 @@ describe('FlushRounds', () => {
     await clock.advance(200)
   })
 
-  /** Starts a flush on `a`. */
+  /** Starts a flush on `a`. `heard` collects, for each callback, the nodes that have not responded yet. */
   function asked(): { heard: (readonly string[])[]; readonly isDone: boolean } {
     const heard: (readonly string[])[] = []
     a.forwarder.whenFlushed(owing => void heard.push([...owing]))
@@ -78,7 +78,7 @@ describe('FlushRounds', () => {
     assert(asks <= 2 * 6, `${asks} questions`)
   })
 
-  it('waits for an outbox across a link failure', async () => {
+  it('waits until a peer’s outbox has been delivered, even across a link failure', async () => {
     a.isJournaling = a.isHeld = true
     sent(c, '1')
     await clock.advance(400)

@@ -71,7 +71,7 @@ describe('the forward codec', () => {
       assert.equal(decodePublish(encodePublish(message, { group: `g\0${key}`, filter: 't' }), 0), undefined)
   })
 
-  it('encodes the class of eligible members so that older versions still parse a publisher key', () => {
+  it('round-trips a target’s member eligibility in a form from which older versions still parse the publisher key', () => {
     const message = {
       ...({ topic: 't', payload: new Uint8Array(3), qos: 0, retain: false, properties: undefined } as const),
       ...{ expiresAtMs: undefined, publisher: 'someone' },
@@ -104,7 +104,7 @@ describe('the forward codec', () => {
     assert.deepEqual(Array.from(frame), [4, 1, ...new Array<number>(16).fill(0), 0, 1, 0x74])
   })
 
-  it('rejects frames with incorrect lengths and never throws on arbitrary bytes', () => {
+  it('rejects a frame with an incorrect topic length, and never throws on corrupted or truncated frames', () => {
     fc.assert(
       fc.property(
         publication,

@@ -54,7 +54,7 @@ describe('ForwardPeers', () => {
     assert.equal(a.kept, 0)
   })
 
-  it('redispatches the shared-subscription messages of a node that leaves with FORGET', async () => {
+  it('redispatches the unaccepted shared-subscription messages sent to a node that leaves with FORGET', async () => {
     const acceptance = new CountedAcceptance()
     const returned: string[] = []
     a.forwarder.onUndelivered((nodeId, { payload }, { group }) => {
@@ -88,7 +88,7 @@ describe('ForwardPeers', () => {
     assert.deepEqual(returned, ['2'])
   })
 
-  it('redispatches a shared-subscription message of a leaving node even if it is in the outbox', async () => {
+  it('redispatches shared-subscription messages for a leaving node even if they are already in its outbox', async () => {
     const returned: string[] = []
     a.forwarder.onUndelivered((_, { payload }) => void returned.push(String(payload)))
     b.forwarder.farewell()

@@ -33,7 +33,7 @@ class Subscribers implements BackPressure {
   }
 }
 
-describe('a publisher with a slow subscriber on another node', () => {
+describe('a publisher whose message goes to a slow subscriber on another node', () => {
   let clock: VirtualClock
   let network: SimPeerNetwork
   let a: ForwardingNode
@@ -54,7 +54,7 @@ describe('a publisher with a slow subscriber on another node', () => {
     await clock.advance(200)
   })
 
-  it('is held until the subscriber catches up, without delaying acceptance', async () => {
+  it('is paused until the subscriber catches up, although the other node accepts the message at once', async () => {
     const other = new Publisher()
     a.forwarder.forward('b', publication('1', 1), publisher)
     await clock.advance(10)
@@ -69,7 +69,7 @@ describe('a publisher with a slow subscriber on another node', () => {
     assert.equal(publisher.held, 0)
   })
 
-  it('is released when the link is lost or the peer never sends GO', async () => {
+  it('is resumed when the link is lost, or after a timeout if the peer never sends a GO frame', async () => {
     a.forwarder.forward('b', publication('1', 1), publisher)
     await clock.advance(10)
     a.transport.disconnect('b')
@@ -83,7 +83,7 @@ describe('a publisher with a slow subscriber on another node', () => {
     assert.equal(publisher.held, 0)
   })
 
-  it('is not held if its node does not support HOLD', async () => {
+  it('is not paused if its node does not support HOLD frames', async () => {
     for (const { onPeerUp } of b.transport.peerListeners) onPeerUp(a.address, 0)
     a.forwarder.forward('b', publication('1', 1), publisher)
     await clock.advance(100)
@@ -91,7 +91,7 @@ describe('a publisher with a slow subscriber on another node', () => {
     assert.equal(a.forwarder.stats.rejected, 0)
   })
 
-  it('is not held for a message in the outbox; the outbox is paused temporarily instead', async () => {
+  it('is not paused for messages in an outbox; the replay of the outbox is paused instead', async () => {
     await b.kill()
     a.know()
     for (let i = 0; i < 3000; i++) a.forwarder.forward('b', publication(String(i), 1), publisher)

@@ -70,7 +70,7 @@ describe('TopicTrie', () => {
     )
   })
 
-  it('matches a topic of thousands of levels without recursion', () => {
+  it('matches a topic of 30,000 levels without overflowing the stack', () => {
     const trie = new TopicTrie<{ filter: string }>(SECRET)
     const deep = Array.from({ length: 30_000 }, () => '+').join('/')
     trie.set(deep, { filter: 'deep' })
@@ -80,7 +80,7 @@ describe('TopicTrie', () => {
     assert.deepEqual(found.map(value => value.filter).sort(), ['all', 'deep'])
   })
 
-  it('visits each of its nodes at most once, however the filters branch', () => {
+  it('returns each of 4,096 overlapping wildcard filters exactly once', () => {
     const trie = new TopicTrie<{ filter: string }>(SECRET)
     const depth = 12
     for (let bits = 0; bits < 2 ** depth; bits++) {
@@ -167,7 +167,7 @@ describe('TrieLocalIndex', () => {
 })
 
 describe('a shared subscription', () => {
-  it('goes to connected members round-robin, and to offline ones only when none is connected', () => {
+  it('selects members that can take a message round-robin, and the others only when none can', () => {
     const index = new TrieLocalIndex()
     const members = ['a', 'b', 'c'].map(clientId => ({
       clientId,
@@ -201,7 +201,7 @@ describe('a shared subscription', () => {
     assert.deepEqual([take(), take(), take()], ['d', 'f', 'a'])
   })
 
-  describe('unevenness', () => {
+  describe('unevenness (the busiest member’s share of messages relative to an even share)', () => {
     const clientIds = ['a', 'b', 'c', 'd']
     let index: TrieLocalIndex
     let members: (LocalDelivery & { canTakeShared: boolean })[]
@@ -231,7 +231,7 @@ describe('a shared subscription', () => {
       assert.ok(half > 2 && half < 3, `one of four gets half and its share of the rest: ${half}`)
     })
 
-    it('reflects recent messages in a group of any size', () => {
+    it('reflects only recent messages, even in a group of 300 members', () => {
       for (let i = 0; i < 300; i++) index.add(subscription(subscriber(`m${i}`), 't', 1, 0, 'g'))
       give(100_000, () => 7)
       assert.ok(index.sharedUnevenness() > 300)
@@ -247,7 +247,7 @@ describe('a shared subscription', () => {
       assert.equal(index.sharedUnevenness(), 0, 'there is nobody to share it with')
     })
 
-    it('is not reported from too few messages, or from those before a membership change', () => {
+    it('is 0 after too few messages, and is reset by a membership change', () => {
       give(10, () => 0)
       assert.equal(index.sharedUnevenness(), 0)
       give(1000, () => 0)

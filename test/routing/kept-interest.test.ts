@@ -34,7 +34,7 @@ describe('KeptInterest', () => {
     assert.deepEqual(index.match('other'), [])
   })
 
-  it('is cleared when the node is forgotten', () => {
+  it('clears the interest of an offline node when that node is forgotten', () => {
     kept.keep(['b'], nobody)
     kept.clear('b')
     kept.keep([], nobody)

@@ -80,7 +80,7 @@ describe('message ids', () => {
     await clock.advance(200)
   })
 
-  it('are assigned at the ingress only at QoS ≥ 1, and never replaced', () => {
+  it('are assigned by the publishing node only at QoS ≥ 1, and an existing id is never replaced', () => {
     const [a] = nodes
     const one = publication('1', 1)
     const zero = publication('0', 0)
@@ -102,7 +102,7 @@ describe('message ids', () => {
     assert.equal(b.local.stats.duplicateIds, 1)
   })
 
-  it('imply nothing about lower numbers when relayed, even after a restart', async () => {
+  it('do not mark lower numbers as received if they arrive relayed or repeated, even after a restart', async () => {
     const [a, b] = nodes as [ForwardingNode, ForwardingNode]
     const id = { incarnation: 9, number: 5 }
     for (const node of [a, b]) {

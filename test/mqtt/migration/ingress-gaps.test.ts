@@ -36,7 +36,7 @@ describe('IngressGaps', () => {
     )
   })
 
-  it('evict the oldest incarnations at their limit', () => {
+  it('evict the range of the oldest incarnation when they exceed limits.gapsMax', () => {
     const gaps = new IngressGaps()
     const received = Array.from({ length: limits.gapsMax + 1 }, (_, i) => at(100 - i, 1))
     gaps.open('a', [], received)

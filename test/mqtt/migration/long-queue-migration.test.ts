@@ -73,7 +73,7 @@ describe('A migrating session with a long queue', function () {
     for (const client of clients) assert.deepEqual(textsOf(client), range(0, COUNT))
   })
 
-  it('has its initial snapshot limited by bytes as well', async () => {
+  it('has the size of its initial snapshot limited in bytes', async () => {
     const client = a.dial('x')
     await cluster.advance(20)
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 't/#', qos: 1 }] })
@@ -101,7 +101,7 @@ describe('A migrating session with a long queue', function () {
     assert.deepEqual(holders(), ['b'])
   })
 
-  it('has its queue distinguished from messages that reach the old owner after a restart', async () => {
+  it('has messages that reach the restarted old owner stored after the end of the queue under transfer', async () => {
     await queued()
     await connectAndResume(b)
     await cluster.kill(a)
@@ -117,7 +117,7 @@ describe('A migrating session with a long queue', function () {
   })
 
   for (const way of ['onward', 'back'] as const) {
-    it(`migrates ${way} with all messages in order at any point of the transfer`, async () => {
+    it(`migrates ${way} during the transfer of its queue and keeps all messages in order`, async () => {
       for (let afterMs = 0; afterMs < 30; afterMs += 4) {
         await start()
         await queued()
@@ -135,7 +135,7 @@ describe('A migrating session with a long queue', function () {
   }
 
   for (const who of ['new owner', 'old owner', 'both'] as const) {
-    it(`neither loses nor duplicates QoS 2 messages when the ${who} is killed and restarted during the transfer`, async () => {
+    it(`neither loses nor duplicates QoS 2 messages after a kill and restart during the transfer (killed: ${who})`, async () => {
       for (let afterMs = 0; afterMs < 20; afterMs += 3) {
         await start()
         await queued()

@@ -106,7 +106,7 @@ describe('A publisher that migrates between nodes', function () {
       publish(await publisher(b), 2, 2)
       await cluster.advance(100)
     }
-    // Each outbox holds everything published up to the latest visit, without duplicates.
+    // Each outbox holds, without duplicates, everything published until the client last left that node.
     assert.deepEqual(
       [a, b].map(
         ({ forwarder }) => forwarder.peers.queues().find(({ nodeId }) => nodeId === 'c')?.outboxMessages,
@@ -136,7 +136,7 @@ describe('A publisher that migrates between nodes', function () {
     assert.deepEqual(textsOf(received), range(10))
   })
 
-  it('migrates again only after its pending forwards are accepted or on disk', async () => {
+  it('cannot migrate a second time while the peer has not accepted its pending forwards', async () => {
     const received = await subscriber(c, 1)
     const first = await publisher(a)
     a.gate.hold('c')

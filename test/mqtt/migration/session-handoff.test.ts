@@ -133,7 +133,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.equal(client.of('connack')[0]?.sessionPresent, true)
   })
 
-  it('is refused when the third node can reach only the owner', async () => {
+  it('stays with its owner, and the client gets 0x88, when the third node can reach only the owner', async () => {
     await subscriber()
     await cut()
     await cut(c, b)
@@ -150,7 +150,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.equal(cluster.recordOf('x')?.node, 'a')
   })
 
-  it('is requested again when the swap fails because the client returned to the owner first', async () => {
+  it('is requested again if the client returns to the owner before the compare-and-swap of its record', async () => {
     await subscriber()
     await cut()
     const elsewhere = b.dial('x', { clean: true })
@@ -161,14 +161,14 @@ describe('A session whose owner is partitioned from the node that its client con
     b.store.setContact('open')
     await until(cluster, 'an answer', isAnswered(elsewhere), 20_000)
     await cluster.advance(5000)
-    // The first swap failed, so the claimant had to ask again.
+    // The first compare-and-swap failed, so b had to ask the owner again.
     assert.ok(b.handoff.stats.consent > 1)
     const open = [back, elsewhere].filter(client => codeOf(client) === 0 && !client.isClosed)
     assert.equal(open.length, 1)
     assert.equal(cluster.recordOf('x')?.node, open[0] === back ? 'a' : 'b')
   })
 
-  it('is not released without its state by a node that has staged it and does not know that its swap succeeded', async () => {
+  it('is not given up by a node that has staged it and does not know that its compare-and-swap succeeded', async () => {
     ;(await subscriber()).vanish()
     const elsewhere = b.dial('x')
     await cluster.advance(4)
@@ -187,7 +187,7 @@ describe('A session whose owner is partitioned from the node that its client con
   })
 
   for (const victim of ['owner', 'claimant', 'third'] as const) {
-    it(`has at most one owner and survives, whenever the ${victim} dies during the handoff`, async function () {
+    it(`survives with its queue when the ${victim} node is killed at various points of the handoff`, async function () {
       this.timeout(120_000)
       for (let afterMs = 0; afterMs <= 60; afterMs += 3) {
         await start('a', 'b', 'c')

@@ -99,7 +99,7 @@ describe('A session that migrates between nodes', function () {
     )
   })
 
-  it('promptly disconnects the old connection with 0x8E and serves only the new one', async () => {
+  it('has its old connection closed promptly with 0x8E and is resumed on the new node', async () => {
     const client = await subscriber(a)
     const again = b.dial('x')
     await cluster.advance(60)
@@ -177,7 +177,7 @@ describe('A session that migrates between nodes', function () {
     assert.equal(again.of('pubcomp')[0]?.reasonCode ?? 0, 0)
   })
 
-  it("waits until other nodes have accepted its client's publications", async () => {
+  it('does not leave its owner while another node has not accepted a message that its client published', async () => {
     const client = await subscriber(a)
     const other = c.dial('other')
     await cluster.advance(20)
@@ -278,7 +278,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(a)], [['direct', 'late'], true])
     })
 
-    it('receives those messages in order if they arrive within two seconds', async () => {
+    it('receives those messages before newer ones if they arrive within two seconds', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -452,7 +452,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(again), textsOf(again), isGoneFrom(a)], [true, ['followed'], true])
     })
 
-    describe('and the publisher’s node has been offline', () => {
+    describe('after the publisher’s node has restarted with one of them in its outbox', () => {
       let client: MemoryClient
 
       /** The publisher's node has one message for the old owner in its outbox, and has sent a later one directly. */
@@ -484,7 +484,7 @@ describe('A session that migrates between nodes', function () {
         assert.equal(b.broker.stats.tailsLate, 0)
       })
 
-      it('waits two seconds for the spooled message, and only once', async () => {
+      it('waits at most two seconds for the spooled message and does not delay later messages again', async () => {
         await cluster.advance(1100)
         assert.deepEqual([textsOf(client), b.broker.stats.tailsLate], [['meanwhile', '1'], 1])
         c.publish('t/1', '2', 2)
@@ -545,7 +545,7 @@ describe('A session that migrates between nodes', function () {
       })
     }
 
-    it('counts a late migration tail if it returns to the old owner before those messages arrive there', async () => {
+    it('is counted in tailsLate if it returns to the old owner before those messages arrive there', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -669,7 +669,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), textsOf(still)], [[], ['once']])
     })
 
-    it('receives no duplicate after returning to its first owner, even if that restarts before the outbox arrives', async () => {
+    it('receives no duplicate after returning to its first owner, even if that node restarts before the outbox is replayed', async () => {
       acknowledging(await subscriber(b, 2)).vanish()
       c.gate.hold('b')
       c.publish('t/1', 'late', 2)
@@ -729,9 +729,9 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const atMs of [1, 2, 3, 4]) {
-      it(`keeps the order when it returns to an old owner that had timed out and publishes again ${atMs} ms later`, async () => {
+      it(`keeps the message order when it returns to a timed-out old owner that publishes ${atMs} ms after the CONNECT`, async () => {
         await subscriberAway()
-        c.gate.hold('a') // keeps a relaying
+        c.gate.hold('a') // keeps node a relaying
         const there = acknowledging(b.dial('x'))
         await cluster.advance(3000)
         a.publish('t/1', '0', 2)
@@ -787,7 +787,7 @@ describe('A session that migrates between nodes', function () {
       })
     }
 
-    it('receives those messages for a subscription made while an earlier tail was open, even after that owner restarts', async () => {
+    it('receives a message sent to its second owner, after a restart there, for a subscription made while the first tail was open', async () => {
       acknowledging(await subscriber(a, 2)).vanish()
       c.gate.hold('a')
       const there = acknowledging(b.dial('x'))
@@ -821,7 +821,7 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const isRestarted of [false, true])
-      it(`receives, as the last group member on its old owner, messages spooled by a node that did not know the group${isRestarted ? ', even after that owner restarts' : ''}`, async () => {
+      it(`receives, as the last group member on its old owner, shared-subscription messages spooled by a node that did not know the group${isRestarted ? ', even after that owner restarts' : ''}`, async () => {
         acknowledging(await subscriber(a, 2, 'x', '$share/g/t/#')).vanish()
         c.gate.hold('a')
         c.unknownNodes.push('a')
@@ -839,7 +839,7 @@ describe('A session that migrates between nodes', function () {
         assert.deepEqual([textsOf(there), isGoneFrom(a)], [['shared'], true])
       })
 
-    it('is no longer a group member on an old owner that restarts before learning that the tail is complete', async () => {
+    it('still receives a shared-subscription message sent to an old owner that restarted before learning that the tail is complete', async () => {
       acknowledging(await subscriber(a, 2, 'x', '$share/g/t/#')).vanish()
       const there = acknowledging(b.dial('x'))
       const awaitsTail = (): boolean => b.broker.sessions.sessions.get('x')?.tails.length !== 0
@@ -970,7 +970,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), b.broker.stats.tailsLate], [['0', '1'], 0])
     })
 
-    it('resends under the same packet identifier if its new owner crashes right after the wait ends', async () => {
+    it('has a held-back message resent under the same packet identifier if its new owner crashes right after sending it', async () => {
       await subscriberAway()
       c.gate.hold('a')
       const client = b.dial('x')
@@ -991,7 +991,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), second], [['once'], first])
     })
 
-    it('receives those messages in order whenever the next owner restarts during a second migration', async () => {
+    it('receives those messages in order if the next owner restarts 1 to 12 ms into a second migration', async () => {
       for (let afterMs = 1; afterMs <= 12; afterMs++) {
         cluster = new MigrationCluster()
         ;[a, b, c] = (await cluster.start(['a', 'b', 'c'])) as [MigrationNode, MigrationNode, MigrationNode]
@@ -1035,7 +1035,7 @@ describe('A session that migrates between nodes', function () {
     it('receives once a message published on its first owner while it is migrating back there', async () => {
       await subscriberAway()
       await subscriber(c, 1, 'still')
-      c.gate.hold('a') // keeps a relaying
+      c.gate.hold('a') // keeps node a relaying
       acknowledging(b.dial('x'))
       await cluster.advance(1000)
       b.gate.hold('c')
@@ -1051,7 +1051,7 @@ describe('A session that migrates between nodes', function () {
     for (const from of ['its own node', 'a third node']) {
       it(`receives no duplicate through the tail of a message that came directly from ${from} before its node restarted`, async () => {
         await subscriberAway()
-        c.gate.hold('a') // keeps a relaying
+        c.gate.hold('a') // keeps node a relaying
         await publishedLate(c, 'late')
         const there = acknowledging(b.dial('x'))
         await cluster.advance(5000)
@@ -1168,7 +1168,7 @@ describe('A session that migrates between nodes', function () {
     }
   })
 
-  it('relays tail messages only once they are on disk, because a crash could reassign their positions', async () => {
+  it('has its tail messages relayed only once they are on disk, because a crash could reassign their positions', async () => {
     const client = acknowledging(await subscriber(a, 2))
     client.vanish()
     b.routeDelayMs = 60_000 // messages published on the old owner go through the tail
@@ -1211,20 +1211,20 @@ describe('A session that migrates between nodes', function () {
   })
 
   for (const cleanStart of [false, true]) {
-    it(`refuses a${cleanStart ? ' clean-start' : ''} claim that names its old owner while the tail is open`, async () => {
+    it(`is not released to a${cleanStart ? ' clean-start' : ''} claim sent to its old owner while the tail is open`, async () => {
       await subscriber(a)
       const token = cluster.tokenOf('x')
       const again = acknowledging(b.dial('x'))
       await cluster.advance(20)
       assert.equal(presentOf(again), true)
-      c.publish('t/1', 'tail') // by the old routes
+      c.publish('t/1', 'tail') // c still routes to the old owner
       const late = c.transfer.ask(a, { clientId: 'x', cleanStart }, token, 1000)
       assert.equal(await cluster.settled(late), 'retry')
       await cluster.advance(3000)
       assert.deepEqual(textsOf(again), ['tail'])
     })
 
-    it(`refuses a${cleanStart ? ' clean-start' : ''} claim with the token of an earlier ownership by the same node`, async () => {
+    it(`is not released to a${cleanStart ? ' clean-start' : ''} claim with the token of an earlier ownership by the same node`, async () => {
       await subscriber(a)
       const token = cluster.tokenOf('x')
       b.dial('x')
@@ -1303,7 +1303,7 @@ describe('A session that migrates between nodes', function () {
 
   for (const who of ['claimant', 'owner', 'both'] as const) {
     for (const then of ['claimant', 'owner', 'third'] as const) {
-      it(`loses nothing whenever the ${who} is killed and restarted, and the client then connects to the ${then}`, async () => {
+      it(`loses no message if nodes are killed and restarted mid-migration (killed: ${who}; client reconnects to: ${then})`, async () => {
         for (const atMs of MOMENTS) {
           cluster = new MigrationCluster()
           ;[a, b, c] = (await cluster.start(['a', 'b', 'c'])) as [MigrationNode, MigrationNode, MigrationNode]
@@ -1348,7 +1348,7 @@ describe('A session that migrates between nodes', function () {
     assert.ok(isGoneFrom(a))
   })
 
-  it('returns to its old owner if the claimant dies before its swap, and can migrate again', async () => {
+  it('stays with its old owner if the claimant dies before its compare-and-swap, and can migrate again', async () => {
     await queuedOffline(30)
     const expected = range(30)
     for (let atMs = 1; atMs < 20 && cluster.recordOf('x')?.node === 'a'; atMs++) {
@@ -1391,7 +1391,7 @@ describe('A session that migrates between nodes', function () {
     }
   })
 
-  it('is activated with its tail even if the response to the claimant’s swap was lost', async () => {
+  it('keeps all its messages even if the response to the claimant’s compare-and-swap is lost', async () => {
     let lostAnswers = 0
     for (let atMs = 1; atMs < 12; atMs++) {
       cluster = new MigrationCluster()
@@ -1415,7 +1415,7 @@ describe('A session that migrates between nodes', function () {
     assert.ok(lostAnswers > 0)
   })
 
-  it('stays complete if the lease of the claimant expires right after its swap', async () => {
+  it('keeps all its messages if the claimant’s lease expires right after its compare-and-swap', async () => {
     let refused = 0
     for (let atMs = 1; atMs < 12; atMs++) {
       cluster = new MigrationCluster()
@@ -1469,7 +1469,7 @@ describe('A session that migrates between nodes', function () {
     )
   })
 
-  it('is not released without its state by a node that has not yet seen its own renewed claim', async () => {
+  it('reports busy if it is already frozen and is asked to freeze under a newer token, and freezes after a thaw', async () => {
     a.dial('x')
     await cluster.advance(50)
     const { departures, sessions } = a.broker.sessions
@@ -1505,7 +1505,7 @@ describe('A session that migrates between nodes', function () {
     assert.equal(watch.of('publish').length, 1)
   })
 
-  it('disconnects a client whose will was published while its node was presumed dead, without publishing it again', async () => {
+  it('has its client disconnected with 0x89, without a second will, if the will was already published on its node’s behalf', async () => {
     const watch = acknowledging(b.dial('watch'))
     subscribe(watch, 'will/#', 1)
     await cluster.advance(100)
@@ -1524,7 +1524,7 @@ describe('A session that migrates between nodes', function () {
     assert.deepEqual([presentOf(again), textsOf(watch)], [true, []])
   })
 
-  describe('whose client awaits CONNACK while its node is presumed dead', () => {
+  describe('when its client awaits CONNACK on a node that is presumed dead', () => {
     const will = { topic: 'will/x', payload: Buffer.from('gone'), qos: 1 as const, retain: false }
     const answerOf = (client: MemoryClient): unknown => client.of('connack')[0]?.reasonCode
 
@@ -1538,7 +1538,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([answerOf(again), presentOf(again)], [0, true])
     }
 
-    it('is refused if its will has already been published', async () => {
+    it('refuses the client with 0x88 if the will has already been published, and accepts a retry', async () => {
       const { held } = a.broker.sessions
       const client = a.dial('x', { will })
       while (held.get('x')?.will === undefined) await cluster.advance(0.25)
@@ -1546,7 +1546,7 @@ describe('A session that migrates between nodes', function () {
       await assertRefusedOnce(client)
     })
 
-    it('is refused if its will was recorded under a lost lease', async () => {
+    it('refuses the client with 0x88 if the will was recorded under a lost lease, and accepts a retry', async () => {
       a.store.answerDelayMs = 500
       const client = a.dial('x', { will })
       await cluster.advance(100)
@@ -1651,7 +1651,7 @@ describe('A session that migrates between nodes', function () {
     assert.deepEqual(textsOf(there), range(10))
   })
 
-  it('is refused with a reason string while its owner is unreachable, and stays with that owner', async () => {
+  it('stays with its owner while that node is unreachable, and its client gets 0x88 with a reason string', async () => {
     await queuedOffline(10)
     await a.transport.close()
     const there = b.dial('x')
@@ -1664,7 +1664,7 @@ describe('A session that migrates between nodes', function () {
     assert.equal(cluster.recordOf('x')?.node, 'a')
   })
 
-  it('neither loses nor duplicates QoS 2 messages, whenever the link breaks', async () => {
+  it('neither loses nor duplicates QoS 2 messages if the link between the owners breaks mid-migration', async () => {
     for (const atMs of MOMENTS) {
       cluster = new MigrationCluster()
       ;[a, b, c] = (await cluster.start(['a', 'b', 'c'])) as [MigrationNode, MigrationNode, MigrationNode]

@@ -3,7 +3,7 @@ import type { StagedOrigin, StoredSession } from '../../../src/core/ports/storag
 import { StagedSession } from '../../../src/mqtt/migration/staged-session.ts'
 
 describe('A staged session', () => {
-  it('is restored with more queued messages than a call can have arguments', () => {
+  it('is restored with 500,000 queued messages, more than the argument limit of a function call', () => {
     const token = { epoch: 1, revision: 1 }
     const stored: StoredSession = {
       session: { clientId: 'a', token, expiryIntervalSeconds: 60, disconnectedAtMs: 0 },

@@ -63,7 +63,7 @@ describe('an MQTT client', () => {
     assert.ok(client.isClosed)
   })
 
-  it('[MQTT-3.1.2-22] is disconnected after one and a half keep alives of silence, not before', async () => {
+  it('[MQTT-3.1.2-22] is disconnected after 1.5 keep-alive intervals of silence, not before', async () => {
     const client = await harness.connect('c', { keepalive: 10 })
     await harness.clock.advance(14_000)
     client.send({ cmd: 'pingreq' })
@@ -80,7 +80,7 @@ describe('an MQTT client', () => {
     assert.match(assigned, /^auto-[0-9a-f]{24}$/)
   })
 
-  it('[MQTT-3.1.3-8 v3.1.1] is refused if it has an empty client identifier and no clean session', async () => {
+  it('[MQTT-3.1.3-8 v3.1.1] is refused if it has an empty client identifier and Clean Session is 0', async () => {
     const client = harness.open(4)
     client.sendBytes(Buffer.from([0x10, 12, 0, 4, 0x4d, 0x51, 0x54, 0x54, 4, 0, 0, 0, 0, 0]))
     assert.equal(client.of('connack')[0]?.returnCode, 2)
@@ -358,7 +358,7 @@ describe('a session', () => {
     assert.equal(back.of('connack')[0]?.sessionPresent, false)
   })
 
-  it('is surrendered to another node: the client gets 0x8E, and nothing is kept or released', async () => {
+  it('is deleted locally when surrendered to another node: the client gets 0x8E and the claim is not released', async () => {
     const harness = new MqttHarness()
     const client = await harness.connect('c', persistent)
     await harness.subscribe(client, 'a', 1)

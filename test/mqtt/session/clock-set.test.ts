@@ -71,7 +71,7 @@ describe('When the wall clock is changed', () => {
 
   for (const { byMs, how } of [FORWARD, BACK]) {
     describe(how, () => {
-      it('a session lasts exactly its expiry interval', async () => {
+      it('a session still ends after its expiry interval', async () => {
         await leave('x', 60)
         harness.clock.jumpWallClock(byMs)
         await harness.clock.advance(58_000)

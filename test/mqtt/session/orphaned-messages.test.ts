@@ -174,7 +174,7 @@ describe('Orphaned shared-subscription messages of an ended session', function (
     assert.deepEqual(textsOf(y), range(5))
   })
 
-  it('can return to a node that had them before, when a second session ends', async () => {
+  it('can be redispatched back to their first node when the session that received them also ends', async () => {
     const x = await member(a, 'x')
     knows(b, { a: 1 })
     await publish(b, range(4))
@@ -191,7 +191,7 @@ describe('Orphaned shared-subscription messages of an ended session', function (
     assert.deepEqual(textsOf(z), range(4))
   })
 
-  it('can return to the node that had them before the session migrated', async () => {
+  it('can be redispatched to a member on the node that owned the session before it migrated', async () => {
     ;(await member(a, 'x')).vanish()
     knows(b, { a: 1 })
     await publish(b, range(4))
@@ -238,7 +238,7 @@ describe('Orphaned shared-subscription messages of an ended session', function (
     assert.deepEqual([await storedIn(a), await storedIn(b)], [[], ['x']])
   })
 
-  it('go to a third node when the second no longer has a member', async () => {
+  it('go to a third node if the chosen node no longer has a group member', async () => {
     const x = await member(a, 'x')
     const y = cluster.acknowledging(await member(c, 'y', 1, {}))
     await publish(a, range(4))

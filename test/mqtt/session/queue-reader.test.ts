@@ -16,7 +16,7 @@ function message(position: number): QueuedRecord {
 }
 
 describe('QueueReader', () => {
-  it('can read again after earlier messages filled the window during a read', async () => {
+  it('reads a stored message again if earlier messages filled the in-memory window during the previous read', async () => {
     const clock = new VirtualClock()
     const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 2)
     queue.addStored(9, 1)

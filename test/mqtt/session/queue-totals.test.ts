@@ -42,7 +42,7 @@ describe("the totals of a node's session queues", () => {
     harness = new MqttHarness({ inflightMax: 2, queueMessagesMax: 5 })
   })
 
-  it('decrease when a message is acknowledged or dropped, or its session ends', async () => {
+  it('exclude dropped messages, and decrease when a message is acknowledged or its session ends', async () => {
     const slow = await harness.connect('slow', kept)
     await harness.subscribe(slow, 'a', 1)
     await publish(1, 8)
@@ -73,7 +73,7 @@ describe("the totals of a node's session queues", () => {
     assert.equal(checkedTotal(harness.broker), 0)
   })
 
-  it('follow a migrating session and its tail', async function () {
+  it('stay equal to the queue contents on both nodes while a session migrates there and back', async function () {
     this.timeout(30_000)
     const cluster = new MigrationCluster()
     const [a, b] = (await cluster.start(['a', 'b'])) as [MigrationNode, MigrationNode]

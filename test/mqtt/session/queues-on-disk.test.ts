@@ -71,7 +71,7 @@ describe('a long session queue', function () {
     assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
   })
 
-  it('directly follows CONNACK, even if the disk is slow', async () => {
+  it('delays CONNACK until its first messages have been read from disk, so that they follow it directly', async () => {
     await start()
     await queued()
     const { journal } = harness
@@ -108,7 +108,7 @@ describe('a long session queue', function () {
     assert.deepEqual([session().queuedCount, session().queue.storedCount], [COUNT, COUNT - WINDOW - 2])
   })
 
-  it('[MQTT-3.3.1-1] sets DUP on exactly the messages that were in flight when they were evicted', async () => {
+  it('[MQTT-3.3.1-1] sets DUP on exactly the messages that were in flight when its client disconnected', async () => {
     await start({ inflightMax: 3 })
     const first = await harness.connect('s', kept)
     await harness.subscribe(first, 'a', 1)
@@ -126,7 +126,7 @@ describe('a long session queue', function () {
     )
   })
 
-  it('survives repeated reconnects, also at QoS 2', async () => {
+  it('is delivered completely and in order at QoS 2 across repeated reconnects', async () => {
     await start()
     await queued(2)
     const all: number[] = []
@@ -160,7 +160,7 @@ describe('a long session queue', function () {
     assert.equal([...disk.keys()].filter(key => key.includes('/2/')).length, 0)
   })
 
-  it('drops the oldest message when full if queues.sessionDrop is set that way', async () => {
+  it('drops the oldest message when full if queues.sessionDrop is "oldest"', async () => {
     await start({ queueDrop: 'oldest', queueMessagesMax: 50 })
     await queued()
     const client = await harness.connect('s', kept)

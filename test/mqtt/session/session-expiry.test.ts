@@ -17,7 +17,7 @@ describe('Session expiry', function () {
   const exists = (clientId: string): boolean => harness.broker.sessions.sessions.has(clientId)
 
   for (const seconds of [2, 55, 60, 61, 200])
-    it(`[MQTT-3.1.2-23] ends a session within a second of its interval of ${seconds} s`, async () => {
+    it(`[MQTT-3.1.2-23] ends a session about a second after its interval of ${seconds} s at the latest`, async () => {
       await harness.clock.advance(5500)
       await visit('a', seconds)
       await harness.clock.advance(seconds * 1000 - 100)
@@ -38,7 +38,7 @@ describe('Session expiry', function () {
     assert.ok(!exists('longer'))
   })
 
-  it('does not end a new session that has the client id of one that was due', async () => {
+  it('does not end a new session when the previous session with its client id would have expired', async () => {
     await harness.clock.advance(1500)
     await visit('a', 5)
     await harness.connect('a', { clean: true })
@@ -47,7 +47,7 @@ describe('Session expiry', function () {
     assert.equal(harness.broker.stats.sessionsExpired, 0)
   })
 
-  it('ends sessions that expire together in several turns', async () => {
+  it('ends sessions that expire at the same time in batches of 100', async () => {
     const options = { clean: false, properties: { sessionExpiryInterval: 5 } }
     const clients = []
     for (let i = 0; i < 350; i++) clients.push(await harness.connect(`c${i}`, options))

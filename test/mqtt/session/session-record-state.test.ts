@@ -24,7 +24,7 @@ describe('SessionRegistry: session state for the coordination store', () => {
     })
   })
 
-  it('records the expiry interval of a DISCONNECT only if it differs', async () => {
+  it('records the expiry interval of a DISCONNECT only if it differs from the current one', async () => {
     const properties = { sessionExpiryInterval: 100 }
     const first = await harness.connect('x', { clean: false, properties })
     first.send({ cmd: 'disconnect', properties })

@@ -57,7 +57,7 @@ describe('a subscriber with a full queue', () => {
       assert.equal(harness.broker.stats.droppedQueueFull, 0)
     })
 
-  it('holds publishers only until the timeout, then drops and counts messages and is logged once', async () => {
+  it('blocks publishers only until the backpressure timeout, then has messages dropped and counted, with one warning', async () => {
     await meet(kept)
     publish(publisher, 1, 15)
     await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS - 100)
@@ -71,7 +71,7 @@ describe('a subscriber with a full queue', () => {
     assert.equal(warning?.fields?.['clientId'], 'slow')
   })
 
-  it('can hold publishers again only after it has caught up', async () => {
+  it('blocks publishers again after a backpressure timeout only once it has caught up', async () => {
     await meet(kept)
     publish(publisher, 1, 15)
     await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
@@ -89,7 +89,7 @@ describe('a subscriber with a full queue', () => {
     assert.equal(acknowledged(publisher), 28)
   })
 
-  it('does not hold publishers of other topics or at QoS 0', async () => {
+  it('does not block publishers of other topics or at QoS 0', async () => {
     await meet(kept)
     publish(publisher, 1, 12)
     const other = await harness.connect('q')
@@ -109,7 +109,7 @@ describe('a subscriber with a full queue', () => {
     assert.equal(reader.of('publish').length, 2)
   })
 
-  it('does not hold itself as a publisher, since its acknowledgements queue behind its own messages', async () => {
+  it('is not blocked as a publisher by its own queue, because its acknowledgements would wait behind its publishes', async () => {
     await meet(kept)
     publish(slow, 1, 12)
     await harness.settle()
@@ -117,7 +117,7 @@ describe('a subscriber with a full queue', () => {
     assert.equal(harness.broker.stats.droppedQueueFull, 0)
   })
 
-  it('releases its publishers when it disconnects', async () => {
+  it('unblocks its publishers when it disconnects', async () => {
     await meet(kept)
     publish(publisher, 1, 12)
     await harness.settle()

@@ -83,7 +83,7 @@ describe('StoredPayloads', () => {
     assert.equal(await read(next), 'another one')
   })
 
-  it('keeps a stable payload cached while another topic changes constantly', async () => {
+  it('keeps the payload of an unchanged topic cached while another topic is replaced repeatedly', async () => {
     const steady = keep(message('steady'))
     let changing = keep(message('changing'))
     for (let i = 0; i < 5000; i++) {

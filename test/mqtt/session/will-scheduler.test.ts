@@ -80,7 +80,7 @@ describe('WillScheduler', () => {
     rights: { mayWrite: () => true },
   }
 
-  it('publishes a will under its id, then clears the will record', () => {
+  it('publishes a will with its preassigned message id and clears the will record', () => {
     const around = new RecordedEffects()
     around.scheduler.connectionLost(owner, will(0))
     assert.deepEqual(around.published[0]?.id, id)
@@ -129,7 +129,7 @@ describe('WillScheduler', () => {
     assert.equal(around.published.length, 0)
   })
 
-  it('publishes and retains a will for the leader, and resolves once it is accepted and on disk', async () => {
+  it('publishes and retains a will on behalf of another node, and resolves once it is accepted and on disk', async () => {
     const around = new RecordedEffects()
     let isDone = false
     around.journal.appended = 3

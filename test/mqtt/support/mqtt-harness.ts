@@ -81,7 +81,7 @@ export class SteeredOwnership implements SessionOwnership {
   }
 }
 
-/** A barrier that is reached at once, unless the test holds it and calls `settle`. */
+/** A `RouteBarrier` that succeeds asynchronously. While `isHeld` is set, the test must settle each entry of `asked`. */
 export class SteeredBarrier implements RouteBarrier {
   isHeld = false
   readonly asked: { readonly level: string; readonly timeoutMs: number; settle(isApplied: boolean): void }[] =
@@ -233,7 +233,7 @@ export class MqttHarness {
     if (serves) this.broker.serve('0.0.0')
   }
 
-  /** Runs all pending work that is not waiting for a timer. */
+  /** Advances the virtual clock by 4 ms so that pending asynchronous work can run. */
   async settle(): Promise<void> {
     for (let i = 0; i < 4; i++) await this.clock.advance(1)
   }

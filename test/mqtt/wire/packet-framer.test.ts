@@ -76,7 +76,7 @@ describe('PacketFramer', () => {
     )
   })
 
-  it('emits nothing after the sink is closed, even if the last packet arrived in two chunks', () => {
+  it('emits nothing after the sink returns "closed", even for a packet that arrived in two chunks', () => {
     const stream = Buffer.concat([packet(0xe0, 4), packet(0x82, 10), packet(0x30, 3)])
     for (const cut of [0, 1, 3]) {
       const framer = new PacketFramer(1000)

@@ -31,7 +31,7 @@ describe('PlainPacketDecoder', () => {
     })
   }
 
-  it('rejects packets that are not plain, are truncated or have an invalid topic', () => {
+  it('returns undefined for anything but a valid, complete QoS 0 PUBLISH without RETAIN or properties', () => {
     const refused: [string, Buffer, boolean][] = [
       ['QoS 1', packet(4, { qos: 1, messageId: 1 }), false],
       ['retain', packet(4, { retain: true }), false],

@@ -89,7 +89,7 @@ describe('PublishDecoder and PublishEncoder', () => {
     )
   })
 
-  it('writes the same packet to the first subscriber as to the others', () => {
+  it('produce the same bytes with write(), used for the first subscriber, as with encode()', () => {
     fc.assert(
       fc.property(version, publish, fc.nat(100), (level, { topic, payload, qos, retain }, start) => {
         const publication = {
@@ -114,7 +114,7 @@ describe('PublishDecoder and PublishEncoder', () => {
     )
   })
 
-  it('[MQTT-3.3.2-18] keeps user properties in order, duplicates included', () => {
+  it('[MQTT-3.3.2-18] keep user properties in order, duplicates included', () => {
     const pairs = [
       ['b', '1'],
       ['a', '2'],
@@ -147,7 +147,7 @@ describe('PublishDecoder and PublishEncoder', () => {
     assert.equal(decoder.topicAlias, 4)
   })
 
-  it('never throws or reads past the packet, for any input', () => {
+  it('never throw or read past the packet when decoding arbitrary bytes', () => {
     const decoder = new PublishDecoder(128)
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 2, maxLength: 80 }), version, (bytes, level) => {
@@ -175,7 +175,7 @@ describe('PublishDecoder and PublishEncoder', () => {
       ['a flag that is neither 0 nor 1', [0x30, 6, 0, 1, 0x74, 2, 0x01, 2], 5],
     ]
   for (const [name, bytes, level] of malformed) {
-    it(`refuses ${name}`, () => {
+    it(`refuse ${name}`, () => {
       const fault = new PublishDecoder(128).decode(Uint8Array.from(bytes), 0, 2, bytes.length, level)
       assert.ok(fault !== undefined && fault.reasonCode >= 0x81)
     })

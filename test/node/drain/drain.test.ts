@@ -219,7 +219,7 @@ describe('Drain', () => {
     assert.equal(node.offersUnderWayMax, limits.drainOffersInFlightMax)
   })
 
-  it('offers long runs of sessions to one member, and still spreads them evenly', async () => {
+  it('offers sessions to one member at a time in large batches, and still spreads them evenly', async () => {
     const node = new DrainHarness()
     node.add(10_000)
     node.start()
@@ -229,7 +229,7 @@ describe('Drain', () => {
     assert.ok(Math.abs(targets.filter(nodeId => nodeId === 'node-1').length - 5000) <= 10)
   })
 
-  it('yields to clients that ask for their sessions, and speeds up when they stop asking', async () => {
+  it('with offlineSessions "yield", makes few concurrent offers while clients request their sessions, and more afterwards', async () => {
     const node = new DrainHarness()
     node.add(20_000)
     node.answer = () => new Promise(resolve => node.clock.schedule(50, () => resolve(true)))
@@ -326,7 +326,7 @@ describe('Drain', () => {
     assert.deepEqual(node.start(), { isStarted: false, refusal: 'not-serving' })
   })
 
-  it('disconnects the clients and keeps the sessions when forced without another member', async () => {
+  it('disconnects the clients and keeps the sessions when forced although no other member is ready', async () => {
     const node = new DrainHarness()
     node.targets = []
     node.add(5, { isConnected: true })
@@ -380,7 +380,7 @@ describe('Drain', () => {
     assert.deepEqual(ends, ['drained', 'alone', 'cancelled'])
   })
 
-  it('ends with a reason when only an offline node may still have messages for migrated sessions', async () => {
+  it('notifies waiters and reports why it is incomplete when only an offline node may still have messages for migrated sessions', async () => {
     const node = new DrainHarness()
     node.absent = ['c']
     node.add(1)

@@ -107,7 +107,7 @@ describe('A replicated node with an offline session', function () {
       assert.deepEqual(holders(), ['node-0'])
     })
 
-    it('keeps its name and session when its replica host, whose replica it hosts, restarts with it', async () => {
+    it('keeps its session and replica placement when the other node of a two-node cluster restarts at the same time', async () => {
       await begin(2, 2)
       const other = world.node('node-1')
       const publisher = await connect('backend', 'node-1')
@@ -142,7 +142,7 @@ describe('A replicated node with an offline session', function () {
     })
   })
 
-  it('has one owner and its message, whether a restart or the failover wins their race', async () => {
+  it('leaves the session with one owner and its message, whether the restart or the failover comes first', async () => {
     const winners = new Set<boolean>()
     for (const downMs of [2000, 2900, 3100, 3600]) {
       await begin(2)
@@ -179,7 +179,7 @@ describe('A replicated node with an offline session', function () {
   describe('that crashes', () => {
     beforeEach(() => home.crash('killed by the test'))
 
-    it('is not failed over while loading makes progress, and is once loading hangs', async () => {
+    it('is not failed over while its restart makes progress loading, but is failed over once loading hangs', async () => {
       let isLoading = true
       let rows = 0
       await announceStart(() => (isLoading ? ++rows : rows))

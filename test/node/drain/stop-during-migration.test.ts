@@ -8,7 +8,7 @@ import { World } from '../../../sim/world/world.ts'
 describe('A node that is stopped while a session is migrating to it', function () {
   this.timeout(60_000)
 
-  it('keeps the session or hands it on, whenever the stop occurs [MQTT-4.1.0-1]', async () => {
+  it('does not lose the session if the stop comes 60 to 350 ms after the client connects [MQTT-4.1.0-1]', async () => {
     const latency = { baseMs: 30, jitterMs: 0, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
     const world = new World({ seed: 1, nodes: 2, latency, gossip, isDetailed: false })

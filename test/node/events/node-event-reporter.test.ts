@@ -17,7 +17,7 @@ describe('NodeEventReporter', () => {
   /** The reported events, each as `<reporter>: <event> <node>`. */
   let events: string[]
 
-  /** Shows a member list to every member in it that has webhooks and is reachable. */
+  /** Passes a member list to the reporter of every listed member, except promoted replicas and unlinked nodes. */
   const show = (...members: Member[]): void => {
     for (const { nodeId, standIn } of members)
       if (standIn === undefined && !unlinked.has(nodeId)) reporters.get(nodeId)?.membersChanged(members)
@@ -54,7 +54,7 @@ describe('NodeEventReporter', () => {
     assert.deepEqual(events, ['a: node.left c'])
   })
 
-  it('does not leave the report to a promoted replica, which has no webhooks', () => {
+  it('does not choose a promoted replica, which has no webhooks, as the reporter', () => {
     start(a, b, c)
     const promoted = member('a', { incarnation: 2, standIn: 'b', state: 'draining' })
     show(promoted, b, c)
@@ -62,7 +62,7 @@ describe('NodeEventReporter', () => {
     assert.deepEqual(events, ['b: node.left a', 'b: node.left c'])
   })
 
-  it('reports the usual reporter as having left when it restarts before its lease has expired', () => {
+  it('reports the current reporter as having left when it restarts before its lease has expired', () => {
     start(a, b)
     show(member('a', { incarnation: 2, state: 'joining' }), b)
     assert.deepEqual(events, ['b: node.left a'])
@@ -76,7 +76,7 @@ describe('NodeEventReporter', () => {
     assert.deepEqual(events, ['b: node.joined b'])
   })
 
-  it('reports both nodes when the usual reporter is killed together with another node', () => {
+  it('reports both nodes when the current reporter is killed together with another node', () => {
     start(a, b, c)
     unlinked.add('a')
     show(a, b)
@@ -117,7 +117,7 @@ describe('NodeEventReporter', () => {
     assert.deepEqual(events, ['a: node.left c'])
   })
 
-  it('reports a node with workers once, from another machine, and ignores a retiring worker', () => {
+  it('reports a machine with several workers once, from another machine, and ignores a retiring worker', () => {
     const [first, second] = [member('a', { machine: 'a' }), member('a.w1', { machine: 'a' })]
     const retiring = member('a.w2', { machine: 'a.w2' })
     assert.deepEqual(start(first, second, retiring, b), ['a: node.joined a', 'b: node.joined b'])
@@ -127,7 +127,7 @@ describe('NodeEventReporter', () => {
     assert.deepEqual(events, ['b: node.left a'])
   })
 
-  it('lets only the last node report its own shutdown', () => {
+  it('lets a node report its own shutdown only if it is the last member', () => {
     start(a, b)
     reporters.get('b')?.leaving()
     show(a)

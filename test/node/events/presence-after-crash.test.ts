@@ -8,7 +8,7 @@ import { World } from '../../../sim/world/world.ts'
 import { queueSchema } from '../../../src/config/queue-schema.ts'
 import { InProcessClient } from '../../../src/mqtt/in-process/in-process-client.ts'
 
-describe('presence events of a node that crashes', function () {
+describe('presence events of a node that crashes or restarts', function () {
   this.timeout(60_000)
   let world: World
   let home: SimNode
@@ -81,14 +81,14 @@ describe('presence events of a node that crashes', function () {
 
   const crashReport = ['reset', 'clients/persistent/disconnected node_down']
 
-  it('include the crash disconnects after the node restarts', async () => {
+  it('report a reset and node_down for the connected persistent client after the node restarts', async () => {
     await start(1)
     home.crash('test')
     await world.clock.advance(20_000)
     assert.deepEqual(events, crashReport)
   })
 
-  it('are not repeated after a second crash', async () => {
+  it('do not repeat node_down after a second crash', async () => {
     await start(1)
     for (let crashes = 0; crashes < 2; crashes++) {
       home.crash('test')
@@ -97,7 +97,7 @@ describe('presence events of a node that crashes', function () {
     assert.deepEqual(events, [...crashReport, 'reset'])
   })
 
-  it('include the crash disconnects after the node fails over', async () => {
+  it('report a reset and node_down for the connected persistent client after the node fails over', async () => {
     await start(2)
     home.shouldRestart = false
     home.loseMachine()
@@ -116,7 +116,7 @@ describe('presence events of a node that crashes', function () {
     assert.deepEqual(events, ['reset'])
   })
 
-  it('need no crash report after a clean restart', async () => {
+  it('report use_another_server instead of node_down after a clean restart', async () => {
     await start(2)
     home.restart('keep')
     await world.clock.advance(20_000)

@@ -37,7 +37,7 @@ describe('brokerReadiness', () => {
     assert.match(coordination ?? '', /^coordination: .*new sessions are refused: permission denied: grant/)
   })
 
-  it('fails the clock check when most members find the clock ahead, but not when only one does', () => {
+  it('fails the clock check when both other members find this node’s clock ahead, but not when only one does', () => {
     const complaint = (nodeId: string): { nodeId: string; aheadMs: number } => ({ nodeId, aheadMs: 700 })
     assert.deepEqual(failing({ retained: { isSynchronized: true, clockComplaints: [complaint('b')] } }), [])
     const clockComplaints = [complaint('b'), complaint('c')]
@@ -51,7 +51,7 @@ describe('brokerReadiness', () => {
     assert.deepEqual(failing({ retained }), [])
   })
 
-  it('stays ready with a warning when the disk or heap is full', () => {
+  it('stays ready during a storage shortage and describes it in the storage check', () => {
     const shortage = 'the disk has 3 MiB left'
     assert.deepEqual(failing({ shortage }), [])
     const storage = brokerReadiness({ ...well, shortage }).find(({ name }) => name === 'storage')

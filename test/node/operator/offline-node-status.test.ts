@@ -49,17 +49,17 @@ describe('Offline nodes', () => {
     assert.deepEqual(spooledNamesOf('b', cluster), ['b', 'b.2', 'b.w1.2'])
   })
 
-  it('may have ids that end in a number', () => {
+  it('stay separate if an id only looks like a post-failover id, such as rack.2', () => {
     const cluster = clusterOf({ a: 'a' }, ['rack', 'rack.2'])
     assert.deepEqual(named(cluster), ['rack', 'rack.2'])
     assert.deepEqual(spooledNamesOf('rack', cluster), ['rack'])
   })
 
-  it('include the replaced member ids of a running node, but not a worker that is restarting', () => {
+  it('include the pre-failover member id of a running node, but not a worker that is restarting', () => {
     assert.deepEqual(replacedNamesOf('b', clusterOf({ 'b.2': 'b' }, ['b', 'b.w1'])), ['b'])
   })
 
-  it('may have ids that look like worker ids', () => {
+  it('stay separate if their ids only look like worker ids, such as rack.w1', () => {
     const cluster = clusterOf({ a: 'a' }, ['rack.w1', 'rack.w2'])
     assert.deepEqual(named(cluster), ['rack.w1', 'rack.w2'])
     assert.deepEqual(spooledNamesOf('rack', cluster), [])

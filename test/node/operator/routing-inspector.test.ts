@@ -243,7 +243,7 @@ describe('RoutingInspector', () => {
     assert.equal(because('sticky').node, because('sticky').node)
   })
 
-  it('does not populate the route cache', () => {
+  it('does not invalidate a cached local match when it explains the topic', () => {
     const node = new Inspected()
     node.subscribe('one', 'a')
     node.remote('n1', 'a')
@@ -310,7 +310,7 @@ describe('RoutingInspector', () => {
     assert.ok(Math.abs((table?.estimatedFilters ?? 0) - 1000) < 30, String(table?.estimatedFilters))
   })
 
-  it('reports the false-positive rate that lookups actually have', () => {
+  it('reports a false-positive rate within 30% of the rate measured by lookups', () => {
     const node = new Inspected()
     node.remote('n1', ...Array.from({ length: 4500 }, (_, i) => `held/${i}`))
     const [, other] = node.routing.routes({ nodeId: undefined, offset: 0, limit: 1 }).nodes

@@ -70,7 +70,7 @@ describe('SessionListings', () => {
     assert.equal(pages({ ...all, prefix: 'a-', connected: true }).flatMap(ids).length, 0)
   })
 
-  it('continues when sessions are added or removed between pages', () => {
+  it('lists each remaining session once when sessions are removed between pages', () => {
     add(40)
     const shown = pages(all, page => {
       if (page.sessions.length === 0) return
@@ -92,7 +92,7 @@ describe('SessionListings', () => {
     assert.deepEqual(ids(listings.more(first.next ?? '') ?? first), ['rare-0'])
   })
 
-  it('returns each page once, and evicts the oldest listing for newer ones', () => {
+  it('accepts each cursor only once, and evicts the oldest open listing at the limit', () => {
     add(20)
     const { next = '' } = listings.first(all)
     assert.ok(listings.more(next))

@@ -87,7 +87,7 @@ describe('TopicSampler', () => {
     )
   })
 
-  it('stays bounded with a million topics, and still shows other branches', async () => {
+  it('stays bounded with a million topics under one first level, and still samples topics under another', async () => {
     topics('#')
     topics('devices/999999/#')
     for (let i = 0; i < 1_000_000; i++) publish(`devices/${i}/state`)
@@ -99,7 +99,7 @@ describe('TopicSampler', () => {
     assert.deepEqual(topics('devices/999999/#'), ['devices/999999/state'])
   })
 
-  it('leaves out excess branches and very long topics, and reports that there are more', () => {
+  it('omits topics beyond its limit, and omits an overlong topic while setting hasMore', () => {
     topics('#')
     publish('x'.repeat(limits.sampledTopicLengthMax + 1))
     assert.deepEqual(sampler.live('#', 10), { topics: [], hasMore: true, hasSkipped: false })

@@ -4,7 +4,7 @@ import type { QueueDeclaration } from '../../../src/core/ports/queues.ts'
 import type { MqttBroker } from '../../../src/mqtt/mqtt-broker.ts'
 import { QueueResizer, type ResizerPorts } from '../../../src/node/queues/queue-resizer.ts'
 
-describe('a node that joins during a resize', () => {
+describe('a node that joins while a queue is being resized', () => {
   /** Returns the partition generation that the node publishes to while it has no route to the new partitions. */
   function growthWith(open: readonly number[], kept: readonly number[], remembered = 0): number {
     const older = { partitions: 2, growth: 1, open, kept }

@@ -67,12 +67,12 @@ describe('A node that starts while it is being failed over', () => {
       assert.deepEqual(await cluster.settled(resolve(isWorker)), { nodeId: 'a.2', configuredId: 'a' })
   })
 
-  it('shows its member id as its name while an older member could not reach it otherwise', async () => {
+  it('joins under a new member id without its configured name if a member has an older failover version', async () => {
     await setFailoverVersion(1)
     assert.deepEqual(await cluster.settled(resolve(false)), { nodeId: 'a.2' })
   })
 
-  it('keeps its name when the coordination store was restored from a backup older than its disk', async () => {
+  it('keeps its member id if the coordination store was restored from an older backup, unless it was failed over since', async () => {
     const title = { epoch: 1, generation: 3 }
     assert.equal(await cluster.settled(join(false, 'a', title)), 'a')
     // The node has been failed over since the restore.
@@ -91,14 +91,14 @@ describe('A node that starts while it is being failed over', () => {
     assert.equal(name, 'a')
   })
 
-  it('can use workers on a data directory that belongs to a new member id', async () => {
+  it('keeps the new member id that its data directory is recorded under, with or without workers', async () => {
     await record('a.2', ['new disk'])
     assert.equal(await cluster.settled(join(false)), 'a.2')
     await setFailoverVersion(1)
     assert.deepEqual(await cluster.settled(resolve(true, 'a.2')), { nodeId: 'a.2', configuredId: 'a' })
   })
 
-  it('reuses the new name immediately after a restart, because the cluster is waiting for its data', async () => {
+  it('reuses its new member id immediately after a restart, because the cluster is waiting for its data', async () => {
     await record('a.2', ['new disk'])
     let name: string | undefined
     void join(false).then(settled => (name = settled))
@@ -106,7 +106,7 @@ describe('A node that starts while it is being failed over', () => {
     assert.equal(name, 'a.2')
   })
 
-  it('keeps the new name when the coordination store was restored from a backup older than that name', async () => {
+  it('keeps its new member id when the coordination store was restored from a backup that predates that id', async () => {
     assert.equal(await cluster.settled(join(false, 'a.2')), 'a.2')
     assert.equal(await cluster.settled(join(true, 'a.2')), 'a.2')
   })

@@ -42,7 +42,7 @@ describe('The supervisor of promoted replicas', () => {
     await clock.advance(thenMs)
   }
 
-  it('retries after a crash, then retires the node and deletes its store', async () => {
+  it('retries after a crash and, once the failover completes, retires the failed node and deletes its store', async () => {
     await fail(new Error('killed'), 1000)
     assert.deepEqual([attempts.length, supervisor.nodes, supervisor.sessionCount], [2, ['a'], 3])
     attempts[1]?.resolve(7)
@@ -57,7 +57,7 @@ describe('The supervisor of promoted replicas', () => {
     assert.equal(isOpen, false)
   })
 
-  it('waits a minute after the sessions did not fit in the heap', async () => {
+  it('waits a minute before retrying after HEAP_TOO_SMALL', async () => {
     await fail(new GrapevineError('HEAP_TOO_SMALL', ''), 59_000)
     assert.equal(attempts.length, 1)
     await clock.advance(2000)
@@ -70,7 +70,7 @@ describe('The supervisor of promoted replicas', () => {
     assert.deepEqual([attempts.length, retired, await places.list()], [1, [], []])
   })
 
-  it('hands the store back without retiring the node if the failover continued elsewhere', async () => {
+  it('keeps the store and does not retire the failed node if the failover continued elsewhere', async () => {
     await fail(new GrapevineError('REPLICA_SUPERSEDED', ''), 60_000)
     assert.deepEqual([attempts.length, retired, supervisor.nodes, isSuperseded], [1, [], [], true])
     assert.deepEqual(await places.list(), ['a'])

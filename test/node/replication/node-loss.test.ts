@@ -64,7 +64,7 @@ describe('A client of a replicated node', function () {
     assert.ok(isResumed('c'))
   })
 
-  it('stays on its node when that only pauses for eight seconds', async () => {
+  it('keeps its session on its node if that node is only paused for eight seconds', async () => {
     const client = await connect('c', home.nodeId)
     home.stop()
     await world.clock.advance(8000)
@@ -136,7 +136,7 @@ describe('A client of a replicated node', function () {
     )
   })
 
-  it('keeps its session when it reconnected just before the failure and that was not yet replicated', async () => {
+  it('keeps its session if the node is lost after a reconnect that has not been replicated yet', async () => {
     const client = await connect('c', home.nodeId)
     client.disconnect()
     home.crash('killed by the test')
@@ -167,7 +167,7 @@ describe('A client of a replicated node', function () {
       publisher = await connect('p', home.nodeId)
     })
 
-    it('gets no acknowledgement while the replica is unreachable, and all of them when it returns', async () => {
+    it('gets no acknowledgement for a publish until the unreachable replica host returns', async () => {
       world.conditions.block(home.nodeId, replicaHost.nodeId)
       publisher.publish('t', 1)
       await world.clock.advance(8000)

@@ -6,7 +6,7 @@ import { idle } from '../../admin/fake-node.ts'
 import { RecordingLogger } from '../../coordination/support/recording-logger.ts'
 
 describe('A promoted replica', () => {
-  it('logs its progress every ten seconds, however often it polls', async () => {
+  it('logs its progress every ten seconds and stops once it is drained', async () => {
     const clock = new VirtualClock()
     const logger = new RecordingLogger()
     const waitingFor = 'c, which is gone'

@@ -75,7 +75,7 @@ describe('A hosted replica', () => {
     assert.equal(kept.length, 1)
   })
 
-  it('is deleted once its owner replicates elsewhere', async () => {
+  it('is deleted after a grace period once its owner replicates elsewhere', async () => {
     await record(COPY, { at: 'b' })
     await record({ nodeId: 'c', name: 'copy-2' }, { at: 'c' })
     await cluster.advance(60_000)
@@ -84,7 +84,7 @@ describe('A hosted replica', () => {
     assert.equal(kept.length, 0)
   })
 
-  it('is kept while the record names it, whatever its owner announces', async () => {
+  it('is kept while the replica record names it, even if its owner announces another host', async () => {
     await record(COPY, { at: 'c' })
     await cluster.advance(LONG_MS)
     assert.equal(kept.length, 1)
@@ -106,7 +106,7 @@ describe('A hosted replica', () => {
     assert.deepEqual([recorded(), kept], [[], []])
   })
 
-  it('is removed from the record of an offline node if it is lost or may be incomplete', async () => {
+  it('is removed from its owner’s replica record if it is lost or may be incomplete, but only once the owner is offline', async () => {
     for (const left of [[], [{ nodeId: 'a', name: 'copy-1 after a power cut', disk: 'disk of the copy' }]]) {
       await record(COPY, { at: 'b' })
       kept = left

@@ -100,7 +100,7 @@ describe('The replica of a node', () => {
     assert.deepEqual(copies.status, { at: 'c' })
   })
 
-  it('stays on its host during a restart, and moves after the host has been offline for a minute', async () => {
+  it('stays assigned to a host that is briefly offline, and moves after the host has been offline for a minute', async () => {
     meet(member('a'), member('c'))
     assert.equal(copying.replicaHost, 'c')
     meet(member('a'))
@@ -117,7 +117,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'a')
   })
 
-  it('moves to the preferred member once that has been up for long, so that each member hosts one', async () => {
+  it('moves to the preferred member once that member has been up for ten minutes', async () => {
     meet(member('a'))
     assert.equal(copying.replicaHost, 'a')
     copying.setInSync(true)
@@ -128,7 +128,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'c')
   })
 
-  it('avoids the host machine if the node is itself a promoted replica, and waits until all members support that', async () => {
+  it('avoids the host machine if the node is itself a promoted replica, and is not placed until all members support that', async () => {
     const { clock } = cluster
     copying = new FakeReplication()
     const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
@@ -143,7 +143,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'd')
   })
 
-  it('is on the same machine for all workers of the node until all members support placement per worker', async () => {
+  it('is placed per machine until all members support placement per worker, and then moves', async () => {
     const { clock } = cluster
     copying = new FakeReplication()
     const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
@@ -165,7 +165,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'a')
   })
 
-  it('moves to the matching worker of its host machine as soon as that starts', () => {
+  it('moves to the worker with the same number on its host machine as soon as that worker starts', () => {
     const second = member('c.w1', { machine: 'c' })
     meet(second)
     assert.equal(copying.replicaHost, 'c.w1')
@@ -173,7 +173,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'c')
   })
 
-  it('leaves a host where it makes no progress, even in the better zone, and retries that host later', async () => {
+  it('leaves a host where it makes no progress, even one in the preferred zone, and retries that host later', async () => {
     meet(member('a'), member('c', { zone: 'west' }))
     await cluster.advance(MINUTE_MS / 2)
     assert.equal(copying.replicaHost, 'c')
@@ -188,7 +188,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'a')
   })
 
-  it('stays while a long comparison advances, but not while one keeps restarting', async () => {
+  it('stays on its host while the initial row comparison advances, and moves if the comparison restarts and does not catch up', async () => {
     meet(member('a'), member('c'))
     for (const rows of [1000, 2000, 3000, 4000, 5000, 1000]) {
       copying.rowsCompared = rows

@@ -55,7 +55,7 @@ describe('The host chosen for a replica', () => {
     )
   })
 
-  it('is spread evenly over the workers of a machine that has fewer', () => {
+  it('has at most 3 replicas if a machine with 12 workers replicates to one with 4', () => {
     assert.equal(mostKept([...machine('a', 12), ...machine('b', 4)]), 3)
   })
 
@@ -66,7 +66,7 @@ describe('The host chosen for a replica', () => {
     ['xxxxyz', 2],
     ['xyy', 2],
   ] as const) {
-    it(`is in another zone and hosts at most ${most} with machines in zones ${zones}`, () => {
+    it(`is in another zone and hosts at most ${most} replica(s), with machines in zones ${zones}`, () => {
       const members = inZones(zones, 2)
       for (const [i, host] of hostsOf(members).entries())
         assert.ok(host !== undefined && host.zone !== members[i]?.zone)

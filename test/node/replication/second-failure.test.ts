@@ -88,7 +88,7 @@ describe('A session on a promoted replica', function () {
     assert.ok(others[1]?.broker?.coordinator.knownNodes.retired.has(home.nodeId))
   }
 
-  it('is replicated to another machine, and survives the loss of the replica host', async () => {
+  it('is replicated to another machine, and survives the loss of the node that runs the promoted replica', async () => {
     const secondHost = record()?.copies[0]?.nodeId
     assert.ok(others.some(({ nodeId }) => nodeId === secondHost))
     lose(host)
@@ -96,14 +96,14 @@ describe('A session on a promoted replica', function () {
     assert.equal(record()?.standIn, secondHost)
   })
 
-  it('continues from its replica when its host restarts, because that disk may have lost writes', async () => {
+  it('fails over to the second replica when the first replica host restarts, because that disk may have lost writes', async () => {
     const secondHost = record()?.copies[0]?.nodeId
     host.crash('killed by the test')
     await assertNothingLost()
     assert.equal(record()?.standIn, secondHost)
   })
 
-  it('migrates to the failed node itself if that has rejoined, which keeps its name', async () => {
+  it('migrates to the failed node if that node rejoins, under a new member id but with its visible name', async () => {
     home.boot()
     await world.clock.advance(12_000)
     assert.equal(home.name, `${home.nodeId}.2`)
@@ -117,7 +117,7 @@ describe('A session on a promoted replica', function () {
     await assertNothingLost()
   })
 
-  it('continues on its restarted host if the host of its own replica is down', async () => {
+  it('stays on the restarted first replica host if the second replica host is down', async () => {
     const secondHost = world.node(record()?.copies[0]?.nodeId ?? '')
     others = [secondHost, ...others.filter(node => node !== secondHost)]
     host.crash('killed by the test')

@@ -225,8 +225,8 @@ export class ModeNode {
 }
 
 /**
- * Nodes that share a simulated store, network and gossip. `advance` runs in 5 ms steps. Each step adds and removes filters if churn is on,
- * and checks on every node that all confirmed subscriptions are found.
+ * Nodes that share a simulated store, network and gossip. `advance` runs in 5 ms steps. Each step adds and removes
+ * filters if churn is on, and checks on every node that all confirmed subscriptions are found.
  */
 export class ModeWorld {
   readonly clock = new VirtualClock()
@@ -239,7 +239,7 @@ export class ModeWorld {
   hasChurn = false
   /** Applied to each node before it joins. */
   prepare: (node: ModeNode) => void = () => {}
-  /** Lookups that had to find a subscriber. */
+  /** Number of lookups so far that checked that a confirmed subscription is found. */
   checks = 0
   #made = 0
 
@@ -292,7 +292,7 @@ export class ModeWorld {
     return promise
   }
 
-  /** Requests a switch through `node` and asserts that it starts. */
+  /** Requests a switch through `node` and asserts that the request is accepted. */
   async begin(node: ModeNode, to: SubscriptionMode): Promise<void> {
     const answer = await this.settled(node.request(to))
     assert.equal(answer.isAccepted, true)
@@ -303,7 +303,7 @@ export class ModeWorld {
     return this.until(phase, () => this.live.every(({ mode }) => mode.current?.phase === phase))
   }
 
-  /** Advances until the switch has ended, and returns the outcome that every node reports. */
+  /** Advances until the switch has ended on every live node, and returns the status of the first one. */
   async end(): Promise<ModeStatus> {
     const [first] = this.live
     assert.ok(first !== undefined)
@@ -315,7 +315,7 @@ export class ModeWorld {
     return first.mode
   }
 
-  /** Asserts that, after churn has ended, every node finds exactly the nodes that subscribe to a topic. */
+  /** Stops the churn, then asserts that every node finds exactly the other nodes that subscribe to each topic. */
   async assertConverged(): Promise<void> {
     this.hasChurn = false
     await this.advance(3000)
