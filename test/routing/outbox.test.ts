@@ -103,7 +103,7 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(b.received, numbers(0, 500))
   })
 
-  it('is not used for a peer that accepts in time, at any message rate', async () => {
+  it('is not used for a peer that accepts each message in time', async () => {
     await meet()
     for (let i = 0; i < 50; i++) {
       publish(a, numbers(i * 10, i * 10 + 9), new CountedAcceptance())
@@ -143,7 +143,7 @@ describe('the outbox of a peer', () => {
     )
   })
 
-  it('survives kill -9 of the ingress, which then sends the acknowledged messages under the same ids', async () => {
+  it('survives kill -9 of the sending node, which then resends the stored messages under the same ids', async () => {
     await meet()
     b.isJournaling = b.isHeld = true
     publish(a, numbers(1, 5), new CountedAcceptance())
@@ -236,7 +236,7 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(b.received, ['1', '3'])
   })
 
-  it('does not send messages that expired in it', async () => {
+  it('does not send messages that expired while stored', async () => {
     await meet({ outboxMessagesMax: 100_000 })
     await b.transport.close()
     a.know()
@@ -254,7 +254,7 @@ describe('the outbox of a peer', () => {
     assert.equal(a.kept, 0)
   })
 
-  it('keeps a message for its full expiry interval despite wall-clock changes', async () => {
+  it('expires messages by elapsed time when the wall clock jumps forward or back', async () => {
     for (const byMs of [14 * 86_400_000, -86_400_000]) {
       await meet({ outboxMessagesMax: 100_000 })
       await b.transport.close()
@@ -274,7 +274,7 @@ describe('the outbox of a peer', () => {
     }
   })
 
-  it('is discarded only when the node is forgotten', async () => {
+  it('is discarded when an offline peer is forgotten, and a current member cannot be forgotten', async () => {
     await meet()
     publish(a, ['1'])
     assert.equal(a.forwarder.peers.forget('b'), false, 'it is a member')
@@ -292,7 +292,7 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(a.forwarder.peers.awayNodes, [])
   })
 
-  it('does not delay other peers', async () => {
+  it('does not delay messages to other peers while its own peer lags', async () => {
     await meet()
     const c = node('c', 4)
     a.know(b, c)

@@ -20,7 +20,7 @@ function subscriptionOf(subscriber: LocalDelivery, filter: string, options = 1):
   }
 }
 
-/** Formats matches without Retain As Published, which any overlapping subscription of equal QoS may decide. */
+/** Formats matches for comparison. Omits Retain As Published, which is arbitrary among matches of equal QoS. */
 function described(matches: readonly LocalMatch[]): string[] {
   return matches
     .map(({ subscriber, qos, noLocal, subscriptionIdentifiers }) =>
@@ -83,7 +83,7 @@ describe('TrieLocalIndex with packed subscriptions', () => {
     )
   })
 
-  it('distinguishes the filter all from devices/7/all in a session whose filters share the prefix devices/7/', () => {
+  it('does not confuse the filters "all" and "devices/7/all" of one session', () => {
     const index = new TrieLocalIndex()
     const [first, second] = [subscriberNamed('first'), subscriberNamed('second')]
     index.add(subscriptionOf(first, 'all'))
@@ -97,7 +97,7 @@ describe('TrieLocalIndex with packed subscriptions', () => {
     assert.deepEqual(index.unpack(slot), own)
   })
 
-  it('matches filters of more shapes than it hashes', () => {
+  it('matches wildcard filters of more distinct level layouts than limits.wildcardShapesMax', () => {
     const index = new TrieLocalIndex()
     const prefixes = Array.from({ length: 3 * limits.wildcardShapesMax }, (_, i) => `${i}/${'x/'.repeat(i)}`)
     for (const prefix of prefixes) {

@@ -28,7 +28,7 @@ describe('PeerForwarder', () => {
     await clock.advance(200)
   })
 
-  it('delivers QoS 0 and 1 in order, and settles QoS 1', async () => {
+  it('delivers QoS 0 and 1 publications in order, and reports those of QoS 1 as accepted', async () => {
     const acceptance = new CountedAcceptance()
     for (let i = 0; i < 50; i++) a.forwarder.forward('b', publication(`${i}`, 1), acceptance)
     a.forwarder.forward('b', publication('zero', 0), undefined)
@@ -38,7 +38,7 @@ describe('PeerForwarder', () => {
     assert.equal(acceptance.outstanding, 0)
   })
 
-  it('forwards plain packets of both MQTT versions verbatim, in order with encoded frames', async () => {
+  it('keeps the order between raw QoS 0 packets of both MQTT versions and encoded publications', async () => {
     const plain = (payload: string, version: 4 | 5): Publication => {
       const bytes = generate(
         { cmd: 'publish', topic: 't', payload, qos: 0, dup: false, retain: false },
@@ -64,7 +64,7 @@ describe('PeerForwarder', () => {
     assert.equal(b.forwarder.receiverStats.received, 20)
   })
 
-  it('drops and counts a plain packet for a node without a link', async () => {
+  it('drops and counts a raw QoS 0 packet for a node without a link', async () => {
     a.transport.disconnect('b')
     const packet = generate({ cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false })
     const read = new PlainPacketDecoder().read(packet, 0, false)
@@ -75,7 +75,7 @@ describe('PeerForwarder', () => {
     assert.deepEqual(b.received, [])
   })
 
-  it('closes the link on a packet that is not plain, after delivering the earlier ones', async () => {
+  it('closes the link on a raw packet with the RETAIN flag, after delivering the packets before it', async () => {
     const good = generate({ cmd: 'publish', topic: 't', payload: 'good', qos: 0, dup: false, retain: false })
     const bad = generate({ cmd: 'publish', topic: 't', payload: 'bad', qos: 0, dup: false, retain: true })
     a.transport.sendPiece(
@@ -121,7 +121,7 @@ describe('PeerForwarder', () => {
   })
 
   for (const how of ['directly', 'through the outbox'] as const) {
-    it(`holds a publication and those after it until its journal sequence is committed, when sending ${how}`, async () => {
+    it(`holds a QoS 2 publication and later QoS 1 publications until the journal commits, when sending ${how}`, async () => {
       a.isHeld = true
       if (how !== 'directly') {
         a.transport.disconnect('b')

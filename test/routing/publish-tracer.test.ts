@@ -11,7 +11,7 @@ import type { FinishedSpan } from '../../src/core/ports/tracing.ts'
 import type { QoS } from '../../src/core/qos.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
-/** An acceptance that acknowledges as soon as all peers have accepted. */
+/** An `Acceptance` that calls `afterwards` as soon as all expected peers have accepted. */
 class Answer implements Acceptance {
   outstanding = 0
   afterwards: (() => void) | undefined
@@ -97,7 +97,7 @@ describe('PublishTracer', () => {
     assert.equal(exported.length, 3)
   })
 
-  it('collects the spans of another ingress on the node that started the trace', async () => {
+  it('collects all spans on the node that started the trace, even if the message was published on another', async () => {
     const [, tracer] = [traceOn(a, 1), traceOn(b, 2)]
     const name = tracer?.start(request)
     await clock.advance(50)
@@ -124,7 +124,7 @@ describe('PublishTracer', () => {
   })
 
   it('does not affect what subscribers receive', async () => {
-    const tracer = traceOn(a, 1) // b is not tracing, but still handles the frame
+    const tracer = traceOn(a, 1) // b has no tracer, but must still deliver traced frames
     tracer.start(request)
     const answers = [publish(1), publish(2), publish(0)]
     await clock.advance(50)
@@ -135,7 +135,7 @@ describe('PublishTracer', () => {
     )
   })
 
-  it('is inactive before a trace starts and after it expires', async () => {
+  it('records nothing outside the duration of a trace, and later discards the expired trace', async () => {
     const tracer = traceOn(a, 1)
     assert.equal(a.local.point.tracer, undefined)
     const name = tracer.start({ ...request, seconds: 1 })
@@ -199,7 +199,7 @@ describe('PublishTracer', () => {
     assert.equal(b.local.point.tracer, undefined)
   })
 
-  it('refuses traces beyond its limit', () => {
+  it('refuses to start more than limits.tracesMax concurrent traces', () => {
     const tracer = traceOn(a, 1)
     for (let i = 0; i < limits.tracesMax; i++) assert.notEqual(tracer.start(request), undefined)
     assert.equal(tracer.start(request), undefined)
@@ -261,7 +261,7 @@ describe('a TRACE frame', () => {
     assert.deepEqual(decodeTrace(encodeTrace(frameKind.trace, start) ?? new Uint8Array(0)), start)
   })
 
-  it('is not encoded when it would be too long', () => {
+  it('is not encoded if it would exceed limits.traceFrameBytesMax', () => {
     const filter = 'x'.repeat(limits.traceFrameBytesMax)
     const start = { type: 'start', name: '0123456789abcdef', filter, seconds: 1, count: 3 } as const
     assert.equal(encodeTrace(frameKind.trace, start), undefined)

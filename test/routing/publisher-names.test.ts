@@ -39,7 +39,7 @@ describe('client ids of forwarded publications', () => {
     }
   })
 
-  it('arrive with every kind of frame, and are sent only when they change', async () => {
+  it('arrive with QoS 0, QoS 1 and raw publications, and are sent only when they change', async () => {
     await link()
     a.forwarder.publishers.setEnabled(true)
     const bytes = generate({ cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false })
@@ -83,7 +83,7 @@ describe('client ids of forwarded publications', () => {
     assert.deepEqual(b.publishers, ['p', 'q'])
   })
 
-  it('are not sent to a node of an older version', async () => {
+  it('are not sent to a peer that does not announce the publisher feature', async () => {
     await link()
     for (const listener of a.transport.peerListeners)
       listener.onPeerUp(b.address, ownFeatures & ~peerFeatures.publisher)
@@ -94,7 +94,7 @@ describe('client ids of forwarded publications', () => {
     assert.equal(frameCount, 0)
   })
 
-  it('close the link if they are not UTF-8 or too long', async () => {
+  it('are rejected by the receiver if they are not UTF-8 or exceed 65,535 bytes', async () => {
     await link()
     for (const frame of [Uint8Array.of(frameKind.publisher, 0xff), encodePublisher('x'.repeat(65_536))]) {
       assert.ok(a.transport.send('b', 'forward', frame))

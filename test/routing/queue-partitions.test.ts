@@ -30,7 +30,7 @@ describe('routes to the partitions of a durable queue', () => {
     assert.deepEqual([nodesFor(0), nodesFor(1)], [['y', 'x'], ['y']])
   })
 
-  it('are announced only as partitions while no other subscriber has the filter', () => {
+  it('are announced as groups, and their filter is announced only while an ordinary client subscribes to it', () => {
     const index = new TrieLocalIndex()
     const subscribe = (clientId: string, partitionRoute?: string): LocalSubscription => {
       const subscriber: LocalDelivery = {

@@ -11,7 +11,7 @@ import { hasWildcard, topicMatches } from '../../src/core/topic.ts'
 
 const hasher = new TopicHasher('test')
 
-/** A simulated peer: its filters and its counting Bloom filter. */
+/** A simulated peer that mirrors its filters and counting Bloom filter into the index under test. */
 class Origin {
   readonly filters = new Set<string>()
   readonly groups = new Map<string, number>()
@@ -24,7 +24,7 @@ class Origin {
     this.resize(bits)
   }
 
-  /** Rebuilds the Bloom filter and transfers all of it, as after growth. */
+  /** Rebuilds the Bloom filter with 2^`bits` positions and writes every segment to the index. */
   resize(bits: number): void {
     this.#bloom = new CountingBloom(bits)
     for (const filter of this.filters) {
@@ -76,7 +76,7 @@ const topics = ['a', 'a/b', 'x/1', 'x/2', 'x/3', '$SYS/x', '__proto__', 'a//b', 
 const names = ['n0', 'n1', 'n2']
 
 describe('HashedRemoteIndex', () => {
-  it('returns the subscribed nodes and the unknown ones after any sequence of changes', () => {
+  it('matches subscribed nodes, and nodes whose filters are unknown, after random sequences of changes', () => {
     const node = fc.nat(2)
     const change = fc.oneof(
       {
@@ -137,7 +137,7 @@ describe('HashedRemoteIndex', () => {
     )
   }).timeout(60_000)
 
-  it('keeps the positions that removed filters shared with remaining ones', () => {
+  it('keeps the Bloom filter bits that removed filters shared with remaining ones', () => {
     const index = new HashedRemoteIndex('test')
     const origin = new Origin(index.node('n'), 15)
     new Origin(index.node('wider'), 17)
@@ -303,7 +303,7 @@ describe('HashedRemoteIndex', () => {
     assert.deepEqual([...index.match('t/1')], [], 'no ordinary subscriber')
   })
 
-  it('invalidates a cached answer on every change that affects it', () => {
+  it('returns no stale cached match after an exact or wildcard filter is added or removed', () => {
     const index = new HashedRemoteIndex('test')
     const a = new Origin(index.node('a'), 15)
     const b = new Origin(index.node('b'), 15)

@@ -66,7 +66,7 @@ describe('SharedGroups', () => {
     assert.equal(shared('local-first').choose(away, publication('x', 1)), 'a')
   })
 
-  it('chooses the same node per publisher or per topic on every ingress', () => {
+  it('chooses the same node on every ingress under sticky and hash-topic', () => {
     const onA = { local: localGroup(1), remote: remoteGroup({ b: 1, c: 1 }) }
     const onB = { local: localGroup(1), remote: remoteGroup({ c: 1, a: 1 }) }
     for (const strategy of ['sticky', 'hash-topic'] as const) {
@@ -81,7 +81,7 @@ describe('SharedGroups', () => {
     }
   })
 
-  it('makes the same choice for a will on its owner and on the leader', () => {
+  it('chooses the same node for a will on different ingress nodes, even under random', () => {
     for (let i = 0; i < 10; i++) {
       const will = { ...publication('x', 1), id: { incarnation: 1, number: RESERVED_FROM + i } }
       const onA = shared('random', 'a').choose({ local: localGroup(1), remote: remoteGroup({ b: 1 }) }, will)
@@ -103,7 +103,7 @@ describe('SharedGroups', () => {
     assert.deepEqual(found, { a: 300, c: 100 })
   })
 
-  it('moves few publishers to another node when one more member connects', () => {
+  it('moves few publishers to another node under sticky when one more member connects', () => {
     const by = (members: number): (NodeId | undefined)[] =>
       Array.from({ length: 1000 }, (_, i) => {
         const group = { local: undefined, remote: remoteGroup({ a: members, c: 10 }) }
@@ -193,7 +193,7 @@ describe('a shared subscription across nodes', () => {
   })
 
   for (const qos of [0, 1, 2] as const) {
-    it(`gets each message at QoS ${qos} exactly once cluster-wide, wherever it is published`, async () => {
+    it(`receives each QoS ${qos} message exactly once cluster-wide when two nodes publish`, async () => {
       const first = publish(a, 1, 30, qos)
       const second = publish(b, 31, 60, qos)
       await clock.advance(50)
@@ -253,7 +253,7 @@ describe('a shared subscription across nodes', () => {
     })
   }
 
-  it('retries a node that refused a message after a delay', async () => {
+  it('skips a node that refused a message for limits.sharedRefusalMs, and then uses it again', async () => {
     setState(b, { canTakeShared: false })
     publish(a, 1, 30, 1)
     await clock.advance(50)
@@ -275,7 +275,7 @@ describe('a shared subscription across nodes', () => {
     assert.equal(all().length, 90)
   })
 
-  it('redispatches the messages of an unreachable node in time, at QoS 2 only the unsent ones', async () => {
+  it('redispatches the unaccepted QoS 1 messages of an unreachable node, but keeps sent QoS 2 messages for it', async () => {
     b.isJournaling = b.isHeld = true
     const one = publish(a, 1, 9, 1)
     const two = publish(a, 11, 19, 2)
@@ -299,7 +299,7 @@ describe('a shared subscription across nodes', () => {
       it(`receives no duplicate when a publisher retransmits to ${whom}`, async () => {
         for (const node of nodes) node.isJournaling = true
         const acceptance = new CountedAcceptance()
-        acceptance.sendAfter = 1 // receipts are being written
+        acceptance.sendAfter = 1 // the publisher's QoS 2 receipts are being written
         const sent = numbers(1, 9).map(i => publication(`${i}`, 2))
         for (const message of sent) a.router.publish(message, acceptance)
         await clock.advance(50)
@@ -327,7 +327,7 @@ describe('a shared subscription across nodes', () => {
       sender.know(b)
       sender.sharedElsewhere = [remoteGroup({ b: 1 })]
       const acceptance = new CountedAcceptance()
-      acceptance.sendAfter = Infinity // its receipt was being written when the sender died
+      acceptance.sendAfter = Infinity // the publisher's QoS 2 receipt is still uncommitted when the sender crashes
       const message = publication('1', 2)
       sender.router.publish(message, acceptance)
       await clock.advance(50)
@@ -344,7 +344,7 @@ describe('a shared subscription across nodes', () => {
       assert.deepEqual([got.get('b'), got.get('c')], [[], ['1']])
     })
 
-    /** `b` delivers and crashes before its ACCEPT arrives. It restarts from its disk and is sent one more message. */
+    /** Lets `b` deliver three messages and crash with its ACCEPTs lost, publishes a fourth, and restarts `b`. */
     const returned = async (sender: ForwardingNode): Promise<ForwardingNode> => {
       const { transport } = b
       const send = transport.send.bind(transport)
@@ -383,7 +383,7 @@ describe('a shared subscription across nodes', () => {
     }
   })
 
-  it('is served only by group frames, which ordinary subscribers do not receive', async () => {
+  it('does not receive messages forwarded to its node only for ordinary subscribers', async () => {
     a.interested = ['b']
     a.sharedElsewhere = []
     publish(a, 1, 5, 1)
@@ -440,7 +440,7 @@ describe('a shared subscription across nodes', () => {
     assert.equal(sender.shared.stats.nobody, 1)
   })
 
-  it('repeats a REFUSE that was lost with the link', async () => {
+  it('loses no message when a REFUSE frame is lost with the link', async () => {
     const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
     a.know(b, c, empty)
     empty.know(a)
@@ -455,7 +455,7 @@ describe('a shared subscription across nodes', () => {
     assert.equal(acceptance.outstanding, 0)
   })
 
-  /** Restarts the sender after a crash. It now knows `c`, which does not know it yet. */
+  /** Kills the sender and restarts it from its disk. The new incarnation knows `c`, which does not know it yet. */
   const restarted = async (sender: ForwardingNode, empty: ForwardingNode): Promise<ForwardingNode> => {
     await sender.kill()
     const { disk } = sender
@@ -484,7 +484,7 @@ describe('a shared subscription across nodes', () => {
   })
 
   for (const how of ['crashed before the handover', 'kept running'] as const) {
-    it(`receives every message refused from the outbox of a node that ${how}`, async () => {
+    it(`receives every refused outbox message when the sending node ${how}`, async () => {
       const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
       const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
       sender.sharedElsewhere = [remoteGroup({ d: 1 })]
@@ -536,7 +536,7 @@ describe('a shared subscription across nodes', () => {
     ])
   })
 
-  it('redispatches the unaccepted messages of a node that went offline, at QoS 2 only the unsent ones', async () => {
+  it('redispatches the unaccepted messages of a node that went offline, except QoS 2 messages already sent', async () => {
     b.isJournaling = b.isHeld = c.isJournaling = c.isHeld = true
     a.sharedElsewhere = [remoteGroup({ b: 1 })]
     const one = publish(a, 1, 10, 1)
@@ -576,7 +576,7 @@ describe('a shared subscription across nodes', () => {
     assert.equal(lone.kept, 5)
   })
 
-  it('is served by nodes with unknown interest when no member is known elsewhere', async () => {
+  it('is served by a node whose subscriptions are not yet known when no other node has a known member', async () => {
     const fresh = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
     fresh.know(b, c)
     for (const node of [b, c]) node.know(fresh)
@@ -589,7 +589,7 @@ describe('a shared subscription across nodes', () => {
     assert.equal(acceptance.outstanding, 0)
   })
 
-  describe('while the interest of a node is unknown', () => {
+  describe('while the subscriptions of a node are not yet known', () => {
     let fresh: ForwardingNode
     beforeEach(async () => {
       fresh = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
@@ -628,7 +628,7 @@ describe('a shared subscription across nodes', () => {
       assert.equal(acceptance.outstanding + later.outstanding, 0)
     })
 
-    it('is stored for the offline members of that node after connected ones were requested first', async () => {
+    it('stores messages for the offline members on that node when no member is connected', async () => {
       fresh.sharedElsewhere = [remoteGroup({ b: 1 })]
       setState(b, { isConnected: false })
       const acceptance = publish(fresh, 1, 3, 2)
@@ -668,7 +668,7 @@ describe('a shared subscription across nodes', () => {
       assert.deepEqual([acceptance.outstanding, fresh.kept], [0, 1])
     })
 
-    it('is served by that node after it goes offline and returns', async () => {
+    it('keeps unaccepted messages in the outbox for that node when it goes offline', async () => {
       b.isJournaling = b.isHeld = true
       const acceptance = publish(fresh, 1, 3, 1)
       await clock.advance(10)

@@ -119,7 +119,7 @@ describe('member selection in a shared subscription', () => {
     })
   }
 
-  it('falls back to another member on the same node while one is unavailable, then returns to it', async () => {
+  it('falls back to a member on the same node, then on another node, while the chosen member is unavailable', async () => {
     const group = await started('hash-topic')
     const chosen = (await group.publish(2, { topic: 't/x' })) ?? ''
     group.away.add(chosen)
@@ -137,7 +137,7 @@ describe('member selection in a shared subscription', () => {
     assert.equal(await group.publish(1, { topic: 't/x' }), chosen, 'it waits there')
   })
 
-  it('is unchanged when a node without members refuses the publication', async () => {
+  it('picks the usual sticky member after a node without members has refused the publication', async () => {
     const group = await started('sticky')
     const [a, b, c] = group.nodes as [ForwardingNode, ForwardingNode, ForwardingNode]
     const onA = [{ group: 'g', filter: 't/+', members: new Map([['a', MEMBERS_PER_NODE]]) }]
@@ -161,7 +161,7 @@ describe('member selection in a shared subscription', () => {
     assert.equal(c.shared.stats.redispatched, 1)
   })
 
-  it('draws independently on each node with random, and rotates with round-robin', async () => {
+  it('uses every member under random, and distributes almost exactly evenly under round-robin', async () => {
     const drawn = await (await started('random')).counts(600, () => ({}))
     assert.equal(drawn.size, 2 * MEMBERS_PER_NODE)
     const next = [...drawn.values()]
@@ -170,7 +170,7 @@ describe('member selection in a shared subscription', () => {
     for (const count of inTurn.values()) assert.ok(Math.abs(count - 100) <= 3, String(count))
   })
 
-  it('is reported as even for round-robin, and as uneven for a single sticky publisher', async () => {
+  it('is reported by sharedUnevenness as even under round-robin, and as uneven for a single sticky publisher', async () => {
     const unevenness = async (strategy: SharedStrategy): Promise<number> => {
       const group = await started(strategy)
       for (let i = 0; i < 300; i++) await group.publish(i % 3, { topic: `t/${i}` })

@@ -11,7 +11,7 @@ function combinations(levels: number, tail = ''): string[] {
   })
 }
 
-/** Returns the quantity that `sessions.wildcardLevelsMax` limits. */
+/** Sums the levels of each filter from its first `+` on, the quantity that `sessions.wildcardLevelsMax` limits. */
 function levelsBehindPlus(filters: readonly string[]): number {
   return filters.reduce((sum, filter) => {
     const levels = filter.split('/')
@@ -37,7 +37,7 @@ describe('TopicTrie', () => {
     },
   ]
   for (const { shape, filters, topic, visits } of sets) {
-    it(`visits at most as many nodes as the topic levels plus the filter levels from the first +: ${shape}`, () => {
+    it(`bounds the trie nodes visited by the topic's levels plus each filter's levels from its first +: ${shape}`, () => {
       const trie = new TopicTrie<{ filter: string }>(1)
       for (const filter of filters) trie.set(filter, { filter })
       const bound = visits ?? levelsBehindPlus(filters) + topic.split('/').length + 1

@@ -36,7 +36,7 @@ describe('reasonToInstall', () => {
     assert.match(reasonToInstall(root) ?? '', /not installed/)
   })
 
-  it('accepts the packages that npm recorded, even without an optional one', async () => {
+  it('requires no installation if only an optional package of the lockfile is missing', async () => {
     await writeLock('package-lock.json', { a: '1.0.0', b: '2.0.0', 'other-os': '3.0.0' }, ['other-os'])
     await install({ a: '1.0.0', b: '2.0.0' })
     assert.equal(reasonToInstall(root), undefined)
@@ -49,7 +49,7 @@ describe('reasonToInstall', () => {
     assert.match(reasonToInstall(root) ?? '', /package-lock/)
   })
 
-  it('trusts its own stamp until the lockfile changes', async () => {
+  it('requires no installation after markInstalled, until the lockfile changes', async () => {
     await install({})
     markInstalled(root)
     assert.equal(reasonToInstall(root), undefined)

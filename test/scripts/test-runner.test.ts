@@ -13,7 +13,7 @@ describe('the test runner', () => {
   })
   afterEach(() => rm(directory, { recursive: true }))
 
-  /** Runs these files on a machine that has no programs at all. Returns the exit code, and the output from the summary on. */
+  /** Runs the test runner on these files with no programs on PATH. Returns the exit code and the summary. */
   async function run(files: Record<string, string>, CI = ''): Promise<{ code: unknown; summary: string }> {
     for (const [name, source] of Object.entries(files)) await writeFile(join(directory, name), source)
     const args = [join(root, 'scripts/test/run.ts'), '--jobs', '2', relative(root, directory)]
@@ -73,7 +73,7 @@ describe('the test runner', () => {
     }
   })
 
-  it('skips a file by name when its program is missing, and fails with CI=true', async () => {
+  it('reports a file as skipped when a program it needs is missing, or as failed with CI=true', async () => {
     const files = { 'a.test.ts': passing, 'b.test.ts': needsEtcd }
     const local = await run(files)
     assert.match(local.summary, /Skipped:\n.*b\.test\.ts: needs etcd .*\n\n1 passed, 0 failed\n$/)

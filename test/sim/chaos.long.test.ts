@@ -20,7 +20,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     const connectors = hasConnectors ? ', with connectors' : ''
     const nodeLoss = copies > 1 ? ', with permanent node loss' : ''
     const waiting = copiesMin > 1 ? ', with acknowledgements that require a replica' : ''
-    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay'}${operated}${queues}${connectors}${nodeLoss}${waiting}`, async function () {
+    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${nodeLoss}${waiting}`, async function () {
       this.timeout(0)
       const plan = {
         from: 1,

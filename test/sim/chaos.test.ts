@@ -2,14 +2,14 @@ import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
 
-/** chaos.long.test.ts continues these surveys up to seed 1,000. */
+/** Short ranges of seeds. chaos.long.test.ts runs 1,000 seeds per configuration. */
 const blocks = [
   { nodes: 3, isRoaming: false, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, from: 1, seeds: 3, keptFaults: [] },
   { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
-  // In this seed, a node learns of a subscription late and publishes for it after the session has migrated there.
+  // Seed 132: a node learns of a subscription late and publishes to it after the session has migrated to that node.
   { nodes: 5, isRoaming: true, from: 132, seeds: 1, keptFaults: [] },
 ]
 /** A generous real-time limit, after which a hung simulation is aborted. It allows for running at a low priority. */
@@ -21,7 +21,7 @@ describe('Simulated clusters under faults', () => {
     const nodeLoss = 'copies' in block ? ', with permanent node loss' : ''
     const operated = block.isOperated === true ? ', with operator actions' : ''
     const queues = block.hasQueues === true ? ', with durable queues' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay'}${without}${operated}${queues}${nodeLoss}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${nodeLoss}`, async function () {
       this.timeout(TIMEOUT_MS + 5000)
       const plan = {
         ...block,

@@ -5,7 +5,7 @@ import type { ConnectionRecord, PublishRecord } from '../../sim/clients/history.
 import type { QoS } from '../../src/core/qos.ts'
 import { OutcomeBuilder } from './support/outcome-builder.ts'
 
-/** A correct run with a publisher on node-0 and a durable subscriber to `t/+` on node-1. */
+/** Builds a correct run with a publisher on node-0 and a persistent subscriber to `t/+` on node-1. */
 function wellBehaved(): {
   run: OutcomeBuilder
   publisher: ConnectionRecord
@@ -26,12 +26,12 @@ function finds(run: OutcomeBuilder, ...checkers: readonly string[]): void {
   assert.deepEqual([...found].sort(), [...checkers].sort())
 }
 
-describe('Checkers of chaos runs', () => {
+describe('Invariant checkers of chaos runs', () => {
   it('report nothing for a correct run', () => {
     finds(wellBehaved().run)
   })
 
-  describe('acknowledged-means-kept', () => {
+  describe('the acknowledged-means-kept checker', () => {
     it('reports an acknowledged message that was never delivered', () => {
       const { run, publisher } = wellBehaved()
       run.publish(publisher, 2, 40)
@@ -45,7 +45,7 @@ describe('Checkers of chaos runs', () => {
       finds(run)
     })
 
-    it('requires delivery under barrier local only for messages published at the same node', () => {
+    it('requires delivery to a subscription with barrier "local" only for messages published on its node', () => {
       const { run, publisher } = wellBehaved()
       const here = run.connect('local', 'node-0', 0)
       run.subscribe(here, 't/+', 10, { barrier: 'local' })
@@ -57,14 +57,14 @@ describe('Checkers of chaos runs', () => {
       assert.equal(publisher.nodeId, 'node-0')
     })
 
-    it('reports a message dropped although no limit was reached', () => {
+    it('leaves a nonzero count of dropped messages to the comes-to-rest checker', () => {
       const { run } = wellBehaved()
       run.outcome = { ...run.outcome, dropped: { droppedQueueFull: 1 } }
       finds(run, 'comes-to-rest')
     })
   })
 
-  it('no-phantoms reports a message that was never published or arrived on a different topic', () => {
+  it('the no-phantoms checker reports a message that was never published or arrived on another topic', () => {
     const { run, subscriber, first } = wellBehaved()
     run.deliver(subscriber, first, 50, { payload: 'pub-99' })
     finds(run, 'no-phantoms')
@@ -73,7 +73,7 @@ describe('Checkers of chaos runs', () => {
     finds(other.run, 'no-phantoms')
   })
 
-  it('exactly-once reports a QoS 2 message delivered twice, but not a retransmission', () => {
+  it('the exactly-once checker reports a QoS 2 message delivered twice, but not a retransmission', () => {
     const { run, subscriber, first } = wellBehaved()
     run.deliver(subscriber, first, 40, { isRetransmission: true })
     finds(run)
@@ -83,7 +83,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'exactly-once')
   })
 
-  it('duplicates reports a QoS 1 message delivered twice on one connection, unless it was resent or a node restarted', () => {
+  it('the duplicates checker reports a QoS 1 duplicate, unless the publisher resent it or a node restarted', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const once = run.publish(publisher, 2, 40, { qos: 1 })
     run.deliver(subscriber, once, 50)
@@ -103,7 +103,7 @@ describe('Checkers of chaos runs', () => {
     finds(run)
   })
 
-  it('duplicates allows a message that was in transit to a previous session owner that crashed', () => {
+  it('the duplicates checker allows a duplicate of a message sent to a previous session owner that crashed', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const once = run.publish(publisher, 2, 40, { qos: 1 })
     run.deliver(subscriber, once, 80)
@@ -124,7 +124,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'duplicates')
   })
 
-  it('order reports a message that first arrives after a later one, but not a retransmission', () => {
+  it('the order checker reports a message that first arrives after a later one, but not a retransmission', () => {
     const { run, publisher, subscriber, first } = wellBehaved()
     const second = run.publish(publisher, 2, 40)
     const third = run.publish(publisher, 3, 45)
@@ -138,7 +138,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'order')
   })
 
-  it('order exempts only the session whose migration tail was late, and only from that time', () => {
+  it('the order checker exempts a session only from the time at which its migration tail was recorded as late', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const second = run.publish(publisher, 2, 40)
     const third = run.publish(publisher, 3, 45)
@@ -152,7 +152,7 @@ describe('Checkers of chaos runs', () => {
     finds(run)
   })
 
-  it('order ignores a message resent under a different subscription than the original', () => {
+  it('the order checker ignores a resent message if the client resubscribed between the two sends', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const second = run.publish(publisher, 2, 40)
     run.deliver(subscriber, run.publish(publisher, 3, 45), 50)
@@ -168,7 +168,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'order')
   })
 
-  it('order ignores a resent message first sent before the subscription had propagated', () => {
+  it('the order checker ignores a resent message first sent before the subscription had propagated', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const [subscription] = run.history.subscriptions
     assert.ok(subscription)
@@ -183,7 +183,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'order')
   })
 
-  it('order ignores a message resent after it had expired', () => {
+  it('the order checker ignores a message resent after it had expired', () => {
     for (const expirySeconds of [1, 2]) {
       const { run, publisher, subscriber } = wellBehaved()
       const second = run.publish(publisher, 2, 40, { expirySeconds })
@@ -196,7 +196,7 @@ describe('Checkers of chaos runs', () => {
   })
 
   for (const sessionPresent of [true, false]) {
-    it(`order is checked when a publisher moves to another node${sessionPresent ? ' with its session' : ', unless it starts a new session'}`, () => {
+    it(`the order checker applies when a publisher moves to another node${sessionPresent ? ' with its session' : ', unless it starts a new session'}`, () => {
       const { run, publisher, subscriber } = wellBehaved()
       const second = run.publish(publisher, 2, 40)
       publisher.closedMs = 41
@@ -208,7 +208,7 @@ describe('Checkers of chaos runs', () => {
     })
   }
 
-  it('order is checked when a publisher reconnects to its node, but not to a replacement node on that machine', () => {
+  it('the order checker applies when a publisher reconnects to its node, unless that node was permanently lost', () => {
     for (const permanentEnds of [[], [{ nodeId: 'node-0', atMs: 42 }]]) {
       const { run, publisher, subscriber } = wellBehaved()
       run.outcome = { ...run.outcome, permanentEnds }
@@ -224,7 +224,7 @@ describe('Checkers of chaos runs', () => {
     }
   })
 
-  it('order exempts messages from an unreachable node when the session migrated twice meanwhile', () => {
+  it('the order checker exempts messages from an unreachable node if the session migrated twice meanwhile', () => {
     for (const renewedMs of [4500, 2500]) {
       const { run, publisher, subscriber } = wellBehaved()
       const owners = ['node-1', 'node-2'].map((nodeId, i) => {
@@ -242,7 +242,7 @@ describe('Checkers of chaos runs', () => {
     }
   })
 
-  describe('one-owner', () => {
+  describe('the one-owner checker', () => {
     it('reports an acknowledgement written after another node had accepted the client', () => {
       const { run, publisher } = wellBehaved()
       run.connect('pub', 'node-2', 50)
@@ -268,13 +268,13 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  it('last-connect-wins reports two open connections with one client id', () => {
+  it('the last-connect-wins checker reports two open connections with one client id', () => {
     const { run } = wellBehaved()
     run.connect('pub', 'node-2', 50)
     finds(run, 'last-connect-wins')
   })
 
-  describe('session-present', () => {
+  describe('the session-present checker', () => {
     const unanswered = { reasonCode: undefined, connackMs: undefined, connackWrittenMs: undefined }
 
     it('reports a lost session', () => {
@@ -333,7 +333,7 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  it('unsuback-stops reports a delivery of a message sent after UNSUBACK, unless the client subscribed again', () => {
+  it('the unsuback-stops checker reports delivery of a message published after UNSUBACK, unless resubscribed', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const [subscription] = run.history.subscriptions
     if (subscription === undefined) throw new Error('there is one')
@@ -347,7 +347,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'unsuback-stops')
   })
 
-  describe('retained-converges', () => {
+  describe('the retained-converges checker', () => {
     it('reports nodes with different retained messages', () => {
       const { run } = wellBehaved()
       run.outcome = { ...run.outcome, retained: [new Map([['r/1', 'x-1']]), new Map()] }
@@ -370,7 +370,7 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  describe('wills', () => {
+  describe('the wills checker', () => {
     function withWill(): {
       run: OutcomeBuilder
       lost: ConnectionRecord
@@ -399,7 +399,7 @@ describe('Checkers of chaos runs', () => {
       finds(run, 'wills')
     })
 
-    it('reports a will published after the broker read the DISCONNECT, but not before', () => {
+    it('reports a will published after the broker read the DISCONNECT, but allows one published before', () => {
       const { run, lost, watcher, will } = withWill()
       Object.assign(lost, { disconnectSentMs: 1000, disconnectReadMs: 1010, closedMs: 1000 })
       run.deliver(watcher, will, 5000, { payload: 'will:mortal:2' })
@@ -412,7 +412,7 @@ describe('Checkers of chaos runs', () => {
       [5000, 'soon'],
       [200_000, 'late'],
     ] as const) {
-      it(`allows a will from a restored store backup that is published ${when}`, () => {
+      it(`allows a will published ${when} if the coordination store was restored after the DISCONNECT`, () => {
         const { run, lost, watcher, will } = withWill()
         Object.assign(lost, { disconnectSentMs: 1000, disconnectReadMs: 1010, closedMs: 1010 })
         run.deliver(watcher, will, gotMs, { payload: 'will:mortal:2' })
@@ -451,7 +451,7 @@ describe('Checkers of chaos runs', () => {
       finds(run)
     })
 
-    it('reports a will 25 minutes late despite any faults, but allows a delay that faults explain', () => {
+    it('reports a will that is 25 minutes late even during faults, and one a minute late only without faults', () => {
       const { run, lost, watcher, will } = withWill()
       Object.assign(lost, { abandonedMs: 1000, closedMs: 1000 })
       run.outcome = { ...run.outcome, endMs: 3_600_000 }
@@ -488,7 +488,7 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  it('shared-groups reports a message that no member received', () => {
+  it('the shared-groups checker reports a message that no member received', () => {
     const { run, publisher } = wellBehaved()
     const member = run.connect('member', 'node-2', 0)
     run.subscribe(member, 't/+', 100, { group: 'g', qos: 1 })
@@ -499,7 +499,7 @@ describe('Checkers of chaos runs', () => {
     finds(run)
   })
 
-  describe('shared-groups, in a run without faults,', () => {
+  describe('the shared-groups checker, in a run without faults,', () => {
     /** A group of two members that both received the same message. */
     function twiceInGroup(): { run: OutcomeBuilder; shared: PublishRecord; other: ConnectionRecord } {
       const { run, publisher, subscriber } = wellBehaved()
@@ -575,7 +575,7 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  describe('expiry', () => {
+  describe('the expiry checker', () => {
     /** A run with a message that the broker read at 40 ms and that expires 3 s later. */
     function expiring(writtenMs: number): OutcomeBuilder {
       const { run, publisher, subscriber } = wellBehaved()
@@ -587,7 +587,7 @@ describe('Checkers of chaos runs', () => {
       return run
     }
 
-    it('reports a message sent after its expiry interval plus the tolerance', () => {
+    it('reports a message sent more than one second after it expired', () => {
       finds(expiring(4040))
       finds(expiring(4041), 'expiry')
     })
@@ -604,7 +604,7 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  it('fences-itself reports an acknowledgement sent after a pause longer than the lease and before its renewal', () => {
+  it('the fences-itself checker reports an acknowledgement between the expiry of a lease and its renewal', () => {
     const { run, publisher } = wellBehaved()
     const paused = (toMs: number): void => {
       run.outcome = {
@@ -643,14 +643,14 @@ describe('Checkers of chaos runs', () => {
       return run
     }
 
-    it('registered reports a node with no member key, with two, or with incomplete membership', () => {
+    it('the registered checker reports a node with no member key, with two, or with an incomplete member list', () => {
       finds(endings({ members: ['node-1', 'node-0'] }))
       finds(endings({ memberKeys: 0 }), 'registered')
       finds(endings({ memberKeys: 2 }), 'registered')
       finds(endings({}, { members: ['node-1'] }), 'registered')
     })
 
-    it('back-to-baseline reports pending forwards and a session on two nodes', () => {
+    it('the back-to-baseline checker reports pending forwards and a session on two nodes', () => {
       finds(endings({ sessions: ['pub'] }, { sessions: ['sub'] }))
       finds(endings({ pendingForwards: 1 }), 'back-to-baseline')
       finds(endings({ sessions: ['sub'] }, { sessions: ['sub'] }), 'back-to-baseline')
@@ -658,13 +658,13 @@ describe('Checkers of chaos runs', () => {
     })
   })
 
-  it('damage-detected reports a node that served clients from a corrupted disk', () => {
+  it('the damage-detected checker reports a node that served clients from a corrupted disk', () => {
     const { run } = wellBehaved()
     run.outcome = { ...run.outcome, servedDamaged: [{ nodeId: 'node-1', atMs: 50 }] }
     finds(run, 'damage-detected')
   })
 
-  it('flow-control reports protocol violations that clients recorded', () => {
+  it('the flow-control checker reports a Receive Maximum violation that a client recorded', () => {
     const { run, subscriber } = wellBehaved()
     run.history.breaches.push({
       connection: subscriber,
@@ -675,7 +675,7 @@ describe('Checkers of chaos runs', () => {
     finds(run, 'flow-control')
   })
 
-  it('comes-to-rest reports unsettled state and uncaught exceptions in production code', () => {
+  it('the comes-to-rest checker reports a node that is not ready at the end, and an uncaught exception', () => {
     const { run } = wellBehaved()
     run.outcome = { ...run.outcome, unsettled: ['node-1 is not ready'] }
     finds(run, 'comes-to-rest')

@@ -86,7 +86,7 @@ const planted: readonly Planted[] = [
   })),
 ]
 
-/** Only the disk bug needs faults. The others run without, because faults would exempt their violations. */
+/** Only the disk bug needs faults. The other bugs run without, because checkers excuse violations during faults. */
 function optionsFor(checker: string, bug: PlantedBug): ChaosOptions {
   const keptFaults = bug === 'disks lose committed writes' ? undefined : []
   if (checker === 'work-is-done')
@@ -110,7 +110,7 @@ describe('A bug planted in a simulated cluster is found', function () {
 
   planted.forEach(({ bug, checker, complaint }, index) => {
     const how = complaint === undefined ? '' : ', with the expected violation'
-    it(`by ${checker} when ${bug}${how}`, async () => {
+    it(`by the ${checker} checker when ${bug}${how}`, async () => {
       const { violations = [] } = (await results[index]) ?? {}
       assert.ok(
         violations.some(found => found.checker === checker && (complaint?.test(found.detail) ?? true)),

@@ -16,7 +16,7 @@ describe('findLogDamage', function () {
   this.timeout(60_000)
   let dir: string
   let file: string
-  /** The log as LevelDB wrote it: small records, and one over several blocks. */
+  /** The log as LevelDB wrote it: small records, and one record that spans three blocks. */
   let log: Buffer
 
   beforeEach(async () => {
@@ -35,7 +35,7 @@ describe('findLogDamage', function () {
     assert.equal(await damage(), undefined)
   })
 
-  it('detects every flipped bit and reports the offset of its record', () => {
+  it('detects a flipped bit in the header or payload of each record, and reports the offset of that record', () => {
     for (const { start, end } of recordStarts(log)) {
       // Flip every header bit, and a sample of payload bits that includes the last.
       const headerBytes = Array.from({ length: 7 }, (_, i) => start + i)
@@ -58,7 +58,7 @@ describe('findLogDamage', function () {
     }
   })
 
-  it('accepts truncation at any offset as a torn write', async () => {
+  it('accepts a truncated log as a torn write', async () => {
     const ends = new Set(recordStarts(log).map(({ start }) => start))
     // Try every length near the end and a sample of the others.
     for (let length = 0; length < log.length; length += length > log.length - 1500 ? 1 : 211) {
@@ -111,12 +111,12 @@ describe('findLogDamage', function () {
     }
   })
 
-  it('detects trailing garbage, which a crash cannot cause', async () => {
+  it('detects garbage after the last record, and reports its offset', async () => {
     await writeFile(join(dir, file), Buffer.concat([log, Buffer.from('garbage, longer than a header')]))
     assert.match((await damage()) ?? '', new RegExp(`${file}.* byte ${log.length} `))
   })
 
-  it('detects a fragment whose write is incomplete', async () => {
+  it('detects missing fragments of a record that spans several blocks', async () => {
     const large = recordStarts(log).filter(({ type }) => type !== 1)
     assert.deepEqual(
       large.map(({ type }) => type),
@@ -131,7 +131,7 @@ describe('findLogDamage', function () {
     }
   })
 
-  it('detects a torn log that is followed by a non-empty one', async () => {
+  it('detects a torn log file that is followed by a non-empty log file', async () => {
     await writeFile(join(dir, file), log.subarray(0, -10))
     const next = join(dir, '999999.log')
     await writeFile(next, '')
@@ -204,7 +204,7 @@ describe('findLogDamage', function () {
   }
 })
 
-/** Returns a valid `full` record of the given size. */
+/** Returns a valid, unfragmented (type FULL) log record of `byteCount` bytes, including its header. */
 function fullRecord(byteCount: number): Buffer {
   const record = Buffer.alloc(byteCount, 'x')
   record.writeUInt16LE(byteCount - 7, 4)

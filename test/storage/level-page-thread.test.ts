@@ -51,7 +51,7 @@ describe('a long scan of a LevelStore', function () {
     while (threadPages < 5) await scanAndCompare()
   }
 
-  it('returns the same rows once a thread reads them, and ends the thread afterwards', async () => {
+  it('returns all rows in order when a worker thread reads the pages, and ends the thread afterwards', async () => {
     await scanUntilThreadServes()
     while (runningThreads > 0) await sleep(50)
   })

@@ -22,7 +22,7 @@ describe('LevelStore.snapshot', () => {
     await rm(dir, { recursive: true })
   })
 
-  it('holds back commits until writes resume, and excludes those writes', async () => {
+  it('holds back commits until resumeWrites is called, and excludes writes made after the snapshot', async () => {
     put('before')
     await store.flush()
     const snapshot = await store.snapshot()
@@ -41,7 +41,7 @@ describe('LevelStore.snapshot', () => {
     await snapshot.close()
   })
 
-  it('does not keep the store from closing with its last writes', async () => {
+  it('lets the store close, and persist its pending writes, while a snapshot is open', async () => {
     await store.snapshot()
     put('last')
     await store.close()

@@ -54,6 +54,6 @@ setInterval(() => {
   try {
     appendSome()
   } catch {
-    // Reported by onFailed.
+    // `append` throws after a failed write, which the `onFailed` listener reports.
   }
 }, 1)

@@ -112,7 +112,7 @@ describe('LevelStore', function () {
 
   describe('a key that is put and deleted in quick succession', () => {
     for (const sync of ['always', 'batch', 'never'] as const) {
-      it(`is never written if it was new, but its batches are committed (sync ${sync})`, async () => {
+      it(`is not written if the put is marked isNew, although both batches commit (sync ${sync})`, async () => {
         const store = await openLevelStore(dir, sync)
         const sizes: number[] = []
         for (const isNew of [true, false]) {
@@ -129,7 +129,7 @@ describe('LevelStore', function () {
       })
     }
 
-    it('is written, in whole batches, if the deletion comes after the write began', async () => {
+    it('is deleted from disk, leaving the other keys of both batches, if the put was already flushed', async () => {
       const store = await openLevelStore(dir)
       store.append([{ ...put('a'), isNew: true }, put('b')])
       await store.flush()

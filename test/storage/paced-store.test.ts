@@ -22,7 +22,7 @@ function open(budget: Partial<WriteBudget>) {
 }
 
 describe('PacedStore', () => {
-  it('writes a burst in parts of the budgeted number of operations', async () => {
+  it('splits a burst of batches into commits of at most the budgeted number of operations', async () => {
     const { clock, disk, store, commits } = open({ operations: 4 })
     for (let i = 1; i <= 10; i++) assert.equal(store.append([put(`k${i}`)]), i)
     await clock.advance(10)
@@ -37,7 +37,7 @@ describe('PacedStore', () => {
     assert.deepEqual(commits, [1, 2])
   })
 
-  it('builds a lazy batch only when the byte budget admits it', async () => {
+  it('defers building lazy batches, so that few are uncommitted at a time under a small byte budget', async () => {
     const { clock, store } = open({ bytes: 1000 })
     let built = 0
     let mostUncommitted = 0
@@ -60,7 +60,7 @@ describe('PacedStore', () => {
     assert.deepEqual([...disk.keys()], ['a'])
   })
 
-  it('continues the sequence of a store that has been written to', async () => {
+  it('continues the sequence numbers of an underlying store that already has writes', async () => {
     const clock = new VirtualClock()
     const earlier = new SimStore({ clock, disk: new Map() })
     earlier.append([put('a')])

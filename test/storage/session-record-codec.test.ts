@@ -109,17 +109,17 @@ describe('session record codec', () => {
     )
   })
 
-  it('distinguishes released messages from queued ones', () => {
+  it('decodes the marker of a released QoS 2 message as released', () => {
     assert.deepEqual(decodeQueueEntry('key', encodeReleased('key')), { isReleased: true })
   })
 
-  it('carries a topic of 65,535 bytes', () => {
+  it('round-trips a topic of 65,535 bytes', () => {
     const { position: _, publication, ...rest } = message(1)
     const record = { ...rest, publication: { ...publication, topic: 'é'.repeat(32_767) + 'x' } }
     assert.deepEqual(plain(decodedMessage('key', encodeQueued('key', record))), plain(record))
   })
 
-  it('detects every single-bit change', () => {
+  it('detects every single-bit change in sample records of each kind', () => {
     const records: readonly (readonly [Uint8Array, (key: string, record: Uint8Array) => unknown])[] = [
       [encodeSession('key', session('c')), decodeSession],
       [
@@ -153,7 +153,7 @@ describe('session record codec', () => {
     assert.throws(() => decodeQueueEntry('other', encodeQueued('key', message(1))), isCorrupt(/"other"/))
   })
 
-  it('refuses an intact record of another kind', () => {
+  it('refuses to decode an intact session record as a queue entry', () => {
     assert.throws(
       () => decodeQueueEntry('key', encodeSession('key', session('c'))),
       isCorrupt(/not the record of a queued message/),

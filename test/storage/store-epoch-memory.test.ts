@@ -24,7 +24,7 @@ describe('StoreEpochMemory on a disk', () => {
     await rm(dir, { recursive: true })
   })
 
-  it('loads nothing at first, and the last saved mark afterwards', async () => {
+  it('loads nothing at first, and the last saved epoch record after the store is reopened', async () => {
     const memory = await open()
     assert.equal(await memory.load(), undefined)
     memory.save({ epoch: 1, revision: 10 })
@@ -48,13 +48,13 @@ describe('StoreEpochMemory on a disk', () => {
     await store.flush()
   }
 
-  it('reads the format of older releases', async () => {
+  it('reads the plain JSON format of older releases', async () => {
     const memory = await open()
     await write(new TextEncoder().encode('{"epoch":1,"revision":10}'))
     assert.deepEqual(await memory.load(), { epoch: 1, revision: 10 })
   })
 
-  it('refuses a mark in which any one bit has flipped', async () => {
+  it('fails with STORE_CORRUPT if any one bit of the record has flipped', async () => {
     const memory = await open()
     memory.save({ epoch: 1, revision: 12345, claimedEpoch: 1 })
     await store.flush()
@@ -68,7 +68,7 @@ describe('StoreEpochMemory on a disk', () => {
     }
   })
 
-  it('refuses a value that is not a valid mark', async () => {
+  it('fails with STORE_CORRUPT if the stored value is not a valid epoch record', async () => {
     const memory = await open()
     for (const text of ['{"epoch":"1"}', '{', '']) {
       await write(new TextEncoder().encode(text))

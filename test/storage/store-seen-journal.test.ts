@@ -6,7 +6,7 @@ import { allocate, seal } from '../../src/storage/record-seal.ts'
 import { StoreSeenJournal } from '../../src/storage/store-seen-journal.ts'
 
 describe('StoreSeenJournal', () => {
-  it('loads the remembered ids in order, and the last incarnation', async () => {
+  it('loads the remembered message ids and shared-subscription keys in order, and the last incarnation', async () => {
     const clock = new VirtualClock()
     const store = new MemoryStore({ clock, entries: new Map() })
     const journal = (): StoreSeenJournal => new StoreSeenJournal(new JournalWriter(store))

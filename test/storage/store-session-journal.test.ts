@@ -21,7 +21,7 @@ describe('StoreSessionJournal', function () {
       ['will', 'session/a%2Fb/4'],
       ['known publication', 'session/a%2Fb/5/3-9'],
     ] as const) {
-      it(`fails with STORE_CORRUPT naming the key when a byte of a ${what} was flipped`, async () => {
+      it(`fails with STORE_CORRUPT naming the key when a bit of a ${what} was flipped`, async () => {
         const dir = await temporaryDir()
         const store = await openLevelStore(dir)
         try {
@@ -39,7 +39,7 @@ describe('StoreSessionJournal', function () {
       })
     }
 
-    it('fails with STORE_CORRUPT when the session of a row is missing', async () => {
+    it('fails with STORE_CORRUPT when a subscription row has no session record', async () => {
       const { store, commit } = memory()
       write(sessionJournal(store))
       await commit([{ type: 'del', key: 'session/a%2Fb/0' }])
@@ -66,7 +66,7 @@ describe('StoreSessionJournal', function () {
     })
   })
 
-  it('leaves the keys of other journals alone', async () => {
+  it('does not load a key outside its session/ prefix', async () => {
     const { store, commit } = memory()
     await commit([{ type: 'put', key: 'sessions', value: Buffer.from('x') }])
     assert.deepEqual(await loaded(sessionJournal(store)), [])
@@ -106,7 +106,7 @@ describe('StoreSessionJournal', function () {
     assert.equal(store.appended, 1)
   })
 
-  it('writes nothing of a change that throws halfway', () => {
+  it('writes nothing when the callback of atomically throws after a write', () => {
     const { store } = memory()
     const journal = sessionJournal(store)
     const change = (): void => {

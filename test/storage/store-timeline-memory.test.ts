@@ -13,7 +13,7 @@ describe('StoreTimelineMemory', () => {
     memory = new StoreTimelineMemory(writer)
   })
 
-  it('loads nothing at first, and the last saved mark afterwards', async () => {
+  it('loads nothing at first, and the last saved pair of timestamps afterwards', async () => {
     assert.equal(await memory.load(), undefined)
     memory.save({ atMs: 1, wallMs: 2 })
     memory.save({ atMs: 1_700_000_000_000, wallMs: 1_800_000_000_000 })
@@ -27,7 +27,7 @@ describe('StoreTimelineMemory', () => {
     assert.deepEqual(await memory.load(), { atMs: 1_700_000_000_000, wallMs: 1_700_000_000_000 })
   })
 
-  it('names the key of a corrupt record', async () => {
+  it('fails with STORE_CORRUPT for a truncated record', async () => {
     memory.save({ atMs: 1, wallMs: 2 })
     const bytes = (await writer.get('retained-alive')) ?? new Uint8Array()
     writer.put('retained-alive', bytes.slice(0, -1))

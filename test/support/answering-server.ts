@@ -19,7 +19,7 @@ interface ServedAnswer {
 /** A loopback HTTP server that records requests and responds as the test specifies, or never. */
 export class AnsweringServer {
   readonly requests: ServedRequest[] = []
-  /** Return undefined for no response. An object without `status` and `body` is sent as JSON. */
+  /** Chooses the response to a request, by default with status 200 and type JSON. Undefined leaves it unanswered. */
   answer: (request: ServedRequest) => ServedAnswer | undefined
   /** Connections accepted so far. */
   connectionCount = 0

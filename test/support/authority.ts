@@ -60,7 +60,7 @@ export class Authority {
     this.publishRevocations()
   }
 
-  /** `subject` as in `/O=Home/CN=lamp`; `names` as in `DNS:lamp,URI:urn:lamp`. */
+  /** Issues a certificate. `subject` has the form `/O=Home/CN=lamp`; `names` lists SANs: `DNS:lamp,URI:urn:lamp`. */
   issue(subject: string, options: { readonly names?: string; readonly hasExpired?: boolean } = {}): Issued {
     const serial = readFileSync(join(this.#dir, 'serial'), 'utf8').trim()
     const [certFile, keyFile, request] = ['crt', 'key', 'csr'].map(type =>

@@ -11,13 +11,13 @@ import { silentLogger } from './silent-logger.ts'
 export interface TestBrokerOptions {
   /** User names and passwords for the authentication method SCRAM-SHA-256. */
   readonly scramUsers?: Readonly<Record<string, string>>
-  /** False requires authentication. */
+  /** If false, clients must authenticate. */
   readonly anonymous?: boolean
   /** Lines of `auth.passwordFile`; omit for no file. */
   readonly passwords?: readonly string[]
   /** Lines of `auth.aclFile`; omit for no file. */
   readonly acl?: readonly string[]
-  /** Additional keys for these configuration sections. */
+  /** Additional keys for the `auth` configuration section; `mqtt` does the same for its section. */
   readonly auth?: NodeConfigInput['auth']
   readonly mqtt?: NodeConfigInput['mqtt']
   /** The value of `auth.refuseUnreadable`. */
@@ -40,7 +40,7 @@ export interface TestBroker {
   readonly port: number
   /** Port of the WebSocket listener, whose path is `/mqtt`. */
   readonly webSocketPort: number
-  /** URLs of all listeners, by protocol. */
+  /** URLs of the listeners other than `mqtt.listeners`, by protocol. */
   readonly urls: Readonly<Record<string, string>>
   /** URLs of `mqtt.listeners`, by name. */
   readonly listeners: Readonly<Record<string, string>>

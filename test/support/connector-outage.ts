@@ -17,7 +17,7 @@ const NAME = 'outage'
 const nodeIds = ['a', 'b', 'c'] as const
 
 export interface OutageDestination {
-  /** The definition without `name`. It must export `load/#`. */
+  /** The connector's configuration without `name`. It must export `load/#`. */
   readonly connector: object
   /** Contents of the secret files, by name. */
   readonly secrets?: Readonly<Record<string, string>>
@@ -136,7 +136,7 @@ export async function survivesOutage(destination: OutageDestination): Promise<Re
 
     await Promise.all(clients.map(({ publisher }) => publisher.finish()))
     const violations = async () => deliveryViolations(histories(), await destination.payloads())
-    // The assertion below says more than a timeout would.
+    // A timeout is ignored, because the assertion below lists the lost messages.
     await until('all messages arrive', async () =>
       (await violations()).every(line => !line.startsWith('lost')),
     ).catch(() => undefined)

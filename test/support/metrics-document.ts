@@ -2,7 +2,7 @@ interface DescribedMetric {
   readonly name: string
   readonly type: string
   readonly help: string
-  /** Label names and their values, excluding histogram buckets. */
+  /** Label names and their values, excluding the histogram label `le`. */
   readonly labels: ReadonlyMap<string, ReadonlySet<string>>
 }
 
@@ -12,7 +12,7 @@ const UNITS: readonly (readonly [RegExp, string])[] = [
   [/_bytes(_sent)?(_total|_max)?$/, 'bytes'],
 ]
 
-/** Metrics as described by a scrape, in the order served. */
+/** Parses a Prometheus text scrape into its metrics, in the order served. */
 export function describedMetrics(scrape: string): readonly DescribedMetric[] {
   const metrics = new Map<string, { type: string; help: string; labels: Map<string, Set<string>> }>()
   let name = ''

@@ -49,14 +49,12 @@ import { silentLogger } from './silent-logger.ts'
 const keys = new CoordinationKeys('test')
 /** A lease longer than any test, so that it never expires. */
 const LEASE_MS = 10 ** 9
-/** Time until the other nodes learn of a change of interest. */
+/** Default time until the other nodes learn of a change in a node's subscriptions. */
 export const ROUTE_DELAY_MS = 30
 /** Time until an unresponsive peer counts as lagging and is served from its outbox. */
 export const ACCEPT_TIMEOUT_MS = 5000
 
-/**
- * One incarnation of a node, with real claims, transfer, forwarding and MQTT. The test controls membership and routes.
- */
+/** One incarnation of a node, with production code for MQTT and migration. The test controls membership and routes. */
 export class MigrationNode {
   readonly nodeId: NodeId
   readonly incarnation: number
@@ -74,17 +72,17 @@ export class MigrationNode {
   readonly shared: SharedGroups
   /** Member counts of shared subscriptions on other nodes, keyed by `<group> <filter>`. */
   readonly groups = new Map<string, ReadonlyMap<NodeId, number>>()
-  /** Nodes whose interest this node does not know. */
+  /** Nodes whose subscriptions this node does not know yet. */
   readonly unknownNodes: NodeId[] = []
   /** All outgoing forward frames pass through this gate. */
   readonly gate: ForwardGate
   disk: SimDisk
   isAlive = true
-  /** A change of `generation` stands for a new lease. */
+  /** The node's lease state. A test increments `generation` to simulate a new lease. */
   readonly presence = { isActive: () => this.isAlive, generation: 0 }
-  /** Time until the other nodes learn of a change in this node's interest. */
+  /** Time until the other nodes learn of a change in this node's subscriptions. */
   routeDelayMs = ROUTE_DELAY_MS
-  /** Filters of its clients that the other nodes know of. */
+  /** This node's topic filters as the other nodes know them. A filter is active while its count is positive. */
   readonly announced = new Map<string, number>()
   readonly #cluster: MigrationCluster
 
@@ -291,7 +289,7 @@ export class MigrationNode {
     return groups
   }
 
-  /** Whether the other nodes know of a filter that matches. */
+  /** True if a filter that this node has announced to the others matches `topic`. */
   wants(topic: string): boolean {
     return [...this.announced].some(([filter, count]) => count > 0 && topicMatches(filter, topic))
   }
@@ -344,7 +342,7 @@ export class ForwardGate implements PeerTransport {
     for (const frame of frames) this.#transport.send(nodeId, 'forward', frame)
   }
 
-  /** Adds a delay to frames sent from now on. */
+  /** Delays forward frames to `nodeId` by `ms` from now on. */
   delay(nodeId: NodeId, ms: number): void {
     this.#delays.set(nodeId, ms)
   }
@@ -435,13 +433,13 @@ class Counting implements Acceptance {
   }
 }
 
-/** Nodes over one simulated store, network and clock, with routes that take a while to change. */
+/** Nodes that share a simulated coordination store, network and clock. Routes propagate with a delay. */
 export class MigrationCluster {
   readonly clock = new VirtualClock()
   readonly service = new SimCoordinationService(this.clock)
   readonly network = new SimPeerNetwork(this.clock)
   readonly nodes = new Map<NodeId, MigrationNode>()
-  /** Includes nodes that are down. */
+  /** The latest incarnation of every node, including nodes that are down. */
   readonly #everyNode = new Map<NodeId, MigrationNode>()
   readonly #leases = new Map<number, string>()
   readonly #cuts = new Set<string>()
@@ -467,7 +465,7 @@ export class MigrationCluster {
     // The node learns the other nodes' group members before it serves.
     for (const [name, members] of this.#everyNode.get(nodeId)?.groups ?? []) node.groups.set(name, members)
     await this.settled(node.start())
-    // The other nodes keep its previous interest until it announces a change.
+    // The other nodes keep the previous incarnation's filters for twice the route delay.
     for (const [filter, count] of this.#everyNode.get(nodeId)?.announced ?? []) {
       node.announced.set(filter, count)
       this.clock.schedule(2 * ROUTE_DELAY_MS, () =>
@@ -516,7 +514,7 @@ export class MigrationCluster {
     return promise
   }
 
-  /** Makes the client acknowledge each message in a later turn. */
+  /** Makes the client acknowledge each PUBLISH and PUBREL in a later event loop turn. */
   acknowledging(client: MemoryClient): MemoryClient {
     client.onReceived = (packet: Packet) => {
       const answer = answerTo(packet)

@@ -16,7 +16,7 @@ export class Mosquitto {
     this.#directory = directory
   }
 
-  /** `lines`: configuration lines in addition to the listener. Resolves when it accepts connections. */
+  /** Starts Mosquitto with `lines` added to its configuration. Resolves when it accepts connections. */
   static async start(lines: readonly string[]): Promise<Mosquitto> {
     const [port = 0] = await freePorts(1)
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-mosquitto-'))
@@ -42,7 +42,7 @@ export class Mosquitto {
     })
     const client = mqtt.connect(`mqtt://127.0.0.1:${this.port}`, { reconnectPeriod: 50 })
     client.on('error', () => {
-      // Not listening yet.
+      // The server is not listening yet; the client retries.
     })
     const connected = new Promise(resolve => client.once('connect', resolve))
     try {

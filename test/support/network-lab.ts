@@ -59,7 +59,7 @@ export class NetworkLab {
 
   /** Silently drops all packets from `from` to `to`. */
   async cutOneWay(from: string, to: string): Promise<void> {
-    // Packets are sent to an unused MAC address.
+    // A permanent neighbour entry sends the packets to an unused MAC address.
     const nobody = '02:00:00:00:00:01'
     const entry = [this.address(to), 'lladdr', nobody, 'dev', 'eth0', 'nud', 'permanent']
     await this.#in(from, ['ip', 'neigh', 'replace', ...entry])
@@ -100,7 +100,7 @@ export class NetworkLab {
   async close(): Promise<void> {
     for (const host of ['hub', ...this.#hosts.keys()]) {
       await run('ip', ['netns', 'del', this.#namespace(host)]).catch(() => {
-        // It was never created, or is already removed.
+        // The namespace was never created, or is already removed.
       })
     }
   }

@@ -11,17 +11,17 @@ export interface PrivateEtcd {
   readonly url: string
   /** Kills the server as `kill -9` does and waits until it is gone. */
   kill(): Promise<void>
-  /** Starts it again, same ports and data, and waits until it serves. */
+  /** Restarts the server with the same ports and data, and waits until it is healthy. */
   restart(): Promise<void>
   /** Pauses the process and resolves once it has stopped. */
   pause(): Promise<void>
   resume(): void
-  /** Kills it and removes its data. Idempotent. */
+  /** Kills the server and removes its data. Idempotent. */
   close(): Promise<void>
 }
 
 export interface PrivateEtcdOptions {
-  /** PEM files. Clients must present a certificate from that CA. */
+  /** PEM files that enable TLS. Clients must present a certificate signed by the CA in `caFile`. */
   readonly tls?: { readonly caFile: string; readonly certFile: string; readonly keyFile: string }
   /** Additional etcd flags. */
   readonly flags?: readonly string[]
@@ -39,7 +39,7 @@ export async function startPrivateEtcd(options: PrivateEtcdOptions = {}): Promis
   return startMember('test', ports as MemberPorts, `test=${peerUrlOf(ports as MemberPorts)}`, options)
 }
 
-/** Adds a learner to that etcd: a non-voting member that replicates data but serves no clients. */
+/** Adds a learner, a non-voting member that replicates data, to the given etcd cluster. */
 export async function startLearner({ url }: PrivateEtcd): Promise<PrivateEtcd> {
   const [ports] = (await memberPorts(1)) as [MemberPorts]
   const endpoint = new EtcdEndpoint(url, {})
@@ -105,7 +105,7 @@ async function startMember(
   const directory = await mkdtemp(join(tmpdir(), 'grapevine-etcd-'))
   const url = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${ports.client}`
   const peerUrl = peerUrlOf(ports)
-  // Separate from the client port, which may use TLS.
+  // Health checks use a plain HTTP port, because the client port may use TLS.
   const healthUrl = `http://127.0.0.1:${ports.health}`
   const options = [
     ['--name', name],

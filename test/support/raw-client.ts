@@ -32,7 +32,7 @@ export class RawClient {
   #bytes = Buffer.alloc(0)
   #isClosed = false
   #fault: Error | undefined
-  /** Called at every packet and at the close. */
+  /** Rechecks the pending wait. Called after data arrives and when the socket closes. */
   #wake: () => void = () => {}
 
   private constructor(socket: Socket, version: MqttVersion) {
@@ -103,7 +103,7 @@ export class RawClient {
     this.send({ cmd: 'publish', topic, payload, qos: 0, dup: false, retain: false, ...options })
   }
 
-  /** Publishes and waits until the broker has accepted the message, at any QoS. */
+  /** Publishes and waits for PUBACK or PUBCOMP, or at QoS 0 for the response to a following PINGREQ. */
   async publishThrough(
     topic: string,
     payload: string | Buffer,
@@ -119,7 +119,7 @@ export class RawClient {
     await this.take('pubcomp')
   }
 
-  /** Waits for the next packet, which must be of this type. */
+  /** Returns the oldest unread packet, waiting if necessary, and asserts that its type is `cmd`. */
   async expect<C extends PacketCmd>(cmd: C): Promise<Received<PacketOf<C>>> {
     const packet = await this.#await(() => this.#unread.shift(), cmd)
     assert.equal(packet.cmd, cmd, `expected ${cmd}, got ${JSON.stringify(packet)}`)
@@ -141,7 +141,7 @@ export class RawClient {
     await this.take('pingresp')
   }
 
-  /** Pings, and returns all unread packets that arrived before PINGRESP. */
+  /** Sends PINGREQ, waits for PINGRESP, and returns all unread packets. */
   async drain(): Promise<Received[]> {
     await this.settle()
     return this.#unread.splice(0)

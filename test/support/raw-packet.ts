@@ -52,7 +52,7 @@ export interface ConnectFrame {
   readonly version: MqttVersion
   readonly protocolName?: string
   readonly level?: number
-  /** The connect flags; clean start alone by default. */
+  /** The Connect Flags byte. By default only Clean Start is set. */
   readonly flags?: number
   readonly keepAlive?: number
   readonly properties?: readonly Uint8Array[]

@@ -11,20 +11,20 @@ import { silentLogger } from './silent-logger.ts'
 
 export interface RealMeshOptions {
   readonly nodeIds?: readonly string[]
-  /** `shared`: one embedded store for all, without etcd. */
+  /** The coordination store: a private etcd by default, or with `shared` one embedded store for all nodes. */
   readonly store?: 'etcd' | 'shared'
   /** MQTT ports of the nodes. Default: free ports, which change when a node restarts. */
   readonly mqttPorts?: readonly number[]
-  /** Nodes that share a machine. */
+  /** Ids of the nodes that run as workers of one machine. */
   readonly siblings?: readonly string[]
   /** Additional configuration sections. */
   readonly config?: Readonly<Record<string, object>>
 }
 
-/** Configuration for tests that publish right after a SUBACK of another node. The default barrier gives up after 200 ms. */
+/** For tests that publish on one node right after a SUBACK from another. The default barrier waits only 200 ms. */
 export const strictBarrier = { routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 } } as const
 
-/** In-process nodes with real coordination, libp2p over TCP and level on disk, and MQTT.js clients. */
+/** In-process nodes with a real coordination store, libp2p over TCP and LevelDB on disk, and MQTT.js clients. */
 export class RealMesh {
   readonly nodes: GrapevineNode[] = []
   readonly #options: RealMeshOptions

@@ -2,7 +2,7 @@ import { BLOOM_BITS_MIN, SEGMENT_POSITIONS } from '../../src/core/interest-hash.
 import type { NodeId } from '../../src/core/ids.ts'
 import type { RemoteIndex } from '../../src/core/ports/routing.ts'
 
-/** Sets another node's interest in the index to exactly these filters. */
+/** Registers `nodeId` in the index as a known node that subscribes to `filters`, with an empty Bloom filter. */
 export function wantRemotely(index: RemoteIndex, nodeId: NodeId, filters: readonly string[]): void {
   const node = index.node(nodeId)
   node.begin(BLOOM_BITS_MIN)

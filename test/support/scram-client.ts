@@ -17,7 +17,7 @@ export class ScramClient {
     return Buffer.from(`n,,${this.#firstBare}`)
   }
 
-  /** Returns the client-final message; throws if the server-first message does not match the client's. */
+  /** Returns the client-final message. Throws if `serverFirst` has a wrong nonce, no salt or under 4,096 iterations. */
   final(serverFirst: Uint8Array): Buffer {
     const message = Buffer.from(serverFirst).toString()
     const fields = new Map(message.split(',').map(part => [part[0], part.slice(2)]))
@@ -40,7 +40,7 @@ export class ScramClient {
     return Buffer.from(`${withoutProof},p=${Buffer.from(proof).toString('base64')}`)
   }
 
-  /** Whether the server's last message proves that it knows the password, too. */
+  /** True if the server-final message carries the expected server signature. Call it after `final`. */
   isServer(serverFinal: Uint8Array | undefined): boolean {
     return serverFinal !== undefined && Buffer.from(serverFinal).toString() === `v=${this.#serverSignature}`
   }

@@ -10,7 +10,7 @@ import { createNode } from '../../src/node/wiring/create-node.ts'
 import { openSharedCoordination } from '../../src/node/wiring/shared-coordination.ts'
 import { silentLogger } from './silent-logger.ts'
 
-/** Returns `/metrics` of a node with a webhook, a connector, a replica and otherwise default settings. */
+/** Returns `/metrics` of a node with a webhook, a connector and replication enabled. */
 export async function servedMetrics(): Promise<string> {
   const [metrics = ''] = await served('/metrics')
   return metrics
@@ -47,7 +47,7 @@ export async function served(...paths: readonly string[]): Promise<string[]> {
     { logger: silentLogger, coordinationStore },
   )
   try {
-    // A connector has metrics once its partition is open.
+    // A connector reports metrics only once its queue partition is open.
     while (!(await (await fetch(`${node.adminUrl}/metrics`)).text()).includes('connector=')) await delay(20)
     return await Promise.all(paths.map(async path => (await fetch(node.adminUrl + path)).text()))
   } finally {

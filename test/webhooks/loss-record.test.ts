@@ -10,7 +10,7 @@ describe('LossRecord', () => {
 
   beforeEach(() => (text = undefined))
 
-  /** Starts a process whose receiver always responds with `status`. Abandoning the result simulates a crash. */
+  /** Starts a node whose receiver always responds with `status`. Not calling `stop` simulates a crash. */
   const start = async (status: number) => {
     const clock = new VirtualClock()
     const received: unknown[] = []
@@ -38,7 +38,7 @@ describe('LossRecord', () => {
     return { received, run, stop }
   }
 
-  it('adds up the losses of several shutdowns and reports them once', async () => {
+  it('adds up the events lost in several shutdowns and reports the total once', async () => {
     for (const events of [3, 4]) {
       const node = await start(503)
       await node.run(events)
@@ -53,7 +53,7 @@ describe('LossRecord', () => {
     assert.equal(text, undefined)
   })
 
-  it('reports an estimate after a crash', async () => {
+  it('reports the number of lost events as an estimate after a crash', async () => {
     await (await start(503)).run(5)
     const node = await start(200)
     await node.run(0)

@@ -69,7 +69,7 @@ describe('node events of three processes with etcd and default replication', fun
     return Number(new RegExp(`^grapevine_${name} (\\S+)$`, 'm').exec(text)?.[1])
   }
 
-  it('follow a node through a pause, a kill and its failover', async () => {
+  it('report a paused node as left and rejoined, and a killed node as left only once despite its failover', async () => {
     const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')])
     await until(() => nodes.every(({ log }) => /^ready$/m.test(log)) && eventsOf('a').length > 0)
 
@@ -84,7 +84,7 @@ describe('node events of three processes with etcd and default replication', fun
     // The replica is promoted, joins as `a`, and leaves again.
     await until(() => /"standsInFor":"a"/.test(b.log + c.log))
     await until(async () => (await metric(b, 'stand_ins')) + (await metric(c, 'stand_ins')) === 0)
-    // A clean stop flushes the queues.
+    // A clean stop flushes the node's webhook queues.
     for (const { child } of [c, b]) if (child.kill()) await once(child, 'exit')
     assert.deepEqual(eventsOf('a').slice(before), ['node.left'])
     assert.deepEqual([eventsOf('b').at(-1), eventsOf('c').at(-1)], ['node.left', 'node.left'])

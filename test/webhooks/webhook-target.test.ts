@@ -10,7 +10,7 @@ const HOUR_MS = 3_600_000
 describe('WebhookTarget', () => {
   let clock: VirtualClock
   let target: WebhookTarget
-  /** The receiver's response; undefined if it is unreachable. */
+  /** The receiver's HTTP status, or a function of the event names that returns it; undefined if unreachable. */
   let status: number | undefined | ((names: readonly string[]) => number | Promise<number>)
   let requests: { readonly id: string | undefined; readonly events: readonly unknown[] }[]
   let lines: string[]
@@ -131,7 +131,7 @@ describe('WebhookTarget', () => {
       assert.match(lines.join(), /rejected/)
     })
 
-  it('splits batches that are too large, keeps the order, and remembers the size', async () => {
+  it('splits batches rejected with 413, keeps the order, and keeps using the smaller batch size', async () => {
     const accepted = accept(batch => (batch.length > 40 ? 413 : 200))
     const sent = Array.from({ length: 1000 }, (_, i) => `${i}`)
     for (const name of sent) offer(name)
@@ -140,7 +140,7 @@ describe('WebhookTarget', () => {
     assert.deepEqual(target.stats, { sent: 1000, dropped: 0, failures: 4 })
   })
 
-  it('loses only the oversized event of a batch, and reports it in its place', async () => {
+  it('drops only the oversized event of a batch, and sends a loss report in its place', async () => {
     const accepted = accept(batch => (batch.includes('huge') ? 413 : 200))
     for (const name of ['a', 'b', 'huge', 'c']) offer(name, name === 'huge' ? 200_000 : 100)
     await clock.advance(1000)

@@ -58,7 +58,7 @@ describe('webhooks', function () {
     }
   }
 
-  it('send every documented event, signed and matching its documented schema', async () => {
+  it('send every event type that can be subscribed to, signed and matching its documented schema', async () => {
     const { schemas, isGenuine } = await documentedWebhooks()
     assert.deepEqual([...schemas.keys()].sort(), [...webhookEvents, 'events.dropped'].sort())
 
@@ -103,7 +103,7 @@ describe('webhooks', function () {
     )
   })
 
-  it('send each matching message once, from the node that received it', async () => {
+  it("send each published message that matches their topics once, from the publisher's node", async () => {
     const [sensor, panel] = [await mesh.connect(0, 'sensor'), await mesh.connect(0, 'panel')]
     await panel.subscribeAsync('#', { qos: 1 })
     for (const topic of ['alarm/1/state', 'alarm/1/state/old', 'other', 'exact'])

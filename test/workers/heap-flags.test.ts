@@ -12,7 +12,7 @@ describe('heapFlags', () => {
 })
 
 describe('remainingHeapFlags', () => {
-  it('gives a child the unused part of the heap limit, and at least enough to start', () => {
+  it('gives a child process the unused part of the heap limit, but at least 128 MiB', () => {
     const given = ['--max-semi-space-size=8', '--max-old-space-size=1000']
     assert.deepEqual(remainingHeapFlags(300 * 2 ** 20, given), [given[0], '--max-old-space-size=700'])
     assert.deepEqual(remainingHeapFlags(990 * 2 ** 20, given), [given[0], '--max-old-space-size=128'])

@@ -8,7 +8,7 @@ const GIB = 2 ** 30
 const machine = { cores: 4, memoryBytes: 16 * GIB, filesMax: 65_536 }
 
 describe('The number of workers', () => {
-  it('equals the core count with auto, limited by memory and to 64', () => {
+  it('equals the core count with "auto", but is limited by memory and is at most 64', () => {
     const config = parseConfig({ auth: { anonymous: true }, node: { workers: 'auto' } })
     const on = (cores: number, gib: number): number => workerCount(config, { cores, memoryBytes: gib * GIB })
     assert.deepEqual([on(4, 16), on(64, 2), on(8, 0.1), on(192, 512)], [4, 10, 1, 64])

@@ -106,7 +106,7 @@ describe('a node with workers', function () {
     await expectNoMoves()
   })
 
-  it('routes by client id behind a PROXY header', async () => {
+  it('routes reconnecting clients to the workers that have their sessions when a PROXY header precedes CONNECT', async () => {
     await start(2, { 'mqtt.proxyProtocol': '127.0.0.1' })
     for (let round = 0; round < 2; round++) {
       await Promise.all(
@@ -175,7 +175,7 @@ describe('a node with workers', function () {
     for (const client of early) assert.equal((await client.take('puback')).messageId, 7)
   })
 
-  it('hands a non-MQTT connection to a worker, which closes it', async () => {
+  it('closes a connection that sends an HTTP request to the MQTT port, and stays ready', async () => {
     await start(2)
     const client = await RawClient.open(node.mqttPort, 4)
     client.send(Buffer.from('GET / HTTP/1.1\r\n\r\n'))
@@ -223,7 +223,7 @@ describe('a node with workers', function () {
   })
 
   for (const workers of [1, 2]) {
-    it(`refuses clients when file descriptors run low and keeps storing messages, with ${workers} worker(s)`, async () => {
+    it(`logs that file descriptors are running low and keeps storing messages, with ${workers} worker(s)`, async () => {
       node = await new NodeProcess(
         dataDir,
         { 'node.workers': String(workers) },
@@ -331,7 +331,7 @@ describe('a node with workers', function () {
     await untilGone(tree)
   })
 
-  it('refuses too many workers, and a port that is in use', async () => {
+  it('refuses to start with 65 workers, or on a port that is in use', async () => {
     const many = await runCli(['start', '--node.workers', '65', '--auth.anonymous'])
     assert.equal(many.code, 2)
     assert.match(many.stderr, /node\.workers .*got 65/)

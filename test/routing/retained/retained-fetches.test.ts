@@ -77,7 +77,7 @@ describe('RetainedFetches', () => {
     assert.deepEqual(answers, [])
   })
 
-  it('fails at once when no node has the payload, and counts it if a subscriber was waiting', () => {
+  it('fails at once when no node has the payload, and counts it as undelivered if it was for a subscriber', () => {
     for (const isForSubscriber of [false, true]) {
       fetches.fetch(entry('t'), isForSubscriber, take)
       for (const nodeId of ['a', 'b', 'c']) fetches.answered(nodeId, 't', stamp, undefined)
@@ -86,7 +86,7 @@ describe('RetainedFetches', () => {
     assert.deepEqual(fetches.stats, { found: 0, missing: 2, undelivered: 1 })
   })
 
-  it('retries for a subscriber for a limited time while a node is unreachable', async () => {
+  it('retries a fetch for a subscriber for a limited time while the nodes are unreachable', async () => {
     linked.clear()
     fetches.fetch(entry('t'), true, take)
     fetches.fetch(entry('u'), true, take)
@@ -102,7 +102,7 @@ describe('RetainedFetches', () => {
     assert.deepEqual(answers, ['four', undefined])
   })
 
-  it('limits the count and bytes in flight, but allows a single oversized fetch', () => {
+  it('limits the count and bytes in flight, but still sends a fetch larger than the byte limit', () => {
     for (let i = 0; i < limits.retainedFetchesMax + 10; i++) fetches.fetch(entry(`t/${i}`), true, take)
     assert.equal(asked.length, limits.retainedFetchesMax)
     for (let i = 0; i < 10; i++) fetches.answered('a', `t/${i}`, stamp, payload)
@@ -120,7 +120,7 @@ describe('RetainedFetches', () => {
     )
   })
 
-  it('fails thousands of queued fetches without recursion when the last node leaves', async () => {
+  it('fails 20,000 queued fetches without overflowing the stack when all links go down', async () => {
     for (let i = 0; i < 20_000; i++) fetches.fetch(entry(`t/${i}`), false, take)
     linked.clear()
     for (const nodeId of ['a', 'b', 'c']) fetches.linkDown(nodeId)

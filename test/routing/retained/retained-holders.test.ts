@@ -10,8 +10,8 @@ function holdersOf(self: string, members: readonly string[]): RetainedHolders {
   return holders
 }
 
-describe('the holders of large retained messages', () => {
-  it('are the same two nodes regardless of who computes them or the order of the members', () => {
+describe('the nodes that hold the payload of a large retained message', () => {
+  it('are the same two nodes on whichever node they are computed, in any member order', () => {
     const [one, other] = [holdersOf('node-3', nodeIds), holdersOf('node-7', nodeIds.toReversed())]
     for (const topic of topics) {
       assert.deepEqual(one.of(topic), other.of(topic))
@@ -31,7 +31,7 @@ describe('the holders of large retained messages', () => {
     }
   })
 
-  it('change only for the topics that a departing member held, and the other holder stays', () => {
+  it('keep their topics when another member leaves', () => {
     const before = holdersOf('node-0', nodeIds)
     const after = holdersOf(
       'node-0',

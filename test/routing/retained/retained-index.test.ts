@@ -17,7 +17,7 @@ const filter = fc
   .filter(text => text.length > 0)
 
 describe('TopicTreeRetainedIndex', () => {
-  it('agrees with the reference matcher, without duplicates, after any changes', () => {
+  it('agrees with the reference matcher, without duplicates, after random insertions and deletions', () => {
     fc.assert(
       fc.property(
         fc.array(fc.tuple(topic, fc.nat(4)), { maxLength: 40 }),
@@ -53,7 +53,7 @@ describe('TopicTreeRetainedIndex', () => {
     )
   })
 
-  it('does not match topics that begin with $ with a leading wildcard [MQTT-4.7.2-1]', () => {
+  it('does not match a filter with a leading wildcard against topics that begin with $ [MQTT-4.7.2-1]', () => {
     const index = indexOf('$SYS/a', 'x/$SYS', 'x')
     assert.deepEqual(found(index, '#').sort(), ['x', 'x/$SYS'])
     assert.deepEqual(found(index, '+/a'), [])
@@ -80,7 +80,7 @@ describe('TopicTreeRetainedIndex', () => {
     assert.deepEqual([index.byteCount, index.size], [0, 0])
   })
 
-  it('can be walked while it changes', () => {
+  it('continues a walk past topics that are deleted during it', () => {
     const index = indexOf('a/1', 'a/2', 'b', 'c/1', 'c/2')
     const next = index.walk('#')
     assert.equal(next()?.topic, 'a/1')
@@ -136,7 +136,7 @@ describe('TopicTreeRetainedIndex', () => {
     )
   })
 
-  it('stores topics with the maximum number of levels', () => {
+  it('stores, matches and deletes a topic of 65,535 levels', () => {
     const deep = '/'.repeat(65_534)
     const index = indexOf(deep)
     assert.deepEqual(found(index, '#'), [deep])
@@ -154,7 +154,7 @@ describe('TopicTreeRetainedIndex', () => {
     assert.equal(count, 100_000)
   })
 
-  it('keeps the metadata and bucket membership of messages whose payload is elsewhere', () => {
+  it('keeps the metadata of messages whose payload is on disk or on another node, and lists each in one bucket', () => {
     const stamped = (topic: string, time: number, more: object): RetainedEntry => {
       return { ...retained(topic, 0), qos: 1, stamp: { time, origin: 2 ** 52 + 7 }, ...more }
     }
@@ -189,7 +189,7 @@ describe('TopicTreeRetainedIndex', () => {
     )
   })
 
-  it('reuses the space of deleted topics', () => {
+  it('is empty and still usable after repeated rounds of inserting and deleting 2,000 topics', () => {
     const index = new TopicTreeRetainedIndex(1)
     for (let round = 0; round < 20; round++) {
       for (let i = 0; i < 2000; i++) index.set(retained(`round/${round}/topic/${i}`, 1))
@@ -213,7 +213,7 @@ function retained(topic: string, payloadBytes: number): Publication {
   }
 }
 
-/** Returns an entry whose payload is on another node, so that it is stored in columns. */
+/** Returns an entry whose payload is on another node; the index stores such entries in columnar form. */
 function keptElsewhere(topic: string): RetainedEntry {
   return { ...retained(topic, 0), stamp: { time: 1, origin: 1 }, absentBytes: 1 }
 }

@@ -17,7 +17,7 @@ describe('payloads of large retained messages', () => {
   let network: SimPeerNetwork
   /** The live nodes. */
   let nodes: RetainedNode[]
-  /** The holders of TOPIC among all four nodes, and the other nodes. */
+  /** The two nodes chosen to store the payload of TOPIC. `others` lists the remaining two. */
   let holders: RetainedNode[]
   let others: RetainedNode[]
   const advance = (ms: number): Promise<void> => clock.advance(ms)
@@ -70,7 +70,7 @@ describe('payloads of large retained messages', () => {
     others = nodes.filter(node => !holders.includes(node))
   })
 
-  it('are stored on two nodes, in memory and on disk, regardless of the ingress; small ones are on all', async () => {
+  it('are stored on two nodes wherever they are published, whereas small payloads are stored on all nodes', async () => {
     const topics = Array.from({ length: 20 }, (_, i) => `large/${i}`)
     topics.forEach((topic, i) => publish(nodes[i % 4] as RetainedNode, topic, LARGER))
     publish(nodes[0] as RetainedNode, 'small', 'z'.repeat(INLINE_BYTES_MAX))
@@ -87,7 +87,7 @@ describe('payloads of large retained messages', () => {
     assert(nodes.every(({ placement }) => placement.misplacedCount === 0))
   })
 
-  it('stay on the ingress node until both holders have them on disk', async () => {
+  it('stay on the node where they were published until both designated holders have them', async () => {
     const [ingress] = others as [RetainedNode]
     const [holder, late] = holders as [RetainedNode, RetainedNode]
     ingress.publish(TOPIC, LARGE, undefined, [holder])
@@ -102,7 +102,7 @@ describe('payloads of large retained messages', () => {
     assert(!ingress.holds(TOPIC))
   })
 
-  it('reach a subscriber on a non-holder, from the second holder if the first is down', async () => {
+  it('are fetched from the surviving holder for a subscriber on another node, and then cached', async () => {
     publish(holders[0] as RetainedNode, TOPIC, LARGE)
     const [dead] = holders as [RetainedNode]
     kill(dead)
@@ -114,7 +114,7 @@ describe('payloads of large retained messages', () => {
     assert.equal(reader.placement.fetches.stats.found, 1, 'it is in the cache')
   })
 
-  it('are logged and counted as undelivered while no live node has them, and return with a holder', async () => {
+  it('are logged and counted as undelivered while both holders are down, and delivered once one restarts', async () => {
     publish(holders[0] as RetainedNode, TOPIC, LARGE)
     await advance(100)
     const [first] = holders as [RetainedNode]
@@ -135,7 +135,7 @@ describe('payloads of large retained messages', () => {
     assert.equal(nodes.filter(node => node.holds(TOPIC)).length, 2, 'another node keeps it now')
   })
 
-  it('are copied to a new holder when one is lost, and released when it returns', async () => {
+  it('are copied to another node when a holder stays down, and removed from that node when the holder returns', async () => {
     publish(holders[0] as RetainedNode, TOPIC, LARGE)
     await advance(2 * DIGEST_MS)
     for (const node of others) node.placement.cache.delete(TOPIC)
@@ -199,7 +199,7 @@ describe('payloads of large retained messages', () => {
     assert.deepEqual(replaced, { payload: 'small', isDone: true })
   })
 
-  it('are redistributed when a message changes from large to small and back', async () => {
+  it('are on two nodes while large, and on all nodes once replaced by a small payload', async () => {
     for (const [payload, count] of [
       [LARGE, 2],
       ['small', 4],
@@ -213,7 +213,7 @@ describe('payloads of large retained messages', () => {
     }
   })
 
-  it('are fetched from any node that has them by a holder that was partitioned', async () => {
+  it("are recovered from another node's cache if the publishing node fails before any holder has them", async () => {
     const [ingress, passedBy] = others as [RetainedNode, RetainedNode]
     ingress.publish(TOPIC, LARGE, undefined, [passedBy])
     kill(ingress)
@@ -222,7 +222,7 @@ describe('payloads of large retained messages', () => {
     assert.equal(nodes.filter(node => node.holds(TOPIC)).length, 2)
   })
 
-  it('are searched for again after ten times the duration of a fruitless round', async () => {
+  it('are searched for again with a backoff when no peer responds', async () => {
     const [seeker, ...silent] = nodes as [RetainedNode, ...RetainedNode[]]
     for (const { transport } of silent) transport.onFrame('retained', () => undefined)
     const rest = { qos: 1, retain: true, properties: undefined, expiresAtMs: undefined } as const
@@ -238,7 +238,7 @@ describe('payloads of large retained messages', () => {
     assert(rounds > 3 && rounds < 15, `${rounds} rounds in ten minutes`)
   })
 
-  it('are rejected, closing the link, if their length is invalid or wrong', async () => {
+  it('are rejected, closing the link, if a frame has an invalid length or offers too many topics', async () => {
     const [liar, victim] = nodes as [RetainedNode, RetainedNode]
     const stamp = { time: 5, origin: liar.incarnation }
     const publication = { qos: 1, retain: true, properties: undefined, expiresAtMs: undefined } as const
@@ -264,7 +264,7 @@ describe('payloads of large retained messages', () => {
     assert.equal(victim.messages.entryCount, 0)
   })
 
-  it('are ignored if unsolicited', async () => {
+  it('are ignored if a peer sends them without being asked', async () => {
     publish(holders[0] as RetainedNode, TOPIC, LARGE)
     await advance(2 * DIGEST_MS)
     const [liar] = holders as [RetainedNode]

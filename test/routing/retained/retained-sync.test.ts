@@ -56,7 +56,7 @@ describe('retained message synchronization', () => {
     assert.deepEqual([a.contents, b.contents], [{}, {}])
   })
 
-  it('skips new messages on a node that is out of space, requests them only once, and catches up when space frees', async () => {
+  it('skips new topics without repeated comparisons while a node is out of space, and catches up afterwards', async () => {
     const [a, b] = start(2) as [Node, Node]
     a.publish('known', '1')
     await until({ advance }, 'equal copies', isEqual)
@@ -83,7 +83,7 @@ describe('retained message synchronization', () => {
     assert.equal(a.messages.entryCount, 0)
   })
 
-  it('rejects a stamp far in the future and notifies its sender of the clock skew', async () => {
+  it('rejects a message timestamped 10 s in the future, and notifies its sender of the clock skew', async () => {
     const [a, b] = start(2) as [Node, Node]
     a.skewMs = 10_000
     a.publish('x', 'from tomorrow')
@@ -168,7 +168,7 @@ describe('frames of the retained channel', () => {
   const stamp = fc.record({ time: fc.maxSafeNat(), origin: fc.maxSafeNat() }, { noNullPrototype: true })
   const topic = fc.string({ unit: 'grapheme', maxLength: 30 })
 
-  it('round-trip', () => {
+  it('round-trip for the types "have" and "want"', () => {
     fc.assert(
       fc.property(
         fc.nat(4095),
@@ -227,7 +227,7 @@ describe('frames of the retained channel', () => {
   })
 })
 
-describe('RetainedSync with a flooding member', () => {
+describe('RetainedSync with a peer that floods it with requests', () => {
   let clock: VirtualClock
   let victim: Node
   let flooder: Node
@@ -267,7 +267,7 @@ describe('RetainedSync with a flooding member', () => {
     return encodeRetainedFrame({ type: 'buckets', checksums })
   }
 
-  it('runs one comparison at a time, however often the member asks', async () => {
+  it('runs one bucket comparison at a time, however often the peer asks', async () => {
     await flood(buckets(), 50)
     isReading = true
     for (const listener of victim.transport.drainListeners) listener('flooder', 'retained')
@@ -277,7 +277,7 @@ describe('RetainedSync with a flooding member', () => {
     assert(victim.transport.isUp('flooder'))
   })
 
-  it('closes the link when the member exceeds the comparison rate limit', async () => {
+  it('closes the link when the peer exceeds the rate limit for bucket comparisons', async () => {
     await flood(buckets(), limits.retainedPassesBurstMax - 2)
     assert(victim.transport.isUp('flooder'))
     await flood(buckets(), 9)
@@ -285,7 +285,7 @@ describe('RetainedSync with a flooding member', () => {
     assert(victim.sync.stats.flooded > 0)
   })
 
-  it('closes the link when the member requests entries and does not read them', async () => {
+  it('closes the link when the peer keeps requesting entries without reading the responses', async () => {
     const unknown = Array.from({ length: 100 }, (_, i) => `${'x'.repeat(10_000)}${i}`)
     const topics = ['topic/0', ...unknown]
     const want = encodeRetainedFrame({ type: 'want', topics })
@@ -299,7 +299,7 @@ describe('RetainedSync with a flooding member', () => {
 })
 
 describe('FramePump', () => {
-  it('produces a frame only after the transport has taken the previous one', () => {
+  it('generates at most one frame beyond those that the transport has accepted', () => {
     const made: number[] = []
     const sent: number[] = []
     let room = 2

@@ -80,13 +80,13 @@ export class ForwardingNode {
   readonly router: MeshRouter
   readonly address: PeerAddress
   readonly room = { ...unlimitedCapacity }
-  /** If true, deliveries write to the store. */
+  /** If true, each delivery writes to the store, so a forwarded message is accepted only after a commit. */
   isJournaling = false
   /** If true, nothing is committed until `commit`. */
   isHeld = false
   /** Nodes to which everything is forwarded. */
   interested: readonly string[] = []
-  /** Nodes whose interest is not known. */
+  /** Nodes whose subscriptions this node does not know yet. */
   readonly unknownElsewhere: string[] = []
   /** Shared subscriptions of other nodes. */
   sharedElsewhere: readonly RemoteGroup[] = []

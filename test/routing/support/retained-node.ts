@@ -90,7 +90,7 @@ export class RetainedNode {
     this.placement.start()
   }
 
-  /** Loads the disk. Call it before `meet`. */
+  /** Restores the retained messages from `disk`. Call it before `meet`. */
   async restore(): Promise<void> {
     for await (const entry of this.#journal.load()) this.messages.restore(entry)
   }

@@ -10,7 +10,7 @@ import { constantMeanings, shippedConstants, type ConstantName } from '../../../
 import { parseConstants } from '../../../sim/constants/parse-constants.ts'
 
 const names = Object.keys(constantMeanings) as ConstantName[]
-/** A sanity bound: no machine differs this much from the one that measured the shipped constants. */
+/** Largest plausible ratio between a measured constant and its shipped value, on any machine. */
 const FACTOR = 200
 
 describe('calibrate', function () {

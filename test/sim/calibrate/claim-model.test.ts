@@ -3,7 +3,7 @@ import { modelClaims } from '../../../sim/calibrate/claim-model.ts'
 import { storeCosts, type StoreCosts } from '../../../sim/calibrate/queued-store.ts'
 import { shippedConstants, type ConstantName } from '../../../sim/constants/constants.ts'
 
-/** A store that takes 1 ms for a transaction of one claim and 12.9 ms for one of 120. */
+/** Costs of a store that takes 1 ms for a transaction of one claim and 12.9 ms for one of 120. */
 const costs: StoreCosts = { perWrite: 0, perTransaction: 0.9, perClaim: 0.1, extraDelayP99: 0 }
 
 describe('modelClaims', () => {
@@ -13,7 +13,7 @@ describe('modelClaims', () => {
     assert.ok(p50 > 14 && p50 < 16.01, String(p50))
   })
 
-  it('group-commits pending claims, so that a slow log hurts more with fewer claims in flight', async () => {
+  it('shares each slow log write among pending claims, so that throughput rises with the claims in flight', async () => {
     const slow = { ...costs, perWrite: 8 }
     const few = await modelClaims({ how: 'single', load: { underWay: 4 } }, slow)
     const many = await modelClaims({ how: 'single', load: { underWay: 16 } }, slow)
@@ -30,7 +30,7 @@ describe('modelClaims', () => {
     assert.ok(p99 > 12 && p99 < 40, String(p99))
   })
 
-  it('reaches a much higher claim rate with batching', async () => {
+  it('exceeds 8,500 claims per second with batching, at costs that allow 1,000 single claims', async () => {
     const { perSecond } = await modelClaims({ how: 'batched', load: { underWay: 500 } }, costs)
     assert.ok(perSecond > 8500 && perSecond <= 9450, String(perSecond))
   })

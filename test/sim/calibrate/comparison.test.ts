@@ -21,7 +21,7 @@ describe('isWithin', () => {
     assert.equal(isWithin({ ...delay, model: 9.9, tolerance: { better: 0.1, worse: 0.5 } }), true)
   })
 
-  it('treats a higher value as optimistic for throughput only', () => {
+  it('treats a model above the measurement as optimistic when the unit is a rate', () => {
     const rate: Comparison = { ...delay, unit: '/s' }
     assert.equal(isWithin({ ...rate, model: 11 }), false)
     assert.equal(isWithin({ ...rate, model: 6 }), true)

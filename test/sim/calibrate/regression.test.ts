@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { lineThrough, percentile } from '../../../sim/calibrate/regression.ts'
 
 describe('lineThrough', () => {
-  it('recovers the per-message cost and the idle cost from load points', () => {
+  it('returns the slope and intercept of collinear points', () => {
     const { slope, intercept } = lineThrough([
       [0, 5],
       [50, 105],

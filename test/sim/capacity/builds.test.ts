@@ -23,7 +23,7 @@ const remoteTask: RemoteTask = {
 }
 
 describe('buildRemote', () => {
-  it('builds an index without false negatives whose digests match their origins', () => {
+  it('builds an index that misses no subscribed topic and whose digests equal those of the peers', () => {
     const result = buildRemote(remoteTask, meter, () => {})
     assert.equal(result.digestsEqual, 4)
     assert.equal(result.missed, 0)
@@ -35,7 +35,7 @@ describe('buildRemote', () => {
     assert.ok(result.patternsOfNodes > 220 && result.patternsOfNodes <= 240, `${result.patternsOfNodes}`)
   })
 
-  it('summarizes per-device wildcards, with the sizes and false positives that the model calculates', () => {
+  it("matches the model's table size, pattern count and false positive rate with per-device wildcards", () => {
     const flags = {
       nodes: '3',
       clients: '5250',
@@ -66,7 +66,7 @@ describe('buildRemote', () => {
 })
 
 describe('buildFilter', () => {
-  it('matches the calculated false positive rate, also above its design capacity', () => {
+  it('has a false positive rate within 20 % of the calculated one', () => {
     for (const exactFilters of [150_000, 170_000]) {
       const { wasted, strays } = buildFilter({ kind: 'filter', seed: 1, exactFilters }, meter, () => {})
       const expected = expectedFalsePositiveRate(exactFilters)

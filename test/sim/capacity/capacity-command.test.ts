@@ -18,7 +18,7 @@ const plan = capacityPlan(new Map(Object.entries(small)))
 const options = { constants: shippedConstants, memoryMaxBytes: 4e9, onProgress: () => {} }
 
 describe('sim capacity', () => {
-  it('builds the structures in threads and reports the exceeded limits for each client count', async () => {
+  it('builds the routing structures and reports resource use for each client count', async () => {
     const shares: number[] = []
     const signal = new AbortController().signal
     const run = await runCapacity(plan, { ...options, signal, onProgress: share => shares.push(share) })

@@ -4,7 +4,7 @@ import { capacityPlan, nodeSubscriptions } from '../../../sim/capacity/capacity-
 const plan = (flags: Readonly<Record<string, string>>) => capacityPlan(new Map(Object.entries(flags)))
 
 describe('capacityPlan', () => {
-  it('defaults to the target scale of the project', () => {
+  it('defaults to 20 nodes and 100 million subscriptions', () => {
     const { workload, limits, sizes } = plan({})
     assert.equal(workload.nodes, 20)
     assert.equal(workload.clients * workload.subscriptionsPerClient, 100_000_000)
@@ -14,7 +14,7 @@ describe('capacityPlan', () => {
     assert.deepEqual(sizes, [20_000_000, 50_000_000, 100_000_000])
   })
 
-  it('gives devices only the subscriptions that the other kinds leave', () => {
+  it('limits per-device wildcards to the subscriptions left after the wildcard and shared shares', () => {
     const { device, exact } = nodeSubscriptions(
       plan({ 'wildcard-share': '0.95', 'shared-share': '0' }).workload,
     )

@@ -63,7 +63,7 @@ describe('capacity arithmetic', () => {
     near(historyBytesPerHour, 10.8e9)
   })
 
-  it('limits the history of a reconnect storm to its writes, however long etcd retains it', () => {
+  it('limits the etcd history of a one-minute reconnect storm to one write per migrated session', () => {
     const { workload } = plan({ 'storm-minutes': '1', 'reconnect-minutes': '1000000' })
     const { historyBytes } = coordinationLoad(workload, 'storm', records)
     near(historyBytes, 10e6 * 0.95 * 150)
@@ -143,7 +143,7 @@ describe('capacity arithmetic', () => {
     near(sessions ?? 0, 2.5e9)
   })
 
-  it('stores 650 B of payload per retained message when 30 % are large and kept on two of 20 nodes', () => {
+  it("sizes a node's disk at 650 B of payload per retained message when large payloads are on two of 20 nodes", () => {
     const constants = constantsWith({})
     const retained = (flags: Readonly<Record<string, string>>): number =>
       nodeDisk(plan(flags).workload, constants)['retained'] ?? 0
@@ -153,7 +153,7 @@ describe('capacity arithmetic', () => {
     near(retained({ 'retained-large-bytes': '1024' }), 6.57e9 + others)
   })
 
-  it('charges memory for the index entry of each retained message and for the caches, regardless of payload size', () => {
+  it('charges memory for the index entry of each retained message and for the caches, but not for payloads', () => {
     const constants = constantsWith({ 'node.bytesPerRetained': 300 })
     const retained = (flags: Readonly<Record<string, string>>): number => {
       const asked = plan(flags)
@@ -163,7 +163,7 @@ describe('capacity arithmetic', () => {
     near(retained({ nodes: '2', 'nodes-per-forward': '1' }), 3e9 + 96 * 2 ** 20)
   })
 
-  it('sends 2,500 forwards per second in as many chunks to 19 peers, and in fewer chunks to one peer', () => {
+  it('charges almost the unbatched CPU cost for 2,500 forwards per second to 19 peers, and less for one peer', () => {
     const constants = constantsWith({
       ...{ 'node.cpuUsPerForwardOut': 1, 'node.cpuUsPerForwardOutAlone': 41 },
       ...{ 'node.cpuUsPerForwardIn': 1, 'node.cpuUsPerForwardInAlone': 61 },
@@ -184,7 +184,7 @@ describe('capacity arithmetic', () => {
     assert.ok(toOne < 0.99 * toMany && toOne > 0.5 * toMany, String(toOne))
   })
 
-  it('charges a durable queue to one node: its backlog to disk and its window to memory', () => {
+  it('charges each durable queue to one node: CPU by message rate, disk by backlog, and a fixed amount of memory', () => {
     const constants = constantsWith({
       ...{ 'queue.cpuUsPerAppended': 10, 'queue.cpuUsPerDone': 15, 'queue.bytesPerHadId': 100 },
       ...{ 'node.bytesPerQueuedMessage': 1000, 'disk.bytesPerQueuedMessage': 256 },
@@ -215,7 +215,7 @@ describe('capacity arithmetic', () => {
     assert.equal(verdictOf(plan({ 'etcd-quota-gb': '8' })), 'good')
   })
 
-  it('counts each worker as a member, and sums the workers of a node', () => {
+  it('treats each worker as a cluster member with its own core and indexes', () => {
     const [one, four] = ['1', '4'].map(workers =>
       loadOf(plan({ workers, 'cores-per-node': '4' }), shippedConstants),
     )

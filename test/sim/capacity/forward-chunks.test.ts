@@ -6,7 +6,7 @@ import {
   type Forwarding,
 } from '../../../sim/capacity/forward-chunks.ts'
 
-/** Every incoming message is forwarded to the only peer. */
+/** A load in which every incoming message is forwarded to the only peer. */
 const toOne: Forwarding = { perSecond: 5000, peers: 1, arrivals: 5000 }
 
 function near(actual: number, expected: number, share: number): void {
@@ -29,7 +29,7 @@ describe('chunksPerSecond', () => {
     near(chunksPerSecond({ perSecond: 2500, peers: 19, arrivals: 10_000 }, 0), 2500, 1e-9)
   })
 
-  it('sends at most one chunk per turn to a single peer', () => {
+  it('sends one chunk per event loop turn to a single peer', () => {
     near(chunksPerSecond(toOne, 0.8), 5000 / arrivalsPerTurn(0.8), 1e-9)
   })
 

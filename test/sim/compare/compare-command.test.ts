@@ -37,7 +37,7 @@ describe('sim compare', () => {
     result = await runCompare(plan, options)
   })
 
-  it('gives every cell an origin and a reason', () => {
+  it('gives every cell of the comparison matrix an origin and a reason', () => {
     assert.equal(result.isComplete, true)
     assert.equal(result.architectures.length, 9)
     for (const { name, cells } of result.architectures) {
@@ -62,7 +62,7 @@ describe('sim compare', () => {
     assert.ok(figure(named('all in etcd'), 'clientsMax') < 1.2e6)
   })
 
-  it('shows that batched claims keep up with a storm that overloads single claims', () => {
+  it('shows that batched session claims keep up with a reconnect storm that overloads single claims', () => {
     const { batched, single } = result.simulations
     assert.ok(batched !== undefined && single !== undefined)
     assert.ok(batched.transactions * 5 < single.transactions)
@@ -73,7 +73,7 @@ describe('sim compare', () => {
     assert.ok(figure(named('… single claims'), 'claimsWall') < (named('… single claims')?.needed.claims ?? 0))
   })
 
-  it('simulates propagation by gossip and by etcd, each through its own path', () => {
+  it('simulates subscription propagation by gossip and through etcd, each with a P99 of at most 200 ms', () => {
     const { gossip, etcd } = result.simulations
     assert.ok(gossip !== undefined && etcd !== undefined)
     assert.equal(gossip.recorded, 0)
@@ -81,7 +81,7 @@ describe('sim compare', () => {
     for (const { spread, p99Ms } of [gossip, etcd]) assert.ok(spread > 10 && p99Ms !== null && p99Ms <= 200)
   })
 
-  it('shows that nodes need more memory without Bloom filters', () => {
+  it('estimates under 1 GB per node for "etcd + gossip", and over 20 GB for "hashing + gossip"', () => {
     assert.ok(figure(named('etcd + gossip'), 'nodeBytes') < 1e9)
     assert.ok(figure(named('hashing + gossip'), 'nodeBytes') > 20e9)
   })

@@ -77,7 +77,7 @@ describe('parseConstants', () => {
     assert.match(message, /machine: expected text, got ""/)
   })
 
-  it('accepts a calibration from the first release and uses assumed values for newer constants', () => {
+  it('accepts an older document that lacks newer constants, and marks their shipped values as assumed', () => {
     const later = [
       'queue.cpuUsPerAppended',
       'queue.cpuUsPerDone',

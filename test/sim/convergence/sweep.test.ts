@@ -41,10 +41,10 @@ async function resultOf(
   return result
 }
 
-describe('a convergence run', function () {
+describe('a simulation of subscription propagation', function () {
   this.timeout(30_000)
 
-  it('takes the CPU time at both ends plus the network latency between two nodes', async () => {
+  it('reports a two-node delay equal to the CPU time at both ends plus the network latency', async () => {
     const { everywhere, changes } = await resultOf(
       { nodes: 2, profile: 'this-machine', changesPerSecond: 5, arrivals: 'even' },
       { gossipSendMs: 5, gossipReceiveMs: 3, gossipChangeMs: 0, packetMs: 1 },
@@ -75,7 +75,7 @@ describe('a convergence run', function () {
     assert.ok((medians[2] ?? 0) > 110)
   })
 
-  it('reaches every node despite packet loss, and misses no message after barrier all', async () => {
+  it('applies every change on every node despite packet loss, and misses no message with barrier "all"', async () => {
     const result = await resultOf({ nodes: 4, loss: 0.5, profile: 'one-rack' })
     assert.equal(result.neverApplied, 0)
     assert.ok(result.repairs + result.gossip.asked > 0)
@@ -89,7 +89,7 @@ describe('a convergence run', function () {
     assert.ok((many?.stream.deltas ?? 0) > 0)
   })
 
-  it('counts exactly the partitioned pairs as diverged, and none after healing', async () => {
+  it('counts 18 diverged node pairs while six nodes are split in half, and none after healing', async () => {
     const { divergence, neverApplied } = await resultOf({
       ...{ nodes: 6, seconds: 20, changesPerSecond: 40, profile: 'one-rack' },
       partition: { from: 5, to: 15, cut: 'half' },
@@ -109,7 +109,7 @@ describe('a convergence run', function () {
     assert.match(fault ?? '', /did not form/)
   })
 
-  it('returns results in the order of the points, regardless of which finishes first', async () => {
+  it('returns the results of a sweep in the order of its parameter values', async () => {
     const results = await resultsOf({ nodes: [12, 2, 5] })
     assert.deepEqual(
       results.map(({ settings }) => settings.nodes),

@@ -70,7 +70,7 @@ describe('reportPage', () => {
     assert.match(page, /points="0,100 50,50 100,0"/)
   })
 
-  it('shades spans, and lists the data of a curve in a table', () => {
+  it('shades a labelled interval of the x axis, and lists the data of a curve in a table', () => {
     const page = pageOf({
       kind: 'lines',
       title: 'time line',

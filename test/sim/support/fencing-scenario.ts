@@ -11,15 +11,15 @@ import { World } from '../../../sim/world/world.ts'
 import { OutcomeBuilder } from './outcome-builder.ts'
 
 export interface FencingResult {
-  /** The violations that the checkers found in the node's acknowledgements. */
+  /** Violations that the one-owner and fences-itself checkers found. */
   readonly found: readonly Violation[]
-  /** Total number of acknowledgements. */
+  /** Number of acknowledgements that both nodes wrote to the client. */
   readonly acknowledged: number
-  /** True if the node serves clients at the end without having restarted. */
+  /** True if node-0 is ready at the end and no node has restarted. */
   readonly isBack: boolean
 }
 
-/** How the node is separated from the cluster. Its clients can still reach it while it is cut off. */
+/** `stopped` pauses the process. `cut off` partitions it from the cluster, but not from its clients. */
 export type Outage = 'stopped' | 'cut off'
 
 /** Always draws 0.99, so that a client leaves abandoned connections open. */

@@ -95,7 +95,7 @@ export class OutcomeBuilder {
     return subscription
   }
 
-  /** Adds a publish that is acknowledged 5 ms later. */
+  /** Records a publish: by default at QoS 2 to `t/1`, and acknowledged 5 ms later. */
   publish(
     connection: ConnectionRecord,
     sequence: number,

@@ -46,7 +46,7 @@ function fabricateMessages({ router }: BrokerNode): void {
   }
 }
 
-/** Delivers every 50th message at that QoS to local clients twice. */
+/** Delivers every 50th message of the given QoS to local subscribers twice. */
 function deliverTwice(qos: 1 | 2): (broker: BrokerNode) => void {
   return ({ localRouter }) => {
     let count = 0
@@ -113,7 +113,7 @@ function serveTwoMembers({ localRouter }: BrokerNode): void {
   }
 }
 
-/** Treats offline members as connected, and lets no node refuse messages dispatched to them. */
+/** Announces offline group members as connected, and prevents nodes from refusing messages for them. */
 function treatOfflineAsConnected(broker: BrokerNode): void {
   const { interest, sharedGroups } = broker
   const tell = interest.groupChanged.bind(interest)
@@ -242,7 +242,7 @@ function forgetKeys(): void {
   KeyOrder.prototype.join = () => true
 }
 
-/** Holds back every 20th message of a connector: it is either reported as sent, or passed to the sender two seconds late. */
+/** Holds every 20th connector message for 2 s, and then marks it done (`lose`) or delivers it (`delay`). */
 function misdeliverToSender(how: 'lose' | 'delay') {
   return (world: World): void => {
     world.onProcess = ({ queues }) => {
@@ -267,7 +267,7 @@ function misdeliverToSender(how: 'lose' | 'delay') {
   }
 }
 
-/** Makes every node report that it hosts every declared queue. */
+/** Makes a node that hosts no queue report that it hosts every declared queue. */
 function openEverywhere({ queues }: BrokerNode): void {
   const here = queues.here.bind(queues)
   queues.here = () => {

@@ -12,7 +12,7 @@ const useless = { reasonCode: 0x99, delayMs: 10 }
 const held = undefined
 
 const scenes = {
-  /** The owner crashes after storing the message, before the other node learns of it. */
+  /** The queue's owner stores a forwarded message and crashes before its ACCEPT reaches the publisher's node. */
   async 'acceptance lost with the owner'(stage: Stage) {
     const queue = await stage.declare()
     const owner = stage.ownerOf(queue)
@@ -33,7 +33,7 @@ const scenes = {
     return { before, outstanding: publisher.outstanding, got: stage.got('w') }
   },
 
-  /** The consumer's node receives the PUBACK while the owner is down. */
+  /** The consumer's node receives the PUBACK after the queue's owner has crashed. */
   async 'answer after the death of the owner'(stage: Stage) {
     const queue = await stage.declare()
     const owner = stage.ownerOf(queue)
@@ -72,7 +72,7 @@ const scenes = {
     return { meanwhile, left: stage.statusOf(queue)?.messages, got: stage.got('w') }
   },
 
-  /** The owner crashes after the dead-letter queue has stored the message, before its own removal is committed. */
+  /** The queue's owner crashes after the dead-letter queue stores a message, but before its removal is committed. */
   async 'a dead letter twice'(stage: Stage) {
     const letters = await stage.declare({ name: 'letters' })
     const queue = await stage.declare({ deadLetters: letters }, stage.ownerOf(letters))
@@ -111,7 +111,7 @@ const scenes = {
     return { parked, letters: stage.statusOf(letters)?.messages }
   },
 
-  /** The consumer holds the first message when the queue overflows. */
+  /** The queue overflows while its first message is delivered but unacknowledged. */
   async 'the oldest is dropped while in flight'(stage: Stage) {
     const queue = await stage.declare({ filters: ['t'], maxBytes: 200, inflightMax: 1 })
     const worker = stage.client('w', () => ({ ...done, delayMs: 1500 }), queue)
@@ -126,7 +126,7 @@ const scenes = {
     return { messages, dropped, done: stage.statusOf(queue)?.done, got: stage.got('w') }
   },
 
-  /** The consumer acknowledges a message of the deleted queue while it holds one of the new queue. */
+  /** The consumer acknowledges a message of a deleted queue while holding one of a new queue with the same name. */
   async 'deleted and declared again'(stage: Stage) {
     const queue = await stage.declare({ name: 'jobs' })
     const answer: Answer = payload => (payload === 'p-1' ? { ...done, delayMs: 8000 } : held)
@@ -153,7 +153,7 @@ const scenes = {
     return { left: stage.statusOf(queue)?.messages, got: stage.got('r').map(([payload]) => payload) }
   },
 
-  /** Both partitions are created while only one node is up. */
+  /** Both queue partitions are created while one node is down; that node then starts. */
   async 'partitions and a joining node'(stage: Stage) {
     const [one, other] = stage.world.nodes as [SimNode, SimNode]
     const places = (): readonly string[] =>
@@ -198,7 +198,7 @@ const scenes = {
     return { got }
   },
 
-  /** The other node runs a release without partitions and is then upgraded. */
+  /** One node first announces no support for queue partitions, and then restarts with all features. */
   async 'partitions with an older node'(stage: Stage) {
     const [one, other] = stage.world.nodes as [SimNode, SimNode]
     const again = async (features: number | undefined): Promise<unknown> => {
@@ -213,9 +213,7 @@ const scenes = {
     return { before: await again(peerFeatures.queues), after: await again(undefined) }
   },
 
-  /**
-   * A network partition starts in mid-migration and ends after the new owner has enqueued more messages and restarted.
-   */
+  /** The network is cut during the queue's migration, and heals after the new owner enqueues more and restarts. */
   async 'a long ordered queue moves through a cut'(stage: Stage) {
     const queue = await stage.declare({ ordered: true })
     const owner = stage.ownerOf(queue)
@@ -263,7 +261,7 @@ const scenes = {
     return { before, after: stage.got('w') }
   },
 
-  /** The owner is paused until after a failover, then resumes with its stale messages. */
+  /** The queue's owner is paused until after a failover, and then resumes with stale messages. */
   async 'the owner is paused until after a failover'(stage: Stage) {
     const queue = await stage.declare()
     const owner = stage.ownerOf(queue)

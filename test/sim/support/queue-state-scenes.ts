@@ -11,7 +11,7 @@ export type Disruption = 'restart' | 'migration' | 'failover'
 const done = { reasonCode: 0, delayMs: 1 }
 const refused = { reasonCode: 0x80, delayMs: 1 }
 
-/** Restarts, drains or permanently loses the queue's owner. Takes 40 s of virtual time. */
+/** Crashes and restarts, drains, or permanently loses `node`, and then advances 40 s of virtual time. */
 export async function disrupt(stage: Stage, node: SimNode, disruption: Disruption): Promise<void> {
   if (disruption === 'migration') node.drain()
   else if (disruption === 'restart') node.crash('killed')
@@ -42,7 +42,7 @@ async function publish(stage: Stage, publisher: SimClient, queue: string, count:
   await stage.pass(0.2)
 }
 
-/** Starts a stream reader. The returned list grows as messages arrive. */
+/** Starts a stream reader of the queue at `sinceUs`. The returned list grows as messages arrive. */
 function read(node: SimNode, queue: string, sinceUs = 0): { payload: string; offsetUs: number }[] {
   const got: { payload: string; offsetUs: number }[] = []
   const attachment: QueueAttachment | undefined = node.broker?.queues.connector.connect(queue, {
@@ -64,7 +64,7 @@ function payloads(stage: Stage, clientId: string): string[] {
   return stage.got(clientId).map(([payload]) => payload)
 }
 
-/** An ordered queue with 600 messages, more than its migration snapshot holds. */
+/** Creates an ordered queue of 600 messages, more than a migration snapshot holds, and stops the third node. */
 async function longOrderedQueue(stage: Stage) {
   const queue = await stage.declare({ ordered: true })
   const owner = stage.ownerOf(queue)
@@ -125,7 +125,7 @@ export const stateScenes = {
     return { before, after, resumed, live }
   },
 
-  /** The reader never reaches one partition, whose messages are older than the last one it receives. */
+  /** One partition is down during the first read and holds messages older than the offset the reader resumes from. */
   async 'a reader resumes after a partition was down'(stage: Stage) {
     const queue = await stage.declare({ partitions: 3 })
     const [node, owner] = stage.world.nodes as [SimNode, SimNode]
@@ -142,7 +142,7 @@ export const stateScenes = {
     return { before, resumed }
   },
 
-  /** New messages reach the next owner while the backlog is still on the previous one, and the next owner's clock is behind. */
+  /** The new owner, whose clock is 60 s behind, receives messages while the backlog is still on the previous owner. */
   async 'a reader follows a migration'(stage: Stage) {
     const { queue, owner, next, publisher } = await longOrderedQueue(stage)
     next.jumpWallClock(-60_000)
@@ -175,7 +175,7 @@ export const stateScenes = {
     return outcome(stage, queue, await crashingConsumers(stage, queue, node, 6))
   },
 
-  /** The source queue has a consumer group, and one member does not advertise redrive until it is restarted. */
+  /** The source queue has a consumer group, and one node lacks the redrive feature until its second restart. */
   async 'a redrive with an older member'(stage: Stage) {
     const [node, older] = stage.world.nodes as [SimNode, SimNode]
     await stage.declare({ name: 'dead' })
@@ -231,7 +231,7 @@ export const stateScenes = {
   },
 }
 
-/** Drains `owner` and cuts it off as soon as `next` has the snapshot. */
+/** Drains `owner`, and blocks its traffic to `next` as soon as `next` has the queue's migration snapshot. */
 async function interruptMigration(stage: Stage, queue: string, owner: SimNode, next: SimNode): Promise<void> {
   owner.drain()
   const hasArrived = (): boolean => next.broker?.mqtt.sessions.sessions.has(queueClientId(queue)) === true
@@ -239,7 +239,7 @@ async function interruptMigration(stage: Stage, queue: string, owner: SimNode, n
   stage.world.conditions.block(owner.nodeId, next.nodeId)
 }
 
-/** Runs consumers one after another; returns how often they received `p-1`. */
+/** Runs `count` consumers in turn, each disconnecting when it receives `p-1`. Returns how many received it. */
 async function crashingConsumers(stage: Stage, queue: string, node: SimNode, count: number): Promise<number> {
   let deliveries = 0
   for (let round = 0; round < count; round++) {

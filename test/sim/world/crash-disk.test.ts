@@ -24,7 +24,7 @@ describe('CrashDisk', () => {
     assert.deepEqual(disk.entries.get('k'), value('as written'))
   })
 
-  it('is repaired by overwriting or deleting the record, and undoing the flip then changes nothing', async () => {
+  it('stops reporting damage once the flipped record is overwritten or deleted, and ignores a later undo', async () => {
     const undoFlip = disk.flipBit()
     const store = disk.open(clock)
     store.append([{ type: 'put', key: 'k', value: value('new') }])

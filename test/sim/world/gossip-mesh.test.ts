@@ -58,7 +58,7 @@ function publish({ members }: Cluster, from: number, text: string): void {
 }
 
 describe('GossipMesh', () => {
-  it('delivers a message once to every member except its publisher, over a mesh of the requested degree', async () => {
+  it('delivers a message once to every member except its publisher, with 1 to 8 neighbours each at degree 4', async () => {
     const cluster = makeCluster(30)
     await cluster.clock.advance(3000)
     for (const { neighbours } of cluster.members) assert.ok(neighbours.size >= 1 && neighbours.size <= 8)
@@ -97,7 +97,7 @@ describe('GossipMesh', () => {
     )
   })
 
-  it('recovers a lost message when a member requests it after an advertisement', async () => {
+  it('recovers a lost message when a member requests it after a neighbour advertises its id', async () => {
     const cluster = makeCluster(12, { degree: 2 })
     await cluster.clock.advance(3000)
     cluster.isBlocked = (_from, to) => to === 'node-5'
@@ -110,7 +110,7 @@ describe('GossipMesh', () => {
     assert.ok(cluster.mesh.traffic.asked >= 1)
   })
 
-  it('cannot recover a message that has left the history of five heartbeats', async () => {
+  it('does not recover a message for a member that was cut off for ten heartbeats', async () => {
     const cluster = makeCluster(12)
     await cluster.clock.advance(3000)
     cluster.isBlocked = (_from, to) => to === 'node-5'

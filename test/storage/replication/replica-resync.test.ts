@@ -12,7 +12,7 @@ describe('ReplicaResync', () => {
   it('finds changed, missing and surplus rows across page boundaries', async () => {
     const store = new MemoryStore({ clock: { defer: task => void setImmediate(task) } })
     store.append(rowsFrom(0, 9000).map(row => ({ type: 'put', key: keyOf(row), value: OLD })))
-    // A page has 2,000 rows, so the owner lacks the end of a page, a whole page, and the last rows.
+    // A page has 2,000 rows. The owner lacks the last row of a page, a run longer than a page, and the final rows.
     const surplus = new Set([1999, ...rowsFrom(3500, 6500), 8998, 8999])
     const changed = [0, 2000, 3499, 6500, 7999, 8000]
     const index = [...rowsFrom(0, 9000).filter(row => !surplus.has(row)), 9500].map(row => ({

@@ -68,7 +68,7 @@ describe('Replication frames', () => {
     )
   })
 
-  it('decode arbitrary bytes to a frame with usable numbers, or reject them, without throwing', () => {
+  it('are decoded with safe numeric fields or rejected, without throwing, when corrupted or random', () => {
     fc.assert(
       fc.property(fc.oneof(damagedFrame, fc.uint8Array({ maxLength: 60 })), bytes => {
         const frame = decodeReplicationFrame(bytes)
@@ -81,7 +81,7 @@ describe('Replication frames', () => {
     )
   })
 
-  it('in any order are applied or refused by the replica, whose store stays readable', async () => {
+  it('never fail the link or leave the replica unable to reopen, in any order and even when corrupted', async () => {
     const frames = fc.array(fc.oneof(validFrame, damagedFrame), { maxLength: 30, size: 'max' })
     await fc.assert(
       fc.asyncProperty(frames, async received => {

@@ -47,7 +47,7 @@ interface Owner extends Process {
   readonly store: ReplicatedStore
 }
 
-/** A simulated store owner, its replica host, the network between them, and a ledger with write latency. */
+/** Simulates a store's owner, its replica host (the follower), their network, and the ledger of in-sync replicas. */
 export class ReplicationLab {
   readonly #clock = new VirtualClock(() => setImmediate())
   readonly #network = new SimPeerNetwork(this.#clock)
@@ -65,7 +65,7 @@ export class ReplicationLab {
   #states: { readonly life: number; readonly sequence: number; readonly content: string }[] = []
   #floor = 0
   #content = new Map<string, string>()
-  /** An earlier snapshot of the follower's disk, which is what survives a power loss. */
+  /** The follower's disk as of its last simulated fsync; a power loss reverts the disk to it. */
   #earlier = new Map<string, Uint8Array>()
   /** If true, the owner writes a key whenever it receives a frame from the replica host. */
   isBusy = false
@@ -75,7 +75,7 @@ export class ReplicationLab {
   readonly disconnects: string[] = []
   /** The frames that the current owner process has sent. */
   sent: ReplicationFrame[] = []
-  /** If true, the host reports its state as a release without change logs does. */
+  /** If true, the replica host sends its state in the format of releases that have no change log. */
   isHostOld = false
   #ownerBoot = 1
   #writes = 0
@@ -140,13 +140,13 @@ export class ReplicationLab {
     return text(this.followerDisk.entries.get(key))
   }
 
-  /** Makes the replica host report a false state. */
+  /** Makes the replica host send the owner its stored replica state, falsified by `changes`. */
   claim(changes: Partial<ReplicaState>): void {
     const state = JSON.parse(this.replicaValue('copy') ?? '') as ReplicaState
     this.#follower.transport.send('owner', 'copies', encodeState({ ...state, ...changes }))
   }
 
-  /** Sends a group from the owner, bypassing its store. */
+  /** Sends a commit group with one put from the owner, bypassing the owner's store. */
   sendGroup(number: number, key: string, value: string): void {
     for (const frame of encodeOperations('group', number, [{ type: 'put', key, value: Buffer.from(value) }]))
       this.#owner.transport.send('follower', 'copies', frame)
@@ -176,7 +176,7 @@ export class ReplicationLab {
     void this.#follower.copying.close()
   }
 
-  /** Crashes and restarts the owner, or its whole machine if `isMachine`. `whileDown` runs in between. */
+  /** Crashes and restarts the owner; `isMachine` also simulates a reboot. `whileDown` runs in between. */
   async restartOwner({ isMachine = false, whileDown = (): void => undefined } = {}): Promise<void> {
     this.#end(this.#owner, this.ownerDisk)
     if (isMachine) this.#ownerBoot++

@@ -19,7 +19,7 @@ describe('A replica of a node’s store', function () {
     assert.deepEqual([lab.replicaValue('session/a/0'), lab.replicaValue('retained/t')], ['new', undefined])
   })
 
-  it('delays a commit until it has the batch', async () => {
+  it("delays the owner's commit of a batch until the replica has stored it", async () => {
     const lab = await ReplicationLab.begin(new SeededRandom(2))
     await lab.link()
     await lab.advance(50)
@@ -32,7 +32,7 @@ describe('A replica of a node’s store', function () {
     assert.equal(lab.committed, sequence)
   })
 
-  it('delays a read until it has the value', async () => {
+  it("delays the owner's read of a new value until the replica has stored it", async () => {
     const lab = await ReplicationLab.begin(new SeededRandom(4))
     await lab.link()
     await lab.advance(50)
@@ -66,7 +66,7 @@ describe('A replica of a node’s store', function () {
     assert.equal(lab.replicaValue('session/a/0'), 'x')
   })
 
-  it('delays a commit by no more than the lag limit when its link fails under steady writes', async () => {
+  it('delays a commit by at most about the lag limit when its link fails shortly after a confirmed write', async () => {
     const lab = await ReplicationLab.begin(new SeededRandom(3))
     await lab.link()
     await lab.advance(2000)
@@ -78,7 +78,7 @@ describe('A replica of a node’s store', function () {
     assert.equal(lab.committed, sequence)
   })
 
-  it('is created without a restart once a full disk has space again', async () => {
+  it("is created without a restart once its host's full disk has space again", async () => {
     const lab = await ReplicationLab.begin(new SeededRandom(6))
     lab.isFull = true
     await lab.link()
@@ -142,7 +142,7 @@ describe('A replica of a node’s store', function () {
     assert.deepEqual([lab.replicaValue('session/a/0'), lab.disconnects], [undefined, []])
   })
 
-  it('ignores a group that is older than its current state', async () => {
+  it('ignores a commit group that is older than its current state', async () => {
     const lab = await syncedLab()
     const older = lab.put('session/a/0', 'old')
     lab.put('session/a/0', 'new')
@@ -152,7 +152,7 @@ describe('A replica of a node’s store', function () {
     assert.equal(lab.replicaValue('session/a/0'), 'new')
   })
 
-  it('discards data left by another cluster, even if the incarnation and group numbers match', async () => {
+  it('discards data left by another cluster, even if the incarnation and commit group numbers match', async () => {
     const foreign = await syncedLab()
     foreign.put('session/stranger/0', 'x')
     await foreign.advance(50)
@@ -167,7 +167,7 @@ describe('A replica of a node’s store', function () {
     )
   })
 
-  it('discards a group that its owner lost in a crash, and accepts the next group with that number', async () => {
+  it('discards a commit group that its owner lost in a crash, and accepts the next group with that number', async () => {
     const lab = await syncedLab()
     lab.ownerDisk.writeMs = 10_000
     const number = lab.put('session/a/0', 'never acknowledged')
@@ -188,7 +188,7 @@ describe('A replica of a node’s store', function () {
     )
   })
 
-  it('is renamed after its host loses power, and recovers the lost writes', async () => {
+  it('takes a new name after its host loses power, and recovers the lost writes', async () => {
     const lab = await syncedLab()
     const nameOf = (): unknown => (JSON.parse(lab.replicaValue('copy') ?? '') as { name: string }).name
     const name = nameOf()
@@ -219,7 +219,7 @@ describe('A replica of a node’s store', function () {
   })
 
   /** The runs cover a replica ahead of its owner, lost ledger responses, power loss, and key churn during a resync. */
-  it('always equals a state of the store that includes every commit, under random faults', async () => {
+  it('contains every committed write whenever it is eligible for failover, under random faults', async () => {
     for (let seed = 1; seed <= 80; seed++) await runAtRandom(seed)
   })
 })

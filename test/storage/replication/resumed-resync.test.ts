@@ -8,9 +8,9 @@ import { SystemClock } from '../../../src/system/system-clock.ts'
 import { openLevelStore, temporaryDir } from '../harnesses.ts'
 import { ReplicationLab, sealed } from './replication-lab.ts'
 
-describe('The resync after a restart', () => {
+describe('The resync of a replica after its owner restarts', () => {
   describe('sends only the changed rows', () => {
-    it('if the replica is identical, also when its host has restarted too', async () => {
+    it('if the replica is already identical, in which case it sends none, even after a restart of its host', async () => {
       const lab = await filledLab()
       await lab.restartOwner()
       assert.deepEqual(await resync(lab), [])
@@ -20,7 +20,7 @@ describe('The resync after a restart', () => {
       assert.deepEqual(await resync(lab), [])
     })
 
-    it('if the replica lacks the last writes of several runs', async () => {
+    it('if the replica missed writes made by several runs of the owner', async () => {
       const lab = await filledLab()
       lab.closeFollower()
       lab.put('session/new/0', 'x')
@@ -127,7 +127,7 @@ describe('The resync after a restart', () => {
 describe('The change log in LevelDB', () => {
   const put = (key: string) => ({ type: 'put', key, value: sealed(key, 'x'), isNew: true }) as const
 
-  /** Writes in one run, and returns the keys that the next run reports as changed since the first write. */
+  /** Writes three keys, closes the store, runs `between`, and returns the keys logged as changed since the first. */
   async function changedAfter(between: (dir: string) => Promise<void>): Promise<unknown> {
     const parent = await temporaryDir()
     const dir = `${parent}/store`
@@ -140,7 +140,7 @@ describe('The change log in LevelDB', () => {
       const first = await open()
       const position = first.append([put('session/a/0')])
       await first.flush()
-      // The store writes neither operation, but a replica may have received the first.
+      // The put and the delete cancel out before reaching the disk, but a replica may have received the put.
       first.append([put('session/brief/0')])
       first.append([{ type: 'del', key: 'session/brief/0' }])
       await first.flush()
@@ -155,12 +155,12 @@ describe('The change log in LevelDB', () => {
     }
   }
 
-  it('names the replicated keys that an earlier run changed', async () => {
+  it('lists the replicated keys that an earlier run of the process changed', async () => {
     const keys = await changedAfter(() => Promise.resolve())
     assert.deepEqual(keys, ['session/brief/0', 'session/brief/0', 'session/b/0'])
   })
 
-  it('is discarded after the store was opened without it, as by an earlier release', async () => {
+  it('is discarded after the store was opened without a change log, as by an earlier release', async () => {
     assert.equal(await changedAfter(async dir => (await openLevelStore(dir)).close()), undefined)
   })
 

@@ -13,7 +13,7 @@ export class SimGossipBus {
     this.#clock = clock
   }
 
-  /** A new member of the cluster, with the peer id of its transport. */
+  /** Adds a member to the bus. `peerId` is the peer id of its transport. */
   member(peerId: string): SimGossip {
     const member = new SimGossip(
       message => this.#spread(member, peerId, message),

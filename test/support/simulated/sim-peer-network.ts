@@ -106,7 +106,7 @@ class SimLinkEnd {
     this.owner.frameListeners.get(channel)?.(this.peer, frame)
   }
 
-  /** Closes this end now and the other after the latency; then both may link again. */
+  /** Closes this end now and the other end after `LATENCY_MS`. Both may reconnect `RECONNECT_MS` after that. */
   close(): void {
     const other = this.#other
     if (!this.#shut() || other === undefined) return
@@ -140,7 +140,7 @@ class SimLinkEnd {
   }
 }
 
-/** One node's view of a `SimPeerNetwork`. Members that are not part of `PeerTransport` are for the network's use. */
+/** One node's transport on a `SimPeerNetwork`. Members beyond `PeerTransport` serve the network and tests. */
 export class SimPeerTransport implements PeerTransport {
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
   readonly ends = new Map<string, SimLinkEnd>()
@@ -172,7 +172,7 @@ export class SimPeerTransport implements PeerTransport {
     return this.#isClosed
   }
 
-  /** Whether `member` is this process. */
+  /** True if `member` has this transport's peer id, node id and incarnation. */
   is(member: PeerAddress): boolean {
     return (
       member.peerId === this.self.peerId &&

@@ -7,7 +7,7 @@ const WRITE_MS = 1
 /** The content of a simulated disk. It outlives the `SimStore`s that open it, one at a time. */
 export type SimDisk = Map<string, Uint8Array>
 
-/** A fault-free disk under virtual time: appended batches are committed `WRITE_MS` later, never sooner. */
+/** A store on a fault-free disk under virtual time. Each group commit takes `WRITE_MS`. */
 export class SimStore extends MemoryStore {
   constructor({ clock, disk }: { readonly clock: Clock; readonly disk: SimDisk }) {
     super({ clock: { defer: task => void clock.schedule(WRITE_MS, task) }, entries: disk })
