@@ -7,7 +7,7 @@ import { Sender } from '../../src/mqtt/connectors/sender.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 describe('A sender whose destination is down for an hour', () => {
-  it('backs off, logs once per minute, rejects nothing and then sends in order', async () => {
+  it('backs off, warns at most once per minute, rejects no message and sends in order after the outage', async () => {
     const clock = new VirtualClock()
     const limits = { batchMessagesMax: 2, batchBytesMax: 1000, batchesMax: 1, inflightMax: 2 }
     const settled: string[] = []

@@ -10,7 +10,7 @@ import { Mosquitto } from '../support/mosquitto.ts'
 import { freePorts } from '../support/private-etcd.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
-/** Runs the scenario with a persistent subscriber on the destination. */
+/** Runs `survivesOutage` with a persistent subscriber on the destination broker. */
 async function survives(port: number, destination: Omit<OutageDestination, 'payloads'>): Promise<void> {
   const payloads: string[] = []
   const session = { clientId: 'subscriber', clean: false, resubscribe: false, reconnectPeriod: 200 }
@@ -25,7 +25,7 @@ async function survives(port: number, destination: Omit<OutageDestination, 'payl
   }
 }
 
-describe('with the remote broker down for a minute and the owner lost with its disk', function () {
+describe('MQTT connectors whose remote broker is down for a minute and whose owner node is permanently lost', function () {
   this.timeout(900_000)
 
   it('a bridge delivers every acknowledged message to Mosquitto', async () => {

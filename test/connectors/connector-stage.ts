@@ -46,7 +46,7 @@ export class ConnectorStage extends Stage {
     return result
   }
 
-  /** Publishes `p-1`, `p-2` and so on, continuing the numbers of earlier calls. */
+  /** Publishes `count` QoS 1 messages with payloads `p-1`, `p-2` and so on. Numbering continues across calls. */
   async send(count: number, { at, topic = 't/a' }: { at?: SimNode; topic?: string } = {}): Promise<void> {
     const publisher = await this.publisher(at)
     for (let number = 0; number < count; number++)

@@ -11,7 +11,7 @@ describe('A connector in a simulated cluster', function () {
 
   afterEach(() => assert.deepEqual(stage.world.uncaughtErrors, []))
 
-  it('replays with identical ids after its owner is permanently lost', async () => {
+  it('resends unacknowledged messages with the same ids after its owner node is permanently lost', async () => {
     stage = await new ConnectorStage(3).start({ timeoutMs: 60_000 })
     const owner = stage.ownerOf('out')
     const publisher = await stage.publisher(stage.otherThan(owner))
@@ -58,7 +58,7 @@ describe('A connector in a simulated cluster', function () {
     assert.deepEqual([stage.status.queue.nodeId, stage.received], [next.nodeId, upTo(4)])
   })
 
-  it('keeps topics, ids and order when its partitions change', async () => {
+  it('keeps the topic, id and order of queued messages when its partition count changes', async () => {
     stage = await new ConnectorStage(2).start()
     stage.destination.respond = () => 'silent'
     await stage.send(5)
@@ -88,7 +88,7 @@ describe('A connector in a simulated cluster', function () {
     assert.deepEqual(stage.received, [2])
   })
 
-  it('is not changed while a member is too old, and is not drained to that member', async () => {
+  it('refuses updates while a node lacks connector support, and does not migrate to that node during a drain', async () => {
     stage = await new ConnectorStage(3).start()
     const owner = stage.ownerOf('out')
     const [old, current] = stage.world.nodes.filter(node => node !== owner) as [SimNode, SimNode]

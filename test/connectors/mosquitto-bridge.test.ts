@@ -16,7 +16,7 @@ import { silentLogger } from '../support/silent-logger.ts'
 interface Observer {
   readonly client: MqttClient
   readonly packets: IPublishPacket[]
-  /** As `topic=payload`. */
+  /** Returns the received messages, each formatted as `topic=payload`. */
   received(): string[]
 }
 
@@ -71,7 +71,7 @@ describe('a bridge to Mosquitto', function () {
   }
 
   for (const version of ['mqttv50', 'mqttv311'])
-    it(`converted from mosquitto.conf with ${version} maps topics both ways, without echoes`, async () => {
+    it(`maps topics in both directions without echoes when converted from a mosquitto.conf with ${version}`, async () => {
       const { port } = await startMosquitto()
       const conf = `connection up\naddress 127.0.0.1:${port}\nbridge_protocol_version ${version}\ntopic # both 1 site/ plant7/`
       const { node, untilConnector } = await startNode((await convertText(conf)).values.get('connectors'))

@@ -61,7 +61,7 @@ describe('Operating a connector on two real nodes', function () {
     while (!holds(JSON.parse(await call('GET', '/api/v1/connectors/lake')) as ConnectorView)) await delay(50)
   }
 
-  it('creates the connector, which buffers while its secret is missing', async () => {
+  it('creates the connector, which buffers messages while its secret file is missing', async () => {
     assert.equal((await apply({ ...lake, maxBytes: '1MiB' })).stdout, 'lake: created, revision 0\n')
     await until(({ isRouted }) => isRouted)
     const client = await mesh.connect(0, 'sensor')

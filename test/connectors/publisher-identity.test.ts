@@ -3,7 +3,7 @@ import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
 import { ownFeatures, peerFeatures } from '../../src/core/ports/peer-transport.ts'
 import { ConnectorStage } from './connector-stage.ts'
 
-describe('The client id of a publisher on another node', function () {
+describe('The client id of a publisher that is connected to a node other than the connector owner', function () {
   this.timeout(60_000)
 
   /** Publishes at QoS 0 and 1, and returns the client ids that the destination saw. */
@@ -27,7 +27,7 @@ describe('The client id of a publisher on another node', function () {
     assert.deepEqual(await publishers(false), [undefined, undefined])
   })
 
-  it('is left out for a node that does not support it, which still gets the messages', async () => {
+  it('is omitted from forwarded messages if the nodes do not support forwarding it', async () => {
     assert.deepEqual(await publishers(true, ownFeatures & ~peerFeatures.publisher), [undefined, undefined])
   })
 })

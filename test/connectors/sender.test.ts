@@ -50,7 +50,7 @@ describe('A connector on one simulated node', function () {
     )
   })
 
-  it('keeps a whole window of one topic in flight', async () => {
+  it('fills its in-flight window with messages of a single topic', async () => {
     await start(PIPELINED_LIMITS)
     stage.destination.roundTripMs = 1000
     await stage.send(20)
@@ -82,7 +82,7 @@ describe('A connector on one simulated node', function () {
     assert.equal(new Set(stage.destination.stored.map(({ id }) => id)).size, 1)
   })
 
-  it('retries a refused message before later ones, on the same connection', async () => {
+  it('resends a message with a retryable error before later messages, on the same connection', async () => {
     await start(SINK_LIMITS)
     stage.destination.respond = () => RETRY
     await stage.send(20)
@@ -92,7 +92,7 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.received, stage.destination.opens.length], [upTo(20), 1])
   })
 
-  it('dead-letters nothing while the destination is down for longer than a queue waits for a consumer', async () => {
+  it('dead-letters no message during a 70 s outage of the destination', async () => {
     await start(SINK_LIMITS, { deadLetters: 'dead' })
     stage.destination.isDown = true
     await stage.send(20)
@@ -116,7 +116,7 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.statusOf('dead')?.messages, stage.status.lastError?.text], [2, 'invalid record'])
   })
 
-  it('drops and counts a rejected message without a dead-letter queue', async () => {
+  it('drops and counts a rejected message if it has no dead-letter queue', async () => {
     await start(SINK_LIMITS)
     stage.destination.respond = batch => batch.map(payload => (payload === 'p-2' ? REJECT : 'accepted'))
     await stage.send(3)
@@ -127,7 +127,7 @@ describe('A connector on one simulated node', function () {
     )
   })
 
-  it('dead-letters messages that always close the connection, once another is accepted', async () => {
+  it('dead-letters messages that always make the destination disconnect, but only after a later message is accepted', async () => {
     await start(PIPELINED_LIMITS, { deadLetters: 'dead' })
     stage.destination.respond = ([payload]) => (payload === 'p-2' || payload === 'p-3' ? SUSPECT : 'accepted')
     await stage.send(3)
@@ -138,7 +138,7 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.received, stage.statusOf('dead')?.messages], [[1, 4, 5, 6, 7], 2])
   })
 
-  it('dead-letters nothing when every message closes the connection for a while', async () => {
+  it('dead-letters no message while the destination temporarily disconnects on every message', async () => {
     await start(PIPELINED_LIMITS, { deadLetters: 'dead' })
     stage.destination.respond = () => SUSPECT
     await stage.send(10)
@@ -167,7 +167,7 @@ describe('A connector on one simulated node', function () {
     assert.deepEqual([stage.statusOf('dead')?.messages, stage.statusOf('witness')?.messages], [0, 1])
   })
 
-  it('sends at most publishesPerSecond', async () => {
+  it('limits its send rate to publishesPerSecond', async () => {
     await start(SINK_LIMITS, { publishesPerSecond: 5 })
     await stage.send(20)
     await stage.pass(2)

@@ -15,7 +15,7 @@ export interface ByteStreamPeer {
   /** Breaks the connection (TCP RST). */
   reset(): void
   readonly isClosed: boolean
-  /** Called whenever one of the above may have changed. */
+  /** Called whenever `pendingBytes`, `received()` or `isClosed` may have changed. */
   onChange: () => void
 }
 
@@ -23,7 +23,7 @@ export interface ByteStreamPeer {
 export interface ByteStreamPair {
   readonly stream: ByteStream
   readonly peer: ByteStreamPeer
-  /** For simulated streams: advances virtual time, and schedules a task shortly afterwards. */
+  /** Simulated streams only. `pass` advances virtual time; `later` runs a task after a short virtual delay. */
   readonly time?: { pass(): Promise<void>; later(task: () => void): void }
   close(): Promise<void>
 }
@@ -114,7 +114,7 @@ export function byteStreamContract(
       return pair.time?.pass() ?? new Promise(setImmediate)
     }
 
-    /** Waits until the peer has received everything written so far, which also runs this process's event loop. */
+    /** Sends one byte and waits until the peer receives more data, which lets the event loop run. */
     async function roundTrip(): Promise<void> {
       const before = peer.received().length
       stream.write(Buffer.from('!'))
@@ -212,7 +212,7 @@ export function byteStreamContract(
       assert.deepEqual(events.closes, [undefined])
     })
 
-    it('returns false above the high-water mark, then drains completely when the peer reads', async () => {
+    it('returns false from write above the high-water mark, then drains completely when the peer reads', async () => {
       peer.pause()
       const sent = await fill()
       const drainCount = events.drainCount

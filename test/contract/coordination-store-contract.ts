@@ -100,7 +100,7 @@ export function coordinationStoreContract(
         assert.deepEqual(reading.results[1], { type: 'delete', deleted: 0 })
       })
 
-      it('treats a volatile key like any other while its process is running', async () => {
+      it('reads, compares, deletes and watches a volatile key like any other key', async () => {
         const recorder = await watching('v')
         const operation = { type: 'put', key: `${ROOT}v`, value: Buffer.from('1'), isVolatile: true } as const
         const created = await putAll(operation)
@@ -150,7 +150,7 @@ export function coordinationStoreContract(
         assert.equal(text(await get('a')), '2')
       })
 
-      it('compares create revisions, which an update does not change', async () => {
+      it('compares the create revision of a key, which an update does not change', async () => {
         const { revision } = await putAll(put('a', '1'))
         const rewritten = await putAll(put('a', '2'))
         const isCreatedAt = async (at: number): Promise<boolean> =>
@@ -252,7 +252,7 @@ export function coordinationStoreContract(
         assert.equal(text(await get('a')), 'else')
       })
 
-      it(`accepts ${limits.coordinationTransactionOpsMax} operations, including nested ones, and rejects more`, async () => {
+      it(`limits a transaction to ${limits.coordinationTransactionOpsMax} operations, including nested ones`, async () => {
         const nestedClaims = (count: number): CoordinationOperation[] =>
           Array.from({ length: count }, (_, i) => ({
             type: 'transaction',
@@ -285,7 +285,7 @@ export function coordinationStoreContract(
         assert.deepEqual(await keysOf('nothing/'), [])
       })
 
-      it('reads all entries at one revision', async () => {
+      it('returns the entries together with the current revision of the store', async () => {
         await putAll(put('r/a', '1'))
         const { revision } = await putAll(put('r/b', '2'))
         const range = await settled(store.range(`${ROOT}r/`))
@@ -311,7 +311,7 @@ export function coordinationStoreContract(
     })
 
     describe('leases', () => {
-      it('deletes the keys of an expired lease in one revision, never before its TTL', async () => {
+      it('deletes all keys of an expired lease in one revision, and keeps them until then', async () => {
         const recorder = await watching('lease/')
         const { leaseId, ttlMs } = await settled(store.grantLease(2000))
         assert.ok(ttlMs >= 2000)
@@ -482,7 +482,7 @@ export function coordinationStoreContract(
         assert.equal(recorder.resets.length, 1)
       })
 
-      it('loses no change for a lagging watch, which gets either events or a reset', async () => {
+      it('reports every key to a watch that starts concurrently with writes and a compaction', async () => {
         const { revision } = await putAll(put('c/first', '1'))
         const recorder = new Recorder()
         recorder.watch = store.watch(`${ROOT}c/`, recorder)
@@ -499,7 +499,7 @@ export function coordinationStoreContract(
     })
 
     describe('status', () => {
-      it('reports a size that covers the written data, a version and no alarm', async () => {
+      it('reports a size of at least the written bytes, a version and no alarm', async () => {
         const bytes = new Uint8Array(50_000).fill(7)
         await putAll({ type: 'put', key: `${ROOT}big`, value: bytes })
         const status = await settled(store.status())
@@ -512,7 +512,7 @@ export function coordinationStoreContract(
     })
 
     describe('close', () => {
-      it('rejects later calls and stops watches', async () => {
+      it('makes later calls fail, and can be called twice', async () => {
         const recorder = await watching('w/')
         await settled(store.close())
         await settled(store.close())

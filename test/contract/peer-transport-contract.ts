@@ -71,7 +71,7 @@ export function peerTransportContract(
     return [a, b]
   }
 
-  it('brings a link up at both ends and names the peer and its incarnation', async () => {
+  it('reports a link as up at both ends, with the node id and incarnation of the peer', async () => {
     const [a, b] = await linkedPair()
     assert.deepEqual(a.events, ['up node-b/4'])
     assert.deepEqual(b.events, ['up node-a/3'])
@@ -142,7 +142,7 @@ export function peerTransportContract(
     assert.deepEqual([...(b.frames[0]?.frame ?? [])], [1, 2, 3])
   })
 
-  it('delivers pieces in order, interleaved with whole frames, in frames that start with their head', async () => {
+  it('delivers sendPiece data behind its header bytes, in order with the frames passed to send', async () => {
     const [a, b] = await linkedPair()
     const head = Uint8Array.of(1, 2)
     const source = Uint8Array.from({ length: 200 }, (_, i) => i)
@@ -162,7 +162,7 @@ export function peerTransportContract(
     assert.deepEqual(bodies(), expected.flat())
   })
 
-  it('carries a piece larger than a chunk, followed by a piece with another head', async () => {
+  it('delivers 200 kB passed to sendPiece, and uses a new frame when the header bytes change', async () => {
     const [a, b] = await linkedPair()
     const large = Uint8Array.from({ length: 200_000 }, (_, i) => i)
     assert.ok(a.transport.sendPiece('node-b', 'forward', Uint8Array.of(1), large, 0, large.length))

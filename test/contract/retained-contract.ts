@@ -55,7 +55,7 @@ export function retainedJournalContract(name: string, makeHarness: () => Promise
       assert.deepEqual(await restored(), expected.map(comparable))
     })
 
-    it('restores an entry whose payload is on other nodes, and the whole message once it is stored here', async () => {
+    it('restores an entry stored without its payload, and the full message once the payload is stored', async () => {
       const whole = retained('large')
       const absent = { ...whole, payload: new Uint8Array(0), absentBytes: 70_000 }
       journal.put(whole)
@@ -65,7 +65,7 @@ export function retainedJournalContract(name: string, makeHarness: () => Promise
       assert.deepEqual(await restored(), [comparable(whole)])
     })
 
-    it('reads the entries of given topics in the requested order', async () => {
+    it('reads the entries of the given topics in the requested order', async () => {
       const { sessions } = harness
       for (const topic of ['a', 'a/b', 'c']) journal.put(retained(topic))
       journal.delete('c')

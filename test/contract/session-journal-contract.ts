@@ -41,7 +41,7 @@ export function sessionJournalContract(
       assert.deepEqual(await loaded(journal), [])
     })
 
-    it('assigns consecutive sequences to changes and commits all of them', async () => {
+    it('assigns consecutive sequence numbers to changes and commits all of them', async () => {
       const told: number[] = []
       journal.onCommitted(upTo => told.push(upTo))
       assert.deepEqual([journal.appended, journal.committed], [0, 0])
@@ -131,7 +131,7 @@ export function sessionJournalContract(
       assert.deepEqual(messages(stored).map(plain), [full, small].map(plain))
     })
 
-    it('keeps only the position of a released message, until it is dequeued', async () => {
+    it('keeps only the position of a QoS 2 message that was released (PUBREL), until it is dequeued', async () => {
       journal.putSession(session('c'))
       for (let position = 1; position <= 4; position++) journal.enqueue('c', message(position))
       journal.release('c', 2)
@@ -217,7 +217,7 @@ export function sessionJournalContract(
       assert.deepEqual(again?.will && plain(again.will), plain(will()))
     })
 
-    it('writes an atomic batch under a single sequence', async () => {
+    it('writes an atomic batch under a single sequence number', async () => {
       journal.putSession(session('a'))
       const sequences: number[] = []
       const appended: number[] = []
@@ -245,7 +245,7 @@ export function sessionJournalContract(
       ])
     })
 
-    it('uses no sequence for an empty atomic batch, even after a non-empty one', async () => {
+    it('uses no sequence number for an empty atomic batch, even after a non-empty one', async () => {
       journal.atomically(() => undefined)
       assert.equal(journal.appended, 0)
       journal.atomically(() => void journal.putSession(session('c')))
@@ -254,7 +254,7 @@ export function sessionJournalContract(
       assert.deepEqual(await restored(), [bare(session('c'))])
     })
 
-    it('matches a model after any sequence of queue operations, commits and restarts', async () => {
+    it('matches a reference model through 2,000 pseudo-random queue operations with commits and restarts', async () => {
       journal.putSession(session('c'))
       const expected = new Map<number, 'queued' | 'released'>()
       // A deterministic walk over a few positions, so that they are reused within and across commit groups.
@@ -283,7 +283,7 @@ export function sessionJournalContract(
       }
     })
 
-    it('keeps client ids apart that are similar, unusual or named like object properties', async () => {
+    it('keeps separate sessions for client ids that are similar, unusual or named like object properties', async () => {
       const names = [
         'a',
         'a/b',
@@ -368,7 +368,7 @@ export function sessionJournalContract(
       assert.deepEqual(old, bare(session('old')))
     })
 
-    it('allows a session to be deleted and recreated in one turn', async () => {
+    it('allows a session to be deleted and recreated in one event loop turn', async () => {
       journal.putSession(session('c'))
       journal.putSubscription('c', subscription('before'))
       journal.enqueue('c', message(1))
@@ -381,7 +381,7 @@ export function sessionJournalContract(
     describe('for a session migrating from another node', () => {
       const origin = { nodeId: 'other', token: { epoch: 1, revision: 3 } }
 
-      /** Stages one part of each type, next to an existing session with the same client id and other contents. */
+      /** Stores a session `c`, then stages a migrating session with the same client id and one part of each type. */
       function stageBeside(): void {
         journal.putSession(session('c'))
         journal.enqueue('c', message(1))
@@ -459,7 +459,7 @@ export function sessionJournalContract(
       })
     })
 
-    it('restores the departure and tail marks of a migrating session', async () => {
+    it('restores the departure and tails fields that record the progress of a migration', async () => {
       const token = { epoch: 2, revision: 5 }
       const marked: SessionRecord = {
         ...session('c'),
@@ -493,7 +493,7 @@ export function sessionJournalContract(
       assert.deepEqual([orphanSet?.subscriptions, orphanSet?.received, orphanSet?.will], [[], [], undefined])
     })
 
-    it('keeps orphaned messages until they are dequeued, next to later or staged sessions with the same client id', async () => {
+    it('keeps the orphaned messages of ended sessions until dequeued, separately from later sessions of the client', async () => {
       const bequeathed = [1, 2].map(round => {
         journal.putSession(session('c'))
         for (const position of [round, 9]) journal.enqueue('c', message(position))
@@ -521,7 +521,7 @@ export function sessionJournalContract(
       assert.deepEqual((await restored()).map(positionsOf), [[6]])
     })
 
-    it('stores orphaned messages that were never in the queue of a continuing session', async () => {
+    it('stores orphaned messages passed to leave separately from the queue of the session', async () => {
       journal.putSession(session('c'))
       journal.enqueue('c', message(1))
       const orphanSet = journal.leave(session('c'), [message(4), message(5)])
@@ -595,7 +595,7 @@ function bare(record: SessionRecord): StoredSession {
   return { session: record, subscriptions: [], queue: [], received: [], known: [], will: undefined }
 }
 
-/** Returns a session's queue, asserting that no message in it was released. */
+/** Returns a session's queue, asserting that it has no released (PUBREL) QoS 2 entry. */
 function messages(stored: StoredSession | undefined): QueuedRecord[] {
   return (stored?.queue ?? []).map(entry =>
     'isReleased' in entry ? assert.fail(`position ${entry.position} was released`) : entry,

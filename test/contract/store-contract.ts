@@ -35,12 +35,12 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       assert.equal(store.committed, 3)
     })
 
-    it('rejects an empty batch without consuming a sequence', () => {
+    it('rejects an empty batch without consuming a sequence number', () => {
       assert.throws(() => store.append([]))
       assert.equal(store.append([put('a')]), 1)
     })
 
-    it('notifies listeners, in the order added, of increasing commits up to the last batch', async () => {
+    it('calls commit listeners in registration order, with increasing sequence numbers up to the last batch', async () => {
       const told: [string, number][] = []
       store.onCommitted(upTo => {
         assert.equal(upTo, store.committed)
@@ -194,7 +194,7 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       assert.deepEqual(seen, keys.slice(5, 90))
     })
 
-    it('flush resolves once everything appended before is committed', async () => {
+    it('resolves flush once all earlier batches are committed', async () => {
       await store.flush()
       store.append([put('a')])
       store.append([put('b')])
@@ -222,7 +222,7 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       await store.close()
     })
 
-    it('keeps its data when reopened, and restarts sequences at 1', async () => {
+    it('keeps its data when reopened, and restarts sequence numbers at 1', async () => {
       store.append([put('a'), put('b')])
       store.append([del('b'), put('c')])
       const again = await harness.reopen()

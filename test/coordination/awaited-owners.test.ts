@@ -10,14 +10,14 @@ describe('AwaitedOwners', () => {
     assert.ok(owners.observe(members, new Set()))
   })
 
-  it('lists the nodes, live or down, that have not reclaimed in the new epoch', () => {
+  it('lists the other nodes, live or down, that have not reclaimed their sessions in the given epoch', () => {
     assert.deepEqual(owners.in(1), [])
     assert.deepEqual(owners.in(2), ['b', 'c'])
     assert.ok(owners.observe([{ nodeId: 'b', claimedEpoch: 2 }], new Set()))
     assert.deepEqual(owners.in(2), ['c'])
   })
 
-  it('ignores members that report no epoch or an older one', () => {
+  it('ignores a member report that has no claimed epoch or an older one than already recorded', () => {
     owners.observe([{ nodeId: 'b', claimedEpoch: 2 }], new Set())
     assert.equal(owners.observe([{ nodeId: 'b', claimedEpoch: 1 }, { nodeId: 'old' }], new Set()), false)
     assert.deepEqual(owners.in(2), ['c'])

@@ -7,7 +7,7 @@ import type { FencingToken } from '../../src/core/ids.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { Claimant, keys, Rig } from './support/claims-rig.ts'
 
-describe('synchronous claims in an in-process coordination store', () => {
+describe('synchronous session claims in an in-process coordination store', () => {
   const clean = { clientId: 'x', cleanStart: true, expiryIntervalSeconds: 0, will: undefined }
   let rig: Rig
   let store: EmbeddedCoordinationStore

@@ -25,7 +25,7 @@ describe('ClusterEpoch', () => {
     nodes.every(node => node.coordinator.mayAcknowledge() && node.coordinator.epoch.current === 2) &&
     cluster.keys('/members/').length === nodes.length
 
-  it('raises the epoch after seeing a replaced store, even if that store now has the current epoch', async () => {
+  it('raises the epoch if a watch reset shows the epoch key missing at a later revision, even if the key reappears', async () => {
     const { service, clock } = cluster
     const connected = service.connect()
     let reset: (entries: readonly CoordinationEntry[], revision: number) => void = () => {}
@@ -44,7 +44,7 @@ describe('ClusterEpoch', () => {
     epoch.start()
     assert.equal(epoch.current, 1)
     const [entry] = service.state.range('epoch') as [CoordinationEntry]
-    // A lagging watch does not count as a replaced store.
+    // A reset from before the key was written comes from a lagging watch, not from a replaced store.
     reset([], entry.modRevision - 1)
     await cluster.settled(epoch.settle())
     assert.equal(epoch.current, 1)
@@ -66,7 +66,7 @@ describe('ClusterEpoch', () => {
     assert.equal(disk.mark?.epoch, 1)
   })
 
-  it('raises the epoch once when the store is emptied, and running nodes re-register and reclaim', async () => {
+  it('raises the epoch once when the store is emptied, and running nodes re-register and reclaim their sessions', async () => {
     const nodes = await startWithDisks('a', 'b', 'c')
     const incarnations = nodes.map(node => node.coordinator.incarnation)
     for (const node of nodes) await cluster.settled(node.claim(`of ${node.nodeId}`))
@@ -76,7 +76,7 @@ describe('ClusterEpoch', () => {
       await cluster.advance(10)
       assert.ok((waitedMs += 10) < LEASE_TTL_MS)
     }
-    // An owner may not have noticed yet, so no other node may take its sessions.
+    // The other nodes may not have reclaimed their sessions yet, so claims for those sessions are refused.
     const first = nodes.find(node => node.coordinator.epoch.current === 2) as SimNode
     const others = nodes.filter(node => node !== first) as [SimNode, SimNode]
     await until(cluster, 'the first is back', () => first.coordinator.mayAcknowledge())
@@ -109,7 +109,7 @@ describe('ClusterEpoch', () => {
     assert.match(a.logger.lines.join('\n'), /restored from a backup, or emptied/)
   })
 
-  it('issues tokens in the new epoch when stored sessions are verified during re-registration', async () => {
+  it('issues tokens in the new epoch even if verifyStored ran while the node was re-registering', async () => {
     const [a] = (await startWithDisks('a', 'b')) as [SimNode, SimNode]
     const looked = Promise.withResolvers<undefined>()
     const transact = a.store.transact.bind(a.store)
@@ -228,7 +228,7 @@ describe('ClusterEpoch', () => {
     )
   })
 
-  describe('after the store is emptied, unclaimed sessions on disk', () => {
+  describe('after the coordination store is emptied, offline sessions on the disk of a node', () => {
     const disk = new SimDisk('d')
     const other = new SimDisk('other')
     let a: SimNode
@@ -302,7 +302,7 @@ describe('ClusterEpoch', () => {
       )
     })
 
-    it('stay with a node that starts later, except those that others have claimed', async () => {
+    it('stay with a node that starts later, except those that another node has claimed with Clean Start', async () => {
       await restart()
       cluster.replaceStore()
       await until(
@@ -319,7 +319,7 @@ describe('ClusterEpoch', () => {
       assert.deepEqual([...b.holding.keys()], ['y'])
     })
 
-    it('are refused on other nodes until their node is forgotten', async () => {
+    it('cannot be claimed by other nodes until their stopped node is forgotten', async () => {
       await restart()
       cluster.replaceStore()
       await until(
@@ -353,7 +353,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     })
 
-    it('are also refused on a node that starts after the store was replaced', async () => {
+    it('cannot be claimed by a newly started node while their own node is stopped', async () => {
       await restart()
       cluster.replaceStore()
       await until(
@@ -371,7 +371,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('new'))).status, 'claimed')
     })
 
-    it('are abandoned after one lease TTL if sessions.onOwnerLost is fresh', async () => {
+    it('are abandoned one lease TTL after the epoch is raised if their node is dead and sessions.onOwnerLost is fresh', async () => {
       cluster = new SimCluster(1, 'fresh')
       const nodes = await startWithDisks('a', 'b')
       ;[a, b] = nodes as [SimNode, SimNode]
@@ -389,7 +389,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     })
 
-    it('are discarded at a later start if their reclaimed records were deleted', async () => {
+    it('are discarded at a later start if their ownership records were deleted after being reclaimed', async () => {
       await restart()
       cluster.replaceStore()
       assert.deepEqual(await join(), [])
@@ -400,7 +400,7 @@ describe('ClusterEpoch', () => {
       assert.deepEqual(await join(), ['x'])
     })
 
-    it('are reclaimed by the next process if this one stops before reclaiming them', async () => {
+    it('are reclaimed at the next start if the node stops before reclaiming them', async () => {
       await restart()
       cluster.replaceStore()
       // The node joins in the new epoch and stops before verifying its sessions.
@@ -443,7 +443,7 @@ describe('ClusterEpoch', () => {
       a.coordinator.ownership.resumeMigrations()
     })
 
-    it('is neither discarded nor resumed before its new owner has had time to reclaim it', async () => {
+    it('is neither discarded nor resumed by the old owner before the new owner has had time to reclaim it', async () => {
       b.store.setContact('cut')
       cluster.replaceStore()
       await cluster.advance(LEASE_TTL_MS / 2)
@@ -522,7 +522,7 @@ describe('Presence across restarts and pauses', () => {
     }
     assert.equal(isTaken, true)
     assert.equal(b.coordinator.mayAcknowledge(), true)
-    // The paused process has not been notified yet.
+    // The paused process still holds both sessions, but must not acknowledge anything.
     assert.deepEqual([...a.holding.keys()], ['x', 'y'])
     assert.equal(a.coordinator.mayAcknowledge(), false)
     a.clock.resume()
@@ -549,7 +549,7 @@ describe('Presence across restarts and pauses', () => {
     )
   })
 
-  it('fences a process after a machine suspend, when only the wall clock has advanced', async () => {
+  it('fences a process when the wall clock jumps forward by a lease TTL (machine suspend), but not backward', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await cluster.settled(a.claim('x'))
     cluster.clock.jumpWallClock(-LEASE_TTL_MS * 10)
@@ -568,7 +568,7 @@ describe('Presence across restarts and pauses', () => {
     assert.deepEqual(cluster.keys('/relies/'), [`/grapevine/test/relies/b/${b.coordinator.incarnation}`])
   })
 
-  it('publishes its load at most every 15 s, and only after a significant change', async () => {
+  it('publishes the load of its node at most every 15 s, and skips a change of 1 %', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const loadOfA = (): number | undefined => b.coordinator.members[0]?.load?.connections
     const set = (connections: number): void =>

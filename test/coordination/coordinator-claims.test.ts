@@ -82,7 +82,7 @@ describe('Coordinator: claims', () => {
     nodes.filter(node => node.holding.has(clientId)).map(({ nodeId }) => nodeId)
 
   describe('batches', () => {
-    /** Records, for each transaction the node sends, the keys that its nested transactions touch. */
+    /** Records, for each transaction the node sends, the keys in the success branches of its nested transactions. */
     function watchBatches(node: SimNode): string[][] {
       const batches: string[][] = []
       const transact = node.store.transact.bind(node.store)
@@ -149,7 +149,7 @@ describe('Coordinator: claims', () => {
       assert.equal(willTopicOf(a, 'x'), 'last')
     })
 
-    it('are read back claim by claim after an unknown outcome', async () => {
+    it('are resolved from the store when the transaction was applied but its response was lost', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       a.store.setContact('deaf')
       const clientIds = Array.from({ length: 30 }, (_, i) => `c${i}`)
@@ -196,7 +196,7 @@ describe('Coordinator: claims', () => {
     }
   })
 
-  it('records the owner, the claim time, the origin and the expiry interval of a session', async () => {
+  it('records the owner, claim time, claim kind, previous owner and expiry interval of a session', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await claimed(a, 'x', kept)
     const sinceMs = cluster.clock.wallNow()
@@ -211,7 +211,7 @@ describe('Coordinator: claims', () => {
     assert.deepEqual([recordOf('x')?.how, recordOf('x')?.expiry], ['clean', 0])
   })
 
-  it('activates staged state after a crash, even if the client reconnected to the claimant first', async () => {
+  it('confirms the staged state of a migrated session after a crash and a local reconnect, but not after a clean start', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const from = { nodeId: 'a', token: (await claimed(a, 'x', kept)).token }
     const moved = await claimed(b, 'x', kept)
@@ -239,7 +239,7 @@ describe('Coordinator: claims', () => {
   })
 
   describe('of sessions whose owner is dead', () => {
-    it('succeed immediately with Clean Start or for a session without expiry', async () => {
+    it('succeed immediately with Clean Start or for a session with an expiry interval of 0', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'clean', kept)
       await claimed(a, 'empty')
@@ -250,7 +250,7 @@ describe('Coordinator: claims', () => {
       assert.equal(b.coordinator.ownership.claims.stats.sessionsLost, 0)
     })
 
-    it('write a lost/ key in the same transaction', async () => {
+    it('write a lost/ key for the dead owner in the transaction that replaces the ownership record', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       const { incarnation } = a.coordinator
@@ -263,7 +263,7 @@ describe('Coordinator: claims', () => {
       await cluster.settled(claiming)
     })
 
-    it('write no lost/ key when the owner was alive and consented', async () => {
+    it('differ from takeovers from a live owner, which write no lost/ key', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await claimed(b, 'x', kept)
@@ -285,7 +285,7 @@ describe('Coordinator: claims', () => {
       assert.deepEqual(cluster.keys('/lost/'), [])
     })
 
-    it('abandon the state one lease TTL after the death if sessions.onOwnerLost is fresh', async () => {
+    it('discard the session state after a grace period of one lease TTL if sessions.onOwnerLost is fresh', async () => {
       cluster = new SimCluster(1, 'fresh')
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
@@ -299,7 +299,7 @@ describe('Coordinator: claims', () => {
       assert.equal(b.coordinator.ownership.claims.stats.sessionsLost, 1)
     })
 
-    it('restart the grace period if the owner returned in between', async () => {
+    it('wait for a new grace period if the owner rejoined and died again', async () => {
       cluster = new SimCluster(1, 'fresh')
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
@@ -330,7 +330,7 @@ describe('Coordinator: claims', () => {
       })
     }
 
-    it('go through the store when the owner has rejoined but has no link', async () => {
+    it('need Clean Start and a handoff through the store if the owner has rejoined without a peer link', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await died(a)
@@ -347,7 +347,7 @@ describe('Coordinator: claims', () => {
       assert.equal(await refused(b, 'y', { cleanStart: true }), 'owner-unreachable')
     })
 
-    it('succeed as soon as an owner that was asked through the store has expired', async () => {
+    it('succeed as soon as the lease of the owner expires during a handoff request through the store', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await a.kill()
@@ -390,7 +390,7 @@ describe('Coordinator: claims', () => {
       assert.equal(willTopicOf(a, 'x'), 'will/x')
     })
 
-    it('can be replaced or deleted without changing the token', async () => {
+    it('can be replaced or deleted without changing the fencing token of the session', async () => {
       const [a] = (await cluster.start('a')) as [SimNode]
       const { token } = await claimed(a, 'x', { ...kept, will })
       const { setWill } = a.coordinator
@@ -426,7 +426,7 @@ describe('Coordinator: claims', () => {
   })
 
   describe('expiry intervals', () => {
-    it('are rewritten in the background under the same token, and the record can still be released', async () => {
+    it('are updated in the background without changing the fencing token or blocking a takeover or release', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const { token } = await claimed(a, 'x', kept)
       const before = recordOf('x')

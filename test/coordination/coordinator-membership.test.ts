@@ -59,7 +59,7 @@ describe('Coordinator: membership and leadership', () => {
     assert.equal(cluster.keys('/members/a/').length, 1)
   })
 
-  it('shows the load of members without notifying listeners of load changes', async () => {
+  it('exposes the load of members, and notifies listeners of health changes but not of load changes', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const loadOfB = (): number | undefined =>
       a.coordinator.members.find(({ nodeId }) => nodeId === 'b')?.load?.connections
@@ -115,7 +115,7 @@ describe('Coordinator: membership and leadership', () => {
     assert.deepEqual(cluster.keys('/members/a/'), [`/grapevine/test/members/a/${a.coordinator.incarnation}`])
   })
 
-  it('waits for the lease of a killed incarnation to expire, logs that, and joins', async () => {
+  it('joins only after the lease of a killed process with the same node id expires, and logs the wait', async () => {
     const [first] = (await cluster.start('a')) as [SimNode]
     await first.kill()
     const second = cluster.create('a')
@@ -125,7 +125,7 @@ describe('Coordinator: membership and leadership', () => {
     assert.equal(second.coordinator.mayAcknowledge(), true)
   })
 
-  it('admits exactly one of two processes with the same node id, however their starts interleave', async function () {
+  it('admits exactly one of two processes with the same node id that start up to 10 ms apart', async function () {
     this.timeout(20_000)
     for (let offsetMs = 0; offsetMs < 10; offsetMs += 0.25) {
       cluster = new SimCluster()
@@ -181,7 +181,7 @@ describe('Coordinator: membership and leadership', () => {
     assert.deepEqual(afterSecond[0]?.events.filter(event => event === `leader ${third}`).length, 1)
   })
 
-  describe('suspension', () => {
+  describe('suspension of a node (self-fencing)', () => {
     it('starts before the lease can expire and before other nodes see the member leave', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       // The last renewal is acknowledged late; the lease counts from when it was sent.

@@ -46,7 +46,7 @@ describe('Coordinator: session ownership', () => {
     assert.equal(a.store.transactions, before)
   })
 
-  it('answers handoff requests only after its stored and staged sessions are loaded', async () => {
+  it('answers a handoff request only after resumeMigrations has been called at startup', async () => {
     const [a] = (await cluster.start('a')) as [SimNode]
     Object.assign(a.sessions.held, { expiryOf: () => undefined })
     const keys = new CoordinationKeys('test')
@@ -90,9 +90,9 @@ describe('Coordinator: session ownership', () => {
     assert.ok(answers.some(({ status }) => status === 'claimed'))
   })
 
-  it('never has two owners and keeps tokens increasing under races, releases and network partitions', async function () {
+  it('never has two active owners of a session, and keeps fencing tokens increasing, under races, releases and partitions', async function () {
     this.timeout(60_000)
-    /** Successful claims, those that changed the owner, and takeovers without the old owner's consent. */
+    /** Counts granted claims, those that changed the owner, and those granted without the old owner's consent. */
     const seen = { claims: 0, takeovers: 0, unasked: 0 }
     for (let seed = 1; seed <= 20; seed++) {
       cluster = new SimCluster(seed * 100)
@@ -154,7 +154,7 @@ describe('Coordinator: session ownership', () => {
     assert.ok(seen.claims > 800 && seen.takeovers >= 300 && seen.unasked > 15, JSON.stringify(seen))
   })
 
-  it('refuses while the owner is registered but unreachable, and takes over once its lease expires', async () => {
+  it('refuses a claim while the owner is registered but unreachable, and grants it once the lease of the owner expires', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const first = await claimed(a, 'x')
     await a.kill()
@@ -229,7 +229,7 @@ describe('Coordinator: session ownership', () => {
     assert.deepEqual(cluster.keys('/sessions/'), [])
   })
 
-  it('distrusts a claim response that arrives after the lease was lost', async () => {
+  it('refuses a claim whose successful store response arrives after the lease was lost', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     a.store.answerDelayMs = 500
     const first = a.claim('x')
@@ -243,12 +243,12 @@ describe('Coordinator: session ownership', () => {
     assert.deepEqual(ownersOf([a, b], 'x'), ['b'])
   })
 
-  it('fails a delayed swap when the client has returned to the owner that consented', async () => {
+  it('leaves one owner if the client reconnects to the old owner between its consent and the write of the claimant', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await claimed(a, 'x')
     const taking = b.claim('x')
     await until(cluster, 'a consents', () => a.surrendered.length === 1)
-    // b's swap is delayed, and the client reconnects to a.
+    // Delay b's write of the ownership record while the client reconnects to a.
     b.store.setContact('cut')
     assert.equal((await claimed(a, 'x')).status, 'claimed')
     b.store.setContact('open')
@@ -326,7 +326,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual(await cluster.settled(again.coordinator.ownership.verifyStored([])), [])
     })
 
-    it('renews a token that an earlier incarnation on this disk obtained but did not persist', async () => {
+    it('updates a stored session to the newer token that an earlier incarnation on the same disk did not persist', async () => {
       const live = async (disk: SimDisk): Promise<SimNode> => {
         const node = cluster.create('a', disk)
         await cluster.settled(node.join())
@@ -358,7 +358,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual(superseded, ['elsewhere'])
     })
 
-    it('surrenders an unclaimed session that was taken while the node was briefly unregistered', async () => {
+    it('surrenders a stored offline session that another node claimed while this node was unregistered', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = []
       for (const clientId of ['taken', 'kept'])
@@ -374,7 +374,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual(again.surrendered, ['taken'])
     })
 
-    it('does not offer a session that another node now owns, which would disconnect its client', async () => {
+    it('surrenders a session that another node now owns instead of offering it for migration', async () => {
       const [a, b, c] = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
       const adopted: string[] = []
       const adopt = (clientId: string): Promise<boolean> => Promise.resolve(adopted.push(clientId) > 0)
@@ -389,7 +389,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual([a.surrendered, adopted], [['elsewhere'], ['own']])
     })
 
-    it('does not surrender a session that started migrating during the ownership check', async () => {
+    it('does not surrender a session that stopped being unclaimed during the ownership check after a lost lease', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = [{ clientId: 'x', token: (await claimed(a, 'x')).token }]
       const again = await restarted(a)

@@ -61,7 +61,7 @@ describe('Coordinator: wills', () => {
     assert.equal(published.length, 1)
   })
 
-  it('are reported to a returning owner only if they were published while it was unregistered', async () => {
+  it('are reported to a returning owner only if the leader published them while the owner was unregistered', async () => {
     const [, b] = (await start('a', 'b')) as [SimNode, SimNode]
     await claim(b, claimOf(willOf(b, 0)))
     await claim(b, { ...claimOf(willOf(b, 300, 2)), clientId: 'y' })
@@ -158,7 +158,7 @@ describe('Coordinator: wills', () => {
     assert.equal(published.length, 1)
   })
 
-  it('are not published for a drained node, whose death record is eventually deleted', async () => {
+  it('are not published after a draining node has deleted them, and the dead/ record of the node is eventually removed', async () => {
     const [, b] = (await start('a', 'b')) as [SimNode, SimNode]
     const token = await claim(b, claimOf(willOf(b, 0), 0))
     await b.coordinator.setWill('x', token, undefined)

@@ -53,7 +53,7 @@ describe('replica records and failover', () => {
     return ((entry && decodeReplicaRecord(entry))?.copies ?? []).map(({ name }) => name)
   }
 
-  it('treats a replica as possibly listed until its removal is confirmed', async () => {
+  it('counts a replica as possibly in the replica record until the store confirms its removal', async () => {
     assert.deepEqual([recorded(), ledger.possible], [['copy-1'], [COPY]])
     a.store.setContact('cut')
     ledger.want(undefined)
@@ -64,7 +64,7 @@ describe('replica records and failover', () => {
     assert.deepEqual([recorded(), ledger.possible], [[], []])
   })
 
-  it('treats the old and new replicas as possibly listed while a write response is lost', async () => {
+  it('counts both the old and the new replica as possibly in the replica record while the write response is lost', async () => {
     const other = { nodeId: 'c', name: 'copy-2' }
     a.store.setContact('deaf')
     ledger.want(other)
@@ -84,14 +84,14 @@ describe('replica records and failover', () => {
     await assert.rejects(cluster.settled(again.join()), { code: 'NODE_ID_TAKEN' })
   })
 
-  it('fails over within four seconds although the configured lease TTL is ten', async () => {
+  it('fails over within 4 s although the configured lease TTL is 10 s', async () => {
     held = [{ ...HELD, heardMs: cluster.clock.now() }]
     await a.kill()
     await cluster.advance(4000)
     assert.deepEqual(promotedNodes, ['a'])
   })
 
-  it('does not fail over while the node is still heard from, even without its lease', async () => {
+  it('does not fail over a node that has lost its lease while its replica host still hears from it', async () => {
     const heard = cluster.clock.repeat(500, () => (held = [{ ...HELD, heardMs: cluster.clock.now() }]))
     a.store.setContact('cut')
     await cluster.settled(cluster.revokeLeaseOf(a))
@@ -103,7 +103,7 @@ describe('replica records and failover', () => {
     assert.deepEqual(promotedNodes, ['a'])
   })
 
-  it('gives a cleanly stopped node time to restart', async () => {
+  it('does not fail over a cleanly stopped node that restarts within the lease TTL', async () => {
     held = [{ ...HELD, heardMs: cluster.clock.now() }]
     await cluster.settled(a.coordinator.leave())
     await cluster.advance(LEASE_TTL_MS - 1000)
@@ -133,14 +133,14 @@ describe('replica records and failover', () => {
       return again
     }
 
-    it('fails over immediately, without the usual wait for the node', async () => {
+    it('promotes the replica at the request of the node, even though the replica host has just heard from it', async () => {
       held = [{ ...HELD, heardMs: Infinity }]
       const again = await restartAndRequestFailover()
       assert.deepEqual(promotedNodes, ['a'])
       assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
     })
 
-    it('keeps its own disk if the replica host lost power too, and the failover request then lapses', async () => {
+    it('keeps the disk of the node if the replica host lost power too, and does not act on the request later', async () => {
       held = [{ ...HELD, name: 'copy-1 after a power cut' }]
       const again = await restartAndRequestFailover()
       assert.match(again.logger.lines.join('\n'), /may lack the latest writes/)
@@ -179,7 +179,7 @@ describe('replica records and failover', () => {
     assert.deepEqual(promotedNodes, ['a'], 'the next life is like any other')
   })
 
-  it('postpones failover for a node that is restarting, unless it stalls', async () => {
+  it('postpones failover for a node that is restarting, and fails over if the restart stalls', async () => {
     await cluster.settled(a.coordinator.leave(false, true))
     await cluster.advance(60_000)
     const begunAt = (): number | undefined =>
@@ -225,7 +225,7 @@ describe('replica records and failover', () => {
     assert.deepEqual(recorded(), [])
   })
 
-  it('keeps the old disk stale after a failover, even if an earlier backup is restored', async () => {
+  it('treats the old disk as stale after a failover, even if an earlier backup of the store is restored', async () => {
     const { incarnation: first } = a.coordinator
     held = []
     await a.kill()
@@ -248,7 +248,7 @@ describe('replica records and failover', () => {
     assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
   })
 
-  it('keeps the replacement of a lost disk authoritative, even if an earlier backup is restored', async () => {
+  it('treats the replacement of a lost disk as current, even if an earlier backup of the store is restored', async () => {
     held = []
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
@@ -319,7 +319,7 @@ describe('a session whose node is down', () => {
     assert.deepEqual(answer, { status: 'refused', reason: 'owner-lost' })
   })
 
-  it('makes a claim wait until the node or its replica is back', async () => {
+  it('can be claimed after a wait if the node has a replica and restarts', async () => {
     await begin('wait')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
     ledger?.want(COPY)
@@ -336,7 +336,7 @@ describe('a session whose node is down', () => {
     assert.equal(answer, 'claimed')
   })
 
-  it('does not delay other claims, however many clients wait for the failover', async () => {
+  it('does not block claims for other sessions, even if more than claimsInFlightMax clients wait for the failover', async () => {
     await begin('wait')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
     ledger?.want(COPY)
@@ -386,7 +386,7 @@ describe('a session whose node is down', () => {
     assert.deepEqual(b.coordinator.absentNodes, ['a'])
   })
 
-  it('can be claimed afresh once the node is retired', async () => {
+  it('can be claimed once the node is retired', async () => {
     await begin('wait')
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS / 2 + 3000)

@@ -5,7 +5,7 @@ import { SESSION_BUCKETS } from '../../coordination/records/keys.ts'
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
 import { LEASE_TTL_MS, SimLeaders, type SimLeader } from './support/sim-leaders.ts'
 
-/** Time for lease expiry, detection, and one pass over the buckets of a small store. */
+/** Time for the leader to act on a dead node: lease expiry, detection, and one scan of the session records. */
 const NOTICED_MS = LEASE_TTL_MS + 3000 + 3000 + 15_000
 const MINUTE_MS = 60_000
 const EXPIRES_NEVER = 0xffff_ffff
@@ -20,7 +20,7 @@ describe('LeaderDuties', () => {
   })
 
   describe('wills of a dead node', () => {
-    it('publishes a will once after its owner dies, with one survivor', async () => {
+    it('publishes the will once when one node survives', async () => {
       const [, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const id = await cluster.own(b, 'x', { delay: 0 })
       b.kill()
@@ -35,7 +35,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.keysWith('/firing/'), [])
     })
 
-    it('publishes a will once with three survivors, even if the owner was the leader', async () => {
+    it('publishes the will once when the dead node was the leader and three nodes survive', async () => {
       const [a] = (await cluster.start('a', 'b', 'c', 'd')) as Three
       const id = await cluster.own(a, 'x', { delay: 0 })
       assert.equal(a.leadership.isLeading, true)
@@ -61,7 +61,7 @@ describe('LeaderDuties', () => {
       assert.ok(cluster.firings.every(({ atMs }) => atMs >= diedAtMs + 300_000))
     })
 
-    it('postpones delayed wills and session expiry for at most a minute while a failover is pending', async () => {
+    it('postpones delayed wills and session expiry for a limited time while a failover is pending', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       a.awaited.add('b')
       await cluster.own(b, 'delayed', { expiry: 3600, delay: 5 })
@@ -149,7 +149,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.firings, [])
     })
 
-    it('publishes no will while the incarnation may still be serving under a peer lease', async () => {
+    it('publishes no will while the owner may still be serving clients under a peer lease', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       a.mayTake = false
       await cluster.own(b, 'x', { expiry: 0, delay: 0 })
@@ -198,7 +198,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.keysWith('/firing/'), [])
     })
 
-    it('recovers a will it had started publishing when the store response was lost', async () => {
+    it('publishes a will even if store responses are lost when it becomes due', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const id = await cluster.own(b, 'x', { expiry: 3600, delay: 60 })
       await b.killAtOnce()
@@ -222,7 +222,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.keysWith('/sessions/'), [])
     }).timeout(20_000)
 
-    it('publishes wills before it scans all sessions', async () => {
+    it('publishes wills without first scanning all session records', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       for (const clientId of ['v', 'w', 'x', 'y', 'z']) await cluster.own(b, clientId, { delay: 0 })
       await cluster.clock.advance(13 * MINUTE_MS)
@@ -244,7 +244,7 @@ describe('LeaderDuties', () => {
   })
 
   describe('sessions of a dead node', () => {
-    it('ends sessions with expiry 0 immediately, others when they expire, and unlimited ones never', async () => {
+    it('ends sessions with expiry 0 when the death is detected, others when they expire, and unlimited ones never', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.own(b, 'clean')
       await cluster.own(b, 'quarter', { expiry: 900 })
@@ -262,7 +262,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(clientsOf(cluster), ['alive', 'ever'])
     }).timeout(20_000)
 
-    it('leaves persistent sessions to their node once it has restarted', async () => {
+    it('keeps the records of persistent sessions once their node has restarted, and deletes the others', async () => {
       const [, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.own(b, 'quarter', { expiry: 60 })
       await cluster.own(b, 'clean')
@@ -292,7 +292,7 @@ describe('LeaderDuties', () => {
       })
     }
 
-    it('records a death inferred from session records, and counts expiry from then', async () => {
+    it('records the death of an unknown incarnation that owns session records, and counts their expiry from then', async () => {
       const gone = { nodeId: 'z', incarnation: 999 }
       await cluster.own(gone, 'quarter', { expiry: 600 })
       await cluster.start('a')
@@ -401,7 +401,7 @@ describe('LeaderDuties', () => {
       assert.equal(b.duties.census, undefined)
     })
 
-    it('compacts history older than five minutes without resetting watchers', async () => {
+    it('compacts old history without resetting watchers that are up to date', async () => {
       const [a] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const seen: string[] = []
       cluster.service.connect().watch('/grapevine/test/sessions/', {
@@ -414,7 +414,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(seen, ['reset', 'put'])
     })
 
-    it('logs once that it may not compact, and continues its other duties', async () => {
+    it('warns once if it lacks permission to compact, and still publishes wills', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       a.store.compact = () => Promise.reject(new StoreRefusal('only root may', true))
       await cluster.clock.advance(KEPT_HISTORY_MS + 4 * COMPACTION_INTERVAL_MS)

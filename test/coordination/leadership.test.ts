@@ -10,7 +10,7 @@ describe('Leadership', () => {
     cluster = new SimLeaders()
   })
 
-  it('reports the leader, the term (the revision of the leader key) and its start on every node', async () => {
+  it('reports the leader, the term (the revision of the leader key) and the start time of the term on every node', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
     const revision = cluster.service.state.get(cluster.keys.leader)?.modRevision
     for (const node of [a, b]) {
@@ -70,7 +70,7 @@ describe('Leadership', () => {
     assert.equal(b.leadership.isLeading, true)
   })
 
-  it('steps down from a term that an in-flight campaign won after it had resigned', async () => {
+  it('does not stay leader if a campaign that was in flight when it resigned succeeds', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
     await a.killAtOnce()
     await cluster.clock.advance(0.6)

@@ -4,7 +4,7 @@ import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { LEASE_TTL_MS, SimCluster, type SimNode } from './support/sim-cluster.ts'
 
 describe('Membership', () => {
-  it('reports a seen revision that covers every join, including those of members that have since left', async () => {
+  it('keeps seenUpTo at or above the revision of every join, including those of members that have since left', async () => {
     const cluster = new SimCluster()
     const [a] = (await cluster.start('a')) as [SimNode]
     const watcher = (): Membership =>

@@ -21,14 +21,14 @@ function currentOf({ current }: ModeRecord): NonNullable<ModeRecord['current']> 
   return current ?? assert.fail('no switch is under way')
 }
 
-/** Returns the record after that many completed phases. */
+/** Returns the record of a switch from gossip to etcd after `phases` completed phases. */
 function after(phases: number): ModeRecord {
   let record = begun
   for (let i = 0; i < phases; i++) record = nextPhase(record, currentOf(record), INCARNATIONS, 1000 + i)
   return record
 }
 
-describe('the mode record', () => {
+describe('the record of the routing mode (gossip or etcd)', () => {
   it('round-trips through its encoding in every phase and after a switch', () => {
     const records = [idle, ...[0, 1, 2, 3, 4].map(after), aborted(begun, currentOf(begun), 'why', 2000)]
     for (const record of records) assert.deepEqual(decodeMode(encodeMode(record)), record)
@@ -51,7 +51,7 @@ describe('the mode record', () => {
     assert.equal(decodeAck(new TextEncoder().encode('{"epoch":1}')), undefined)
   })
 
-  it('keeps writing the old feed until every node reads both, and increments the epoch per phase', () => {
+  it('keeps writing to the old mode until nodes read both modes, and increments the epoch in each phase', () => {
     assert.deepEqual(planOf(idle), { writes: ['gossip'], reads: ['gossip'], compares: undefined })
     const both = ['gossip', 'etcd']
     assert.deepEqual([0, 1, 2, 3].map(after).map(planOf), [
@@ -68,7 +68,7 @@ describe('the mode record', () => {
     assert.equal(after(4).last?.outcome, 'switched')
   })
 
-  it('cannot be aborted in stop-old', () => {
+  it('cannot abort a mode switch in the stop-old phase', () => {
     const record = after(3)
     assert.throws(() => aborted(record, currentOf(record), 'why', 1))
   })
@@ -93,7 +93,7 @@ describe('judgePhase', () => {
     assert.equal(judge(begun, { acks: new Map([...acks(5)].slice(1)) }), undefined)
   })
 
-  it('waits until a new member has acknowledged and every member has compared its feeds', () => {
+  it('does not advance until a new member has acknowledged and all members have compared its routes in both modes', () => {
     const incarnations = [...INCARNATIONS, 'd/9']
     assert.equal(judge(begun, { incarnations, acks: acks(5) }), undefined)
     const comparing = after(1)
@@ -103,7 +103,7 @@ describe('judgePhase', () => {
     assert.equal(judge(comparing, { incarnations, acks: compared })?.current?.phase, 'cut-over')
   })
 
-  it('aborts when a member leaves before stop-old', () => {
+  it('aborts the switch if a member leaves before the stop-old phase', () => {
     const incarnations = ['a/1', 'c/3']
     for (const phases of [0, 1, 2]) {
       assert.match(judge(after(phases), { incarnations })?.last?.reason ?? '', /^b left during /)
@@ -132,7 +132,7 @@ describe('judgePhase', () => {
     assert.equal(judge(back, { isStoreFull: true }), undefined)
   })
 
-  it('times out after a minute, except in stop-old', () => {
+  it('aborts the switch if a phase other than stop-old takes a minute', () => {
     assert.equal(judge(begun, { elapsedMs: PHASE_TIMEOUT_MS - 1 }), undefined)
     assert.match(
       judge(begun, { elapsedMs: PHASE_TIMEOUT_MS })?.last?.reason ?? '',

@@ -107,7 +107,7 @@ describe('session part serialization', () => {
     assert.deepEqual(structuredClone(read(written(parts))), parts)
   })
 
-  it('returns undefined for truncated input and never throws on arbitrary bytes', () => {
+  it('returns no parts for a truncated part, and never throws on arbitrary bytes', () => {
     fc.assert(
       fc.property(part, fc.nat(), (one, cut) => {
         const data = written([one])
@@ -142,7 +142,7 @@ describe('session part serialization', () => {
     assert.equal(received.entry.publication.expiresAtMs, 1_003_000)
   })
 
-  it('round-trips a session with its tail marks and deduplication state', () => {
+  it('round-trips a session record with its migration tails and deduplication state', () => {
     const record: SessionRecord = {
       clientId: 'x',
       token: { epoch: 1, revision: 2 },

@@ -30,7 +30,7 @@ describe('peer leases', () => {
     }
   }
 
-  it('keep every node serving through a store outage, with nothing changed afterwards', async () => {
+  it('keep every node serving through a store outage, with the same incarnations and sessions afterwards', async () => {
     const nodes = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
     const incarnations = nodes.map(node => node.coordinator.incarnation)
     for (const node of nodes) await cluster.settled(node.claim(`of ${node.nodeId}`))
@@ -63,7 +63,7 @@ describe('peer leases', () => {
     assert.deepEqual([...nodes[1].holding.keys()], [])
   })
 
-  it('keep a node serving and a member when only it is cut off from the store', async () => {
+  it('keep a node serving and in the member list when it alone is cut off from the store', async () => {
     const nodes = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
     const [a, b] = nodes
     await cluster.settled(a.claim('x'))
@@ -82,7 +82,7 @@ describe('peer leases', () => {
     assert.deepEqual([...b.holding.keys()], ['x'])
   })
 
-  it('fail when another member is down: the node suspends itself before its sessions are taken', async () => {
+  it('do not keep a node serving while another member is down, so it suspends itself before its sessions are taken', async () => {
     const nodes = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
     const [a, b, c] = nodes
     await cluster.settled(a.claim('x'))
@@ -99,7 +99,7 @@ describe('peer leases', () => {
     assert.deepEqual(a.surrendered, ['x'])
   })
 
-  it('expire when the mesh is cut: the node suspends itself before its witnesses take its sessions', async () => {
+  it('expire when the holder loses its peer links, so it stops acknowledging before its sessions are taken', async () => {
     const nodes = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const [a, b] = nodes
     await cluster.settled(a.claim('x'))
@@ -118,7 +118,7 @@ describe('peer leases', () => {
     assert.equal(a.coordinator.mayAcknowledge(), false)
   })
 
-  it('protect against a node that joined later and that the holder has never seen', async () => {
+  it('keep a node that joined later, and that the holder has never seen, from taking the sessions of the holder', async () => {
     const nodes = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const [a, b] = nodes
     await cluster.settled(a.claim('x'))
@@ -135,7 +135,7 @@ describe('peer leases', () => {
     assert.equal(b.coordinator.mayAcknowledge(), true)
   })
 
-  it('protect against a second process with the same node id on another data directory', async () => {
+  it('never let the holder and a second process with its node id acknowledge for the same client', async () => {
     const [b] = (await cluster.start('b')) as [SimNode]
     const first = cluster.create('a', new SimDisk('one'))
     await cluster.settled(first.join())
@@ -160,7 +160,7 @@ describe('peer leases', () => {
     assert.equal(first.coordinator.mayAcknowledge(), false)
   })
 
-  it('are refused to a dead node at the request of a new member, which can then take its sessions', async () => {
+  it('of a dead node do not prevent a member that joins later from taking its sessions', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await cluster.settled(a.claim('x'))
     await a.kill()

@@ -60,7 +60,7 @@ class RecordsHarness {
     )
   }
 
-  /** Returns the records as other nodes read them, without the head. */
+  /** Reads the records as other nodes do and formats them as `name=value`, omitting the record named `head`. */
   async read(prefix = ''): Promise<string[]> {
     const records = (await this.settled(this.records.read('a', 7, prefix))) ?? []
     return records
@@ -142,7 +142,7 @@ describe('RouteRecords', () => {
     }
   })
 
-  it('clears any number of records', async () => {
+  it('clears 360 records with one call to clear', async () => {
     const node = new RecordsHarness()
     await node.settled(node.records.clear())
     for (let from = 0; from < 300; from += 90) {

@@ -63,7 +63,7 @@ describe('SessionChannel', () => {
     })
   }
 
-  /** Sends `count` frames as fast as the link accepts them: 40 bytes each, unless `bytes` is given. */
+  /** Sends `count` frames as fast as the link accepts them, stopping if it closes. `bytes` is the frame. */
   async function send(
     count: number,
     bytes = new TextEncoder().encode('{"v":1,"type":"greeting","text":"hello"}'),
@@ -75,7 +75,7 @@ describe('SessionChannel', () => {
     await clock.advance(2)
   }
 
-  it('admits the frames of ten thousand concurrent migrations', async () => {
+  it('accepts a burst of 60,000 frames, as sent by 10,000 concurrent session migrations', async () => {
     // Per session: one request, one `moved` and four tail answers.
     await send(60_000)
     assert.ok(here.isUp('there'))

@@ -18,7 +18,7 @@ describe('SessionClaims', () => {
     await rig.enter(b, 'b', 101)
   })
 
-  it('takes nothing from an absent incarnation that may hold a peer lease, even with Clean Start', async () => {
+  it('refuses to take a session from an unregistered owner that may hold a peer lease, even with Clean Start', async () => {
     await rig.token(a, 'x')
     await rig.die('a')
     b.mayTake = false
@@ -33,7 +33,7 @@ describe('SessionClaims', () => {
     assert.equal((await rig.claim(b, 'x', 0, true)).status, 'claimed')
   })
 
-  it('rechecks for peer leases when the batch is sent', async () => {
+  it('checks again for peer leases of the owner when it sends the claim transaction', async () => {
     await rig.token(a, 'x')
     await rig.die('a')
     const claiming = b.claims.claim({
@@ -61,7 +61,7 @@ describe('SessionClaims', () => {
   })
 
   describe('for sessions of an earlier incarnation that may still be serving', () => {
-    it('refuses a later incarnation of that node on another data directory', async () => {
+    it('refuses a claim by a later incarnation of the same node', async () => {
       await rig.token(a, 'x')
       await rig.die('a')
       const again = new Claimant(rig, 'a')
@@ -78,7 +78,7 @@ describe('SessionClaims', () => {
       assert.equal((await rig.claim(again, 'x')).status, 'claimed')
     })
 
-    it('refuses other nodes, even if the later incarnation would consent', async () => {
+    it('refuses a claim by another node, even if the later incarnation would consent', async () => {
       await rig.token(a, 'x')
       await rig.die('a')
       await rig.enter(new Claimant(rig, 'a'), 'a', 102)
@@ -117,7 +117,7 @@ describe('SessionClaims', () => {
     assert.deepEqual(volatile, [keys.session('clean'), keys.session('made-clean')])
   })
 
-  describe('will budget', () => {
+  describe('the byte budget for stored wills (keptWillBytesMax)', () => {
     const keep = async (claimant: Claimant, clientId: ClientId, number: number): Promise<FencingToken> => {
       const answer = await rig.claim(claimant, clientId, 3600, false, willRecord(number))
       return answer.status === 'claimed' ? answer.token : assert.fail(answer.reason)
@@ -129,7 +129,7 @@ describe('SessionClaims', () => {
       a.claims.start(100, 1)
     })
 
-    it('stores only the header of wills over the budget, counts them and warns once', async () => {
+    it('limits later wills to their header once it is exhausted, which is counted and logged once', async () => {
       for (const number of [1, 2, 3, 4]) await keep(a, `c${number}`, number)
       const kept = [1, 2, 3, 4].map(number => rig.willOf('a', 100, `c${number}`))
       assert.deepEqual(kept, [1, 2, 'left out', 'left out'])
@@ -137,7 +137,7 @@ describe('SessionClaims', () => {
       assert.equal(a.logger.lines.filter(line => line.includes('keptWillBytesMax')).length, 1)
     })
 
-    it('is refunded when wills are deleted or sessions released', async () => {
+    it('is freed when wills are deleted or sessions are released', async () => {
       const token = await keep(a, 'c1', 1)
       const other = await keep(a, 'c2', 2)
       await rig.settled(a.claims.setWill('c1', token, willRecord(11)))
@@ -228,7 +228,7 @@ describe('SessionClaims', () => {
       const value = (old as { value: Uint8Array }).value
       const put = { type: 'put', key: keys.will('a', 100, 'dropped'), value } as const
       await rig.settled(a.store.transact({ compare: [], success: [put], failure: [] }))
-      // One session has lost its record and its will, another only its will.
+      // The session `gone` loses its ownership record and its will; `connected` loses only its will.
       for (const key of [keys.session('gone'), keys.will('a', 100, 'gone')]) await rig.delete(key)
       await rig.delete(keys.will('a', 100, 'connected'))
       a.wills.set('connected', { will: willRecord(1), dueAtMs: undefined })
@@ -255,7 +255,7 @@ describe('SessionClaims', () => {
       assert.deepEqual([rig.recordOf('x')?.node, rig.willOf('b', 101, 'x')], ['a', undefined])
     })
 
-    it('reclaims unclaimed sessions on disk, so that they resume and no other node starts them empty', async () => {
+    it('reclaims offline sessions on disk, so that they can resume and no other node starts them empty', async () => {
       const token = await rig.token(a, 'x')
       await rig.delete(keys.session('x'))
       const again = new Claimant(rig, 'a')
@@ -268,7 +268,7 @@ describe('SessionClaims', () => {
       assert.deepEqual(answer.resumableToken, token)
     })
 
-    it('reclaims migrating sessions, and does not report them as lost', async () => {
+    it('reclaims outgoing migrating sessions unless another node owns them, and reports none as lost', async () => {
       const token = await rig.token(a, 'x')
       const taken = await rig.token(a, 'y')
       for (const clientId of ['x', 'y']) {
@@ -285,7 +285,7 @@ describe('SessionClaims', () => {
       assert.deepEqual(rig.recordOf('x')?.token, token)
     })
 
-    it('reclaims a handed-over session only if the store has a record, since it may have ended', async () => {
+    it('reclaims a handed-over session only if the store still has a record of it, since it may have ended', async () => {
       const backup = await rig.token(b, 'y')
       const token = await rig.token(a, 'x')
       a.owned.release('x')
@@ -319,7 +319,7 @@ describe('SessionClaims', () => {
       assert.deepEqual(await rig.settled(claim), { status: 'refused', reason: 'unavailable' })
     })
 
-    it('refuses a claim that started before the replacement, because the owner may still reclaim', async () => {
+    it('refuses a claim that began before the store was replaced, because the owner may still reclaim the session', async () => {
       await rig.token(a, 'x')
       let answer: (answer: 'unreachable') => void = () => {}
       b.answer = new Promise(resolve => (answer = resolve))
@@ -347,7 +347,7 @@ describe('SessionClaims', () => {
     })
   })
 
-  it('retries the swap for staged state after an unknown outcome, without asking the owner again', async () => {
+  it('claims a transferred session without asking the owner again after a write with an unknown outcome', async () => {
     await rig.token(a, 'x')
     a.owned.release('x')
     b.answer = 'consent'

@@ -43,7 +43,7 @@ describe('StoreGuard', () => {
     key,
     value: new Uint8Array(bytes),
   })
-  /** Advances the clock by `withinMs` and returns the call's result or state. */
+  /** Advances the clock by `withinMs`, then returns the call's result, 'rejected' or 'pending'. */
   async function after<T>(call: Promise<T>, withinMs: number): Promise<T | 'rejected' | 'pending'> {
     let settled: T | 'rejected' | 'pending' = 'pending'
     call.then(
@@ -91,7 +91,7 @@ describe('StoreGuard', () => {
     assert.deepEqual(guard.stats.failures, { unavailable: 5, unknown: 0, refused: 0, held: 4 })
   })
 
-  it('probes with one call after a pause, and pauses longer if the probe fails', async () => {
+  it('lets one probe call through the open breaker after a delay, and waits longer if the probe fails', async () => {
     await breakIt()
     await clock.advance(500)
     const probe = write(put('/a'))
@@ -132,7 +132,7 @@ describe('StoreGuard', () => {
     assert.equal((await write(put('/a'))).outcome, 'unavailable')
   })
 
-  it('does not count a refusal as a failure', async () => {
+  it('does not open the breaker for transactions that the store refuses as invalid', async () => {
     for (let i = 0; i < 10; i++) {
       const outcome = await after(write(put('/a'), put('/a')), 10)
       assert.ok(typeof outcome === 'object' && outcome.outcome === 'unavailable' && outcome.isRefusal)
@@ -215,7 +215,7 @@ describe('StoreGuard', () => {
     assert.deepEqual([puts, deletes, putBytes, sessionPuts, sessionPutBytes], [2, 1, 10 + 111, 1, 111])
   })
 
-  it('measures the latency of each kind of call', async () => {
+  it('records the latency of a get under get and not under range', async () => {
     beneath.answerDelayMs = 200
     await after(guard.get('/a'), 1000)
     const { counts, sum } = guard.stats.latency.get.read()
@@ -274,7 +274,7 @@ describe('StoreSize', () => {
     assert.equal(asked, before)
   })
 
-  it('reports nearly full at 80 % of the quota in use, at a file size of 95 %, and on an alarm', async () => {
+  it('reports nearly full when used space reaches 80 % of the quota, the file reaches 95 %, or an alarm is set', async () => {
     assert.equal(size.isNearQuota(), false)
     assert.equal(await learn({ sizeBytes: 900, sizeInUseBytes: 799 }), false)
     assert.equal(await learn({ sizeBytes: 900, sizeInUseBytes: 800 }), true)

@@ -11,7 +11,7 @@ describe('TailTurns', () => {
     turns = new TailTurns()
   })
 
-  /** Takes all available turns for that node and returns their holders. */
+  /** Takes every free turn for sending migration tails to `nodeId`, and returns the holders. */
   function fill(nodeId: string): ReturnType<typeof taker>[] {
     const going = []
     let next = taker('going')
@@ -23,7 +23,7 @@ describe('TailTurns', () => {
     return going
   }
 
-  it('gives the next turn to the tail that has waited longest', () => {
+  it('gives a released turn to the migration tail that has waited longest', () => {
     const [first, second] = fill('b')
     assert.ok(first !== undefined && second !== undefined)
     const early = taker('early')
@@ -31,18 +31,18 @@ describe('TailTurns', () => {
     assert.equal(turns.take('b', taker('late')), false)
     turns.release('b', first)
     assert.deepEqual(told, ['early'])
-    assert.equal(turns.take('b', early), true) // it already has a turn
-    assert.equal(turns.take('b', first), false) // it queues again, behind `late`
+    assert.equal(turns.take('b', early), true) // `early` already holds a turn
+    assert.equal(turns.take('b', first), false) // `first` queues again, behind `late`
     turns.release('b', second)
     assert.deepEqual(told, ['early', 'late'])
   })
 
-  it('does not make tails to one node wait for those to another', () => {
+  it('limits concurrent migration tails separately for each destination node', () => {
     fill('b')
     assert.equal(turns.take('c', taker('other')), true)
   })
 
-  it('skips tails that have stopped waiting', () => {
+  it('skips a migration tail that has stopped waiting for a turn', () => {
     const [first] = fill('b')
     assert.ok(first !== undefined)
     const impatient = taker('impatient')

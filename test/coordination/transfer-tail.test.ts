@@ -8,7 +8,7 @@ import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 
 const token = { epoch: 1, revision: 7 }
 
-describe('the migration tail', () => {
+describe('TransferTail (messages that the old owner forwards after a session migration)', () => {
   let clock: VirtualClock
   let lookups: ((found: MigrationOutcome) => void)[]
   let askedNodes: string[]
@@ -17,9 +17,9 @@ describe('the migration tail', () => {
   let newTail: () => TransferTail
   let hasMore: boolean
   let routedSenders: Set<string>
-  /** Callbacks waiting for the other nodes to flush. */
+  /** Callbacks that wait until the other nodes have flushed their pending forwards. */
   let flushes: ((owing: readonly string[]) => void)[]
-  /** Revision up to which this node has seen joins. */
+  /** Store revision up to which this node has seen member joins. */
   let seenUpTo: number
 
   beforeEach(() => {
@@ -82,7 +82,7 @@ describe('the migration tail', () => {
     assert.equal(askedNodes.at(-1), 'node-2')
   })
 
-  it('waits for the routed frame from an owner that supports it, and polls only after a timeout', async () => {
+  it('waits for the `routed` frame from a new owner that supports it, and polls only after a timeout', async () => {
     tail.close()
     routedSenders.add('node-0')
     askedNodes = []
@@ -104,7 +104,7 @@ describe('the migration tail', () => {
     assert.deepEqual(askedNodes, ['node-0', 'node-0'])
   })
 
-  it('does not flush until it has seen every member that the new owner knows', () => {
+  it('does not ask other nodes to flush until it has seen the latest member join that the new owner knows', () => {
     const from = { nodeId: 'node-0', incarnation: 1, peerId: '', addresses: [] }
     const kept = { ...token, state: 'kept', position: 1, isRouted: true, end: 'more' }
     const lastJoin = { epoch: 1, revision: 101 }
@@ -117,12 +117,12 @@ describe('the migration tail', () => {
     assert.equal(tail.onAnswer(from, { ...kept, lastJoin: { epoch: 1 } }), false)
   })
 
-  it('flushes when the new owner runs an older release that omits lastJoin', () => {
+  it('asks other nodes to flush immediately if the new owner runs an older release that omits lastJoin', () => {
     tail.onRouted('node-0', token)
     assert.equal(flushes.length, 1)
   })
 
-  it('resumes when the flush completed during a poll to which the new owner responded `later`', async () => {
+  it('contacts the new owner again after a `later` response, if the flush completed while the poll was in flight', async () => {
     tail.close()
     routedSenders.add('node-0')
     hasMore = false

@@ -37,13 +37,13 @@ describe('A witness list whose write is applied but not confirmed', () => {
     isReachable = false
   })
 
-  it('keeps relying on the witnesses of that write while later writes fail', async () => {
+  it('still counts the witnesses of the unconfirmed write while later writes fail', async () => {
     list.want(refs('bd'))
     await clock.advance(10_000)
     assert.deepEqual({ stored, relied }, { stored: 'bc', relied: 'bcd' })
   })
 
-  it('is written again when the members change back', async () => {
+  it('is written again when the members change back to the last confirmed list', async () => {
     list.want(refs('b'))
     isResponding = isReachable = true
     await clock.advance(10_000)

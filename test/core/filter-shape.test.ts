@@ -6,11 +6,11 @@ import { topicMatches } from '../../src/core/topic.ts'
 import { filters, topics } from '../support/topic-arbitraries.ts'
 
 describe('filter shapes', () => {
-  it('name the kind of each level', () => {
+  it('write each literal level as L and keep the wildcards', () => {
     assert.deepEqual(['devices/7/#', '+/a//+', '#', '/'].map(shapeOf), ['LL#', '+LL+', '#', 'LL'])
   })
 
-  it('rewrite a topic into a filter exactly when that filter matches the topic', () => {
+  it('combine with a topic to reproduce the original filter exactly when that filter matches the topic', () => {
     fc.assert(
       fc.property(filters, topics, (filter, topic) => {
         assert.equal(filterOfShape(shapeOf(filter), topic) === filter, topicMatches(filter, topic))

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { HASH_POSITIONS, positionsOf, TopicHasher } from '../../src/core/interest-hash.ts'
 
-/** Strings that are as similar to each other as real topics. */
+/** Yields 240,000 distinct strings that differ only slightly from each other, as real topics do. */
 function* texts(): Iterable<string> {
   for (let i = 0; i < 60_000; i++) yield `site/${i}/state`
   for (let i = 0; i < 60_000; i++) yield `${i}`
@@ -29,7 +29,7 @@ function deviation(counts: Uint32Array, total: number): number {
 }
 
 describe('TopicHasher', () => {
-  it('distributes similar topics evenly in every byte of both lanes', () => {
+  it('distributes similar topics evenly in every byte of both 32-bit halves of the hash', () => {
     const all = hashes('test')
     for (const lane of ['low', 'high'] as const) {
       for (const shift of [0, 8, 16, 24]) {
@@ -43,7 +43,7 @@ describe('TopicHasher', () => {
     assert.ok(Math.abs(deviation(pairs, all.length)) < 5, 'the lanes depend on each other')
   }).timeout(20_000)
 
-  it('gives distinct topics distinct hashes, with no more collisions per lane than chance predicts', () => {
+  it('gives 240,000 topics distinct hashes, with collisions in each 32-bit half within the range of chance', () => {
     const all = hashes('test')
     assert.equal(new Set(all.map(({ low, high }) => `${low},${high}`)).size, all.length)
     const expected = all.length ** 2 / 2 ** 33
@@ -58,7 +58,7 @@ describe('TopicHasher', () => {
     assert.equal(here.filter(({ low }, i) => low === there[i]?.low).length, 0)
   }).timeout(20_000)
 
-  it('distributes positions evenly, and positions in a smaller Bloom filter are the low bits of those in a larger one', () => {
+  it('spreads Bloom filter bit positions evenly, and those of a smaller filter are the low bits of those of a larger one', () => {
     const small = new Uint32Array(HASH_POSITIONS)
     const large = new Uint32Array(HASH_POSITIONS)
     const counts = new Uint32Array(2 ** 15)
@@ -71,7 +71,7 @@ describe('TopicHasher', () => {
         assert.equal((large[i] as number) & (2 ** 15 - 1), position)
       })
     }
-    assert.ok(Math.abs(deviation(counts, all.length * HASH_POSITIONS)) < 30) // loose: a topic's positions share a block
+    assert.ok(Math.abs(deviation(counts, all.length * HASH_POSITIONS)) < 30) // wide bound: a topic's bits share a block
     assert.ok(counts.every(times => times > 0))
   }).timeout(20_000)
 })

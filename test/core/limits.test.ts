@@ -25,7 +25,7 @@ const required: Partial<Record<keyof typeof limits, number>> = {
 
 describe('limits', () => {
   for (const [name, minimum] of Object.entries(required)) {
-    it(`${name} holds the target workload`, () => {
+    it(`${name} is large enough for 80 members with 125,000 sessions each`, () => {
       assert.ok(limits[name as keyof typeof limits] >= minimum)
     })
   }

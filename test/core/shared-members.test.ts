@@ -3,7 +3,7 @@ import { announcedMembers, filterOfOffline, offlineFilter } from '../../src/core
 import { topicNameFault } from '../../src/core/topic.ts'
 
 describe('announcements of shared subscription members', () => {
-  it('use an exact count up to 16, and few distinct counts above that, at most an eighth too low', () => {
+  it('give the exact member count up to 16, and round larger counts down by at most an eighth', () => {
     const values = new Set<number>()
     for (let count = 0; count <= 1_000_000; count++) {
       const announced = announcedMembers(count)

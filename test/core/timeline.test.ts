@@ -60,7 +60,7 @@ describe('Timeline', () => {
     assert.equal(timeline.wallAt(atMs), clock.wallNow() - 10_000)
   })
 
-  it('clamps a wall clock time that is in the future or too far in the past', async () => {
+  it('clamps a wall clock time that is in the future or too far in the past when pastAt converts it', async () => {
     const timeline = await start()
     const nowMs = timeline.now()
     assert.equal(timeline.pastAt(clock.wallNow() - 5000), nowMs - 5000)
@@ -78,7 +78,7 @@ describe('Timeline', () => {
   })
 
   describe('across a restart', () => {
-    /** Restarts the node and returns how far the new timeline is ahead of the old one's end. */
+    /** Stops `last`, calls `setClock`, starts a new timeline, and returns the ms that it counts as downtime. */
     async function restart(last: Timeline, setClock: () => void): Promise<number> {
       const endedMs = last.now()
       last.stop()
@@ -120,7 +120,7 @@ describe('Timeline', () => {
       assert.equal((await start()).now(), stoppedAtMs + 2000)
     })
 
-    it('never goes back, and ignores the reset and later correction of a clock without a battery', async () => {
+    it('never goes backward when the wall clock is reset to 1970, and does not count the later correction as downtime', async () => {
       const rightMs = clock.wallNow()
       let timeline = await start()
       assert.equal(await restart(timeline, () => clock.jumpWallClock(-rightMs)), 0)

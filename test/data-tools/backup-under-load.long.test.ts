@@ -48,7 +48,7 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
     return stdout
   }
 
-  it('restores every session with its subscriptions and its message', async () => {
+  it('restores every session with its queued message and a working subscription', async () => {
     const node = await start('original')
     await forEachDevice(async clientId => {
       const client = await connect(node, clientId)
@@ -64,7 +64,7 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
     const file = join(directory, 'backup')
     await until(() => run('backup', file, '--admin', node.adminUrl))
     await load.stop()
-    // Only the transfer counts, as the node logged it; the command also starts up and verifies the file.
+    // Use the duration that the node logged, because the command also spends time starting and verifying the file.
     const completed = /^.*"backup\.completed".*$/m
     await node.until(() => completed.test(node.stderr))
     const { time, durationMs } = JSON.parse(completed.exec(node.stderr)?.[0] ?? '') as {
@@ -119,7 +119,7 @@ async function publishToDevices(node: NodeProcess, subscription: number, payload
 }
 
 interface Latency {
-  /** Wall clock ms of the acknowledgement. */
+  /** Wall clock time at which the PUBACK arrived, in ms. */
   readonly atMs: number
   readonly ms: number
 }

@@ -24,7 +24,7 @@ describe('backup and restore of a node with the embedded store', function () {
   const { path, configOf, start, backUp } = inProcessNodes()
   const options = { ...quiet, discardReplica: false, isNodeIdConfigured: true }
 
-  it('returns sessions, queues, retained messages and bans to the time of the backup', async () => {
+  it('restores sessions, queues, retained messages and bans to their state at the time of the backup', async () => {
     const node = await start(configOf('a'))
     await writeSample(node, 'sample')
     const file = path('a.backup')
@@ -99,7 +99,7 @@ describe('backup and restore of a node with the embedded store', function () {
     await assertSession(node, 'kept', [])
   })
 
-  it('does not start on an interrupted restore, which can be repeated', async () => {
+  it('refuses to start a node on an interrupted restore, and allows the restore to be repeated', async () => {
     const node = await start(configOf('a'))
     await createSession(node, 'kept')
     const file = await backUp(node)
@@ -111,7 +111,7 @@ describe('backup and restore of a node with the embedded store', function () {
     await assertSession(await start(config), 'kept', [])
   })
 
-  it('is restricted to operators, audited, and not forwarded', async () => {
+  it('allows only operators to take a backup, audits the requests, and refuses to forward them to a node', async () => {
     const audit: (LogFields | undefined)[] = []
     const info = (message: string, fields?: LogFields): void => {
       if (message === 'admin order') audit.push(fields)
@@ -141,7 +141,7 @@ describe('backup and restore of a node with the embedded store', function () {
 
   it('keeps serving while a download stalls, and allows the next backup once it is abandoned', async () => {
     const node = await start(configOf('a'))
-    // These payloads are more than the sockets can buffer, even compressed.
+    // Even compressed, these payloads exceed the socket buffers, so the download stalls.
     const payloads = Array.from(
       { length: 48 },
       (_, index) => [`big/${index}`, randomBytes(600_000).toString('base64')] as const,

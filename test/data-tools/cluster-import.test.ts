@@ -80,7 +80,7 @@ describe('importing a standalone node into a cluster', () => {
     return importIntoCluster(context, await planImport(context))
   }
 
-  it('gives a session that was migrating between workers to the one that has its state, also when repeated', async () => {
+  it('assigns a session that was migrating between workers to the worker that has its state, also on a second import', async () => {
     const departure = (to: string) => ({ to, nextPosition: 1 })
     const fromFirst = { nodeId: 'a', token: tokenAt(500) }
     put(first, 'staged', 500, { departure: departure('a.w1') })
@@ -107,7 +107,7 @@ describe('importing a standalone node into a cluster', () => {
     }
   })
 
-  it('keeps the epoch, lowers the tokens below future ones, and removes deduplication state', async () => {
+  it('keeps the cluster epoch, lowers session tokens below the store revision, and removes deduplication state', async () => {
     put(first, 'device', 100_003, { floors: [{ incarnation: 3, number: 900 }] })
     first.store.append([{ type: 'put', key: 'seen/1', value: Buffer.of(1) }])
     await runImport()
@@ -119,7 +119,7 @@ describe('importing a standalone node into a cluster', () => {
     assert.equal(await first.store.get('seen/1'), undefined)
   })
 
-  it("leaves another node's session alone, even if its token is the same", async () => {
+  it('reports a conflict and keeps the record of a session that another node owns, even with the same token revision', async () => {
     const theirs = {
       node: 'b',
       incarnation: 2,

@@ -1,4 +1,4 @@
-/** The commands as an operator uses them, with real processes. */
+/** Runs `grapevine migrate`, `backup` and `restore` against real node processes. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -68,7 +68,7 @@ describe('migrate, backup and restore', function () {
     await untilGone(pids)
   }
 
-  /** Returns the `--config` option for a node in `dir`. */
+  /** Writes a configuration file for a node with data directory `dir`, and returns the `--config` arguments. */
   async function configOption(id: string, dir: string, store: 'etcd' | 'embedded'): Promise<string[]> {
     const coordination = { store, ...(store === 'etcd' && { etcd: { endpoints: [etcd.url] } }) }
     const config = { node: { id, dataDir: path(dir) }, auth: { anonymous: true }, coordination }
@@ -90,14 +90,14 @@ describe('migrate, backup and restore', function () {
   }
 
   for (const workers of [1, 2]) {
-    it(`keeps everything when a node with ${workers} worker(s) is migrated, joined by two more and killed with its disk`, async () => {
+    it(`loses no data when a node with ${workers} worker(s) is migrated to etcd, joined by two nodes and permanently lost`, async () => {
       const flags = { 'node.workers': String(workers) }
       const standalone = await start('a', flags)
       await writeSample(standalone, 'sample')
       await standalone.stop()
       const config = await configOption('a', 'a', 'etcd')
 
-      // Kill the first run once it has changed the marker. Pausing etcd makes it unlikely to finish before the signal.
+      // Kill the first run once it has changed the directory marker. With etcd paused, it is unlikely to finish first.
       const first = spawn(process.execPath, [grapevine, 'migrate', ...config], {
         env: cleanEnvironment(),
         stdio: 'ignore',
@@ -176,7 +176,7 @@ describe('migrate, backup and restore', function () {
     assert.equal(Math.max(...found), found.size - 1)
   })
 
-  it('leaves the sessions where they are when a node is restored after its failover', async () => {
+  it('leaves failed-over sessions with their new owner when the backup of the failed node is restored', async () => {
     const [a, b] = await Promise.all([start('a', onEtcd()), start('b', onEtcd())])
     await createSession(a, 'device')
     await publish(a, [['to/device', 'before']])
@@ -197,7 +197,7 @@ describe('migrate, backup and restore', function () {
     const startBoth = (prefix = '') =>
       Promise.all([start('a', flags(), `${prefix}a`), start('b', flags(), `${prefix}b`)])
 
-    it('restores every node, and accepts the clients that came after the backup', async () => {
+    it('restores every node, and gives a client whose session was created after the backup a new session', async () => {
       const [a, b] = await startBoth()
       await writeSample(a, 'sample')
       for (const [id, node] of Object.entries({ a, b }))
@@ -206,7 +206,7 @@ describe('migrate, backup and restore', function () {
       await kill(a, b)
       for (const id of ['a', 'b']) {
         const config = await configOption(id, `new-${id}`, 'etcd')
-        // Refused until the lease of the crashed node has expired.
+        // The restore is refused until the lease of the crashed node has expired.
         await until(() => run('restore', path(`${id}.backup`), ...config, '--discard-replica'))
       }
       const [, restored] = await startBoth('new-')

@@ -38,7 +38,7 @@ describe('data directories and etcd', function () {
   describe('migrate', () => {
     const options = { ...quiet, discardConflicts: false, isDryRun: false }
 
-    it('is suggested by the startup error, refuses a running node, and can be interrupted at any step', async () => {
+    it('is suggested by the startup error, refuses a running node, and completes after being interrupted twice', async () => {
       const standalone = await start(configOf('a'))
       await writeSample(standalone, 'sample')
       const config = configOf('a', { etcd })
@@ -99,7 +99,7 @@ describe('data directories and etcd', function () {
       await assertSample(b, 'sample')
     })
 
-    it('does not drop new messages of a member as duplicates of those that the node had before the migration', async () => {
+    it('does not let new messages from a cluster member be dropped as duplicates of messages from before the migration', async () => {
       // A fresh etcd issues the same first incarnation as an embedded store, and therefore the same message ids.
       const fresh = await startPrivateEtcd()
       try {

@@ -15,7 +15,7 @@ export interface StartedNode extends NodeAddress {
 
 export const quiet = { logger: silentLogger, progress: (): void => undefined }
 
-/** Call inside `describe`. Gives each test a directory and a cluster name, and stops the nodes that it started. */
+/** Call inside `describe`. Gives each test its own directory and cluster name, and stops its nodes afterwards. */
 export function inProcessNodes() {
   let directory: string
   let cluster: string
@@ -33,7 +33,7 @@ export function inProcessNodes() {
 
   const path = (name: string): string => join(directory, name)
 
-  /** Without `etcd`, the node uses the embedded store. `dir` defaults to the id. */
+  /** Returns a node configuration. Without `etcd`, it uses the embedded store. `dir` defaults to `id`. */
   function configOf(
     id: string,
     { etcd, dir = id, ...sections }: { etcd?: string; dir?: string } & NodeConfigInput = {},

@@ -12,7 +12,7 @@ import { until } from './sample-data.ts'
 describe('the backup of workers that joined under new member ids', () => {
   const { path, configOf } = inProcessNodes()
 
-  it('restores each worker under its member id, which owns its sessions', async () => {
+  it('restores the member id under which each worker last joined', async () => {
     const clock = new SystemClock()
     const workers = ['a', 'a.w1']
     const coordination = await openSharedCoordination(path('coordination'))

@@ -1,4 +1,4 @@
-/** One of everything that a node stores, written and checked through MQTT and the admin API. */
+/** Sample sessions, queues, retained messages and bans, written and checked through MQTT and the admin API. */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { RawClient } from '../support/raw-client.ts'
@@ -8,10 +8,10 @@ export interface NodeAddress {
   readonly adminUrl: string
 }
 
-/** Enough for each of two workers to own some. */
+/** Enough sessions that each of two workers is likely to own some. */
 export const SAMPLE_SESSIONS = 6
 const JOBS = ['job-0', 'job-1', 'job-2', 'job-3']
-/** Above `retained.inlineBytesMax`, so that only two members store it. */
+/** Larger than `retained.inlineBytesMax`, so that only two members store the payload. */
 const LARGE_PAYLOAD = 'x'.repeat(100_000)
 
 const clientIdsOf = (name: string): string[] =>
@@ -48,7 +48,7 @@ export async function tryResume({ mqttPort }: NodeAddress, clientId: string) {
   return { client, sessionPresent, reasonCode }
 }
 
-/** Retries while the node refuses the client, as it does during a failover. */
+/** Connects with Clean Start 0, retrying while the node refuses the client, as it does during a failover. */
 export function resume(node: NodeAddress, clientId: string): ReturnType<typeof tryResume> {
   return until(async () => {
     const resumed = await tryResume(node, clientId)
@@ -57,7 +57,7 @@ export function resume(node: NodeAddress, clientId: string): ReturnType<typeof t
   })
 }
 
-/** Leaves an offline session that is subscribed to `to/<client id>`. */
+/** Creates an offline persistent session that is subscribed to `to/<client id>`. */
 export async function createSession(node: NodeAddress, clientId: string): Promise<void> {
   const { client } = await resume(node, clientId)
   await client.subscribe(`to/${clientId}`, { qos: 2 })

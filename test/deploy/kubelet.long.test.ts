@@ -36,7 +36,7 @@ interface Manifest {
   }
 }
 
-/** Returns undefined if Helm is unavailable and cannot be built. */
+/** Renders the Helm chart and returns its pod, or undefined if Helm is unavailable and cannot be built. */
 async function renderedPod(): Promise<Pod | undefined> {
   const [program, ...args] = helm()?.command ?? []
   if (program === undefined) return undefined
@@ -102,7 +102,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
     return cluster.lab.run(nodeId, ['env', `PATH=${path}`, `GRAPEVINE_ADMIN__TOKEN=${TOKEN}`, ...pod.preStop])
   }
 
-  /** Maps each client to a node while `nodeId` is down. */
+  /** Returns a function that maps a client number to its usual node, or to the next node if that is `nodeId`. */
   const without = (nodeId: string) => (client: number) => {
     const own = `n${client % 3}`
     return own === nodeId ? `n${(client + 1) % 3}` : own

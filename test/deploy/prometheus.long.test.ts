@@ -71,7 +71,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
     if (directory !== undefined) await rm(directory, { recursive: true })
   })
 
-  /** Copies the files with the lab's addresses, and with all intervals shortened to a second. */
+  /** Copies the Prometheus configuration with the lab's addresses. Intervals and alert delays become 1 s. */
   async function writeConfiguration(): Promise<void> {
     const { network } = cluster.lab
     let scraping = (await readFile(join(monitoring, 'prometheus.yaml'), 'utf8')).replaceAll('15s', '1s')
@@ -108,7 +108,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
       )
   })
 
-  it('raises no alert for a healthy cluster, and one soon after a node is killed', async () => {
+  it('has no firing alert for a healthy cluster, and fires GrapevineNodeDown after a node is killed', async () => {
     const firing = (name: string): string => `ALERTS{alertname=~"${name}",alertstate="firing"}`
     await cluster.lab.until('no alert is firing', async () => (await ask(firing('.+'))) === 0)
     await cluster.kill('n1')

@@ -51,7 +51,7 @@ describe('the Helm chart', function () {
     assert.ok(volumes.find(({ name }) => name === mount?.name)?.emptyDir)
   })
 
-  it('schedules one pod per host by default, and passes the zone', async () => {
+  it('allows at most one pod per host by default, and takes node.zone from the zone label', async () => {
     const pod = await podWith()
     assert.deepEqual(Object.keys(pod.affinity.podAntiAffinity), [
       'requiredDuringSchedulingIgnoredDuringExecution',
@@ -59,7 +59,7 @@ describe('the Helm chart', function () {
     assert.equal(zoneSource(pod), "metadata.labels['topology.kubernetes.io/zone']")
   })
 
-  it('passes the host as the zone when pods may share a host', async () => {
+  it('uses the Kubernetes node name as node.zone when pods may share a host', async () => {
     const pod = await podWith('podAntiAffinity=preferred')
     assert.deepEqual(Object.keys(pod.affinity.podAntiAffinity), [
       'preferredDuringSchedulingIgnoredDuringExecution',

@@ -23,7 +23,7 @@ describe('a node under a supervisor', function () {
   })
   afterEach(() => rm(directory, { recursive: true }))
 
-  /** Starts a node, stops it when it is ready, and returns its output. */
+  /** Starts a node, stops it as soon as it is ready, and returns its stdout and stderr. */
   async function startAndStop(env: Readonly<Record<string, string>> = {}): Promise<string> {
     const child = spawn(process.execPath, [grapevine, 'start', ...flags], {
       env: { ...cleanEnvironment(), ...env },
@@ -54,7 +54,7 @@ describe('a node under a supervisor', function () {
       await startAndStop({ GRAPEVINE_NODE__ZONE: '' })
     })
 
-    it('is built by Compose under a tag that no other service builds', async () => {
+    it('has its own image tag in each Compose service that builds it', async () => {
       const { services } = parse(await readFile(join(deploy, 'container/compose.yaml'), 'utf8'), {
         merge: true,
       }) as { services: Record<string, { build?: object; image?: string }> }
@@ -71,7 +71,7 @@ describe('a node under a supervisor', function () {
       return new RegExp(`^${name}=(.*)$`, 'm').exec(unit)?.[1]
     }
 
-    it('is not restarted for an invalid password or TLS file, with or without workers', async () => {
+    it('exits with the RestartPreventExitStatus code for an invalid password file or TLS file', async () => {
       const file = join(directory, 'broken')
       await writeFile(file, 'neither a user nor a certificate\n')
       const tls = ['--mqtt.tls.port=0', `--mqtt.tls.certFile=${file}`, `--mqtt.tls.keyFile=${file}`]
@@ -96,7 +96,7 @@ describe('a node under a supervisor', function () {
       assert.deepEqual([delay('exited', '1'), delay('killed', 'KILL'), delay('exited', '0')], ['10', '', ''])
     })
 
-    it('keeps running when the OOM killer ends one worker', async () => {
+    it('has OOMPolicy=continue, so that the OOM kill of one worker does not stop the service', async () => {
       assert.equal(await setting('OOMPolicy'), 'continue')
     })
   })

@@ -13,7 +13,7 @@ describe('HTTP sink', () => {
   beforeEach(async () => void (server = await AnsweringServer.start(() => ({ status: 204 }))))
   afterEach(() => server.stop())
 
-  it('posts a signed batch in which every field stays data', async () => {
+  it('posts a signed JSON batch that preserves special characters and binary payloads', async () => {
     const sink = await connect(
       { secretFile: 'key', authorizationFile: 'token' },
       { key: 'k', token: 'Bearer t' },
@@ -49,7 +49,7 @@ describe('HTTP sink', () => {
     assert.equal(headers['authorization'], 'Bearer t')
   })
 
-  it('fails to open with wrong credentials, without showing the query', async () => {
+  it('fails to open with wrong credentials, and omits the query string of the URL from the error', async () => {
     server.answer = () => ({ status: 401 })
     await assert.rejects(connect(), {
       message: `${server.url} responded to an empty batch with HTTP 401; check authorizationFile and secretFile`,
@@ -66,7 +66,7 @@ describe('HTTP sink', () => {
     }
   })
 
-  it('rejects nothing while the receiver responds to every request with 400', async () => {
+  it('fails the send instead of rejecting the messages if an empty batch also gets HTTP 400', async () => {
     const sink = await connect()
     server.answer = () => ({ status: 400 })
     await assert.rejects(sink.send([message('1')]), /empty batch with HTTP 400/)

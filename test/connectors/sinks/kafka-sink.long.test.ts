@@ -44,7 +44,7 @@ describe('Kafka sink', function () {
     await rm(directory, { recursive: true })
   })
 
-  it('records every field as data, and lets no user property forge a header', async () => {
+  it('preserves special characters and binary payloads, and prevents a user property from forging an mqtt.* header', async () => {
     await server.createTopic('fields')
     const empty = message('empty', { payload: Buffer.alloc(0), qos: 0 })
     assert.equal(await (await connect('fields')).send([awkward, empty]), 'accepted')
@@ -73,7 +73,7 @@ describe('Kafka sink', function () {
     ])
   })
 
-  it('produces with every compression', async () => {
+  it('produces with gzip, snappy, lz4 and zstd compression', async () => {
     await server.createTopic('compressed')
     const all = ['gzip', 'snappy', 'lz4', 'zstd']
     for (const compression of all)
@@ -92,7 +92,7 @@ describe('Kafka sink', function () {
       assert.equal(await (await connect('plain', keys)).send([message('1')]), 'accepted')
   })
 
-  it('says what to correct when it cannot open', async () => {
+  it('reports the cause when it cannot open because of credentials, certificates or a missing topic', async () => {
     for (const saslMechanism of ['PLAIN', 'SCRAM-SHA-512'])
       await assert.rejects(
         connect('plain', { ...withSasl(), saslMechanism }, { password: 'hunter2' }),

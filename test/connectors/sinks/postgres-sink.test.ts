@@ -37,7 +37,7 @@ describe('PostgreSQL sink', function () {
     await rm(directory, { recursive: true })
   })
 
-  it('stores every field as data, and ignores a replay, with only the INSERT privilege', async () => {
+  it('preserves special characters and binary payloads and ignores duplicate ids, with only the INSERT privilege', async () => {
     await create('Raw-1')
     const sink = await connect('public.Raw-1')
     const empty = message('empty', { payload: Buffer.alloc(0), qos: 0 })
@@ -65,7 +65,7 @@ describe('PostgreSQL sink', function () {
     await assert.rejects(connect('plain', { tls: { caFile: 'password' } }), /tls.caFile contains no PEM/)
   })
 
-  it('says what to correct when it cannot open', async () => {
+  it('reports the fix when it cannot open because of the password, table, columns or privileges', async () => {
     await assert.rejects(
       connect('plain', {}, { password: 'wrong' }),
       /authentication failed for user "sink".*passwordFile$/,
@@ -91,7 +91,7 @@ describe('PostgreSQL sink', function () {
     assert.deepEqual(await server.query('SELECT id FROM checked'), [{ id: '3' }])
   })
 
-  it('rejects nothing for a dropped table, a missing table partition or an extra mandatory column', async () => {
+  it('fails the send instead of rejecting messages on a dropped table, a missing partition or an extra NOT NULL column', async () => {
     await create('dropped')
     await create('ranged', SINK_COLUMNS.replace(' PRIMARY KEY', ''), 'PARTITION BY RANGE (time)')
     await create('wide', `${SINK_COLUMNS}, site text NOT NULL`)

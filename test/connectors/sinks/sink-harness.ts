@@ -5,7 +5,7 @@ import type { ConnectorMessage, Destination, DriverContext } from '../../../src/
 import { propertyBlock } from '../../../src/mqtt/wire/properties.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 
-/** Call inside `describe`. Returns a function that opens a sink as the sender does; all are closed after each test. */
+/** Call inside `describe`. Returns a function that opens a sink. Open sinks are closed after each test. */
 export function sinkOpener() {
   const opened: Destination[] = []
   afterEach(() => opened.splice(0).forEach(destination => destination.close()))

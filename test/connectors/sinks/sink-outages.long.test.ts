@@ -13,7 +13,7 @@ interface Arrival {
 const filters = ['load/#']
 const payloadsOf = (arrivals: readonly Arrival[]): string[] => arrivals.map(({ payload }) => payload)
 
-/** Asserts that ids and messages correspond one to one, and that every record names its publisher. */
+/** Asserts that each id has one payload, each payload not in `resent` has one id, and each client id is correct. */
 function assertIdentified(arrivals: readonly Arrival[], resent: ReadonlySet<string>): void {
   const ambiguous = (key: 'id' | 'payload', other: 'id' | 'payload') =>
     [...Map.groupBy(arrivals, arrival => arrival[key]).values()].filter(

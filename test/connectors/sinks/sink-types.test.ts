@@ -16,7 +16,7 @@ describe('sink definitions', () => {
     }
   })
 
-  it('refuse inline secrets without repeating them', () => {
+  it('are refused if they contain a password, which the error does not quote', () => {
     for (const keys of [
       { ...postgres, url: 'postgres://me:hunter2@db/iot' },
       { ...postgres, url: 'postgres://me@db/iot?password=hunter2' },
@@ -42,7 +42,7 @@ describe('sink definitions', () => {
       assert.equal(parse(keys).error?.issues[0]?.path.join('.'), path)
   })
 
-  it('report a Node.js version that is too old for the Kafka client', () => {
+  it('of type kafka require a Node.js version that the Kafka client supports', () => {
     for (const version of ['22.18.0', '23.11.0', '24.5.0'])
       assert.throws(() => checkKafkaRuntime(version), new RegExp(`needs Node.js 22.22 .* runs ${version}`))
     for (const version of ['22.22.0', '24.6.0', '26.0.0'])

@@ -145,7 +145,7 @@ describe('EmbeddedCoordinationStore', () => {
       }
     })
 
-    it('reserves revisions on disk before using them, and again when they run out', async () => {
+    it('reserves a block of revisions on disk before using them, and another block when they run out', async () => {
       const store = await open()
       disk.held = true
       const first = putVolatile(store, '/a')
@@ -212,7 +212,7 @@ describe('EmbeddedCoordinationStore', () => {
     await assert.rejects(read, hasCode('COORDINATION_UNAVAILABLE'))
   })
 
-  it('refuses all further calls once its disk has failed', async () => {
+  it('returns unknown for the pending write and refuses further calls once its disk has failed', async () => {
     const store = await open()
     disk.held = true
     const under = put(store, '/a')

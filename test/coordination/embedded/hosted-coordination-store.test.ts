@@ -49,7 +49,7 @@ coordinationStoreContract('HostedCoordinationStore', async () => {
   return { subject, advance: ms => delay(ms), close }
 })
 
-describe('a coordination store shared by two processes', () => {
+describe('a hosted coordination store that clients reach through a local socket', () => {
   const put = (key: string, value: string) => ({
     compare: [{ key, target: 'modRevision', is: 'equal', revision: 0 } as const],
     success: [{ type: 'put', key, value: Buffer.from(value) } as const],
@@ -67,7 +67,7 @@ describe('a coordination store shared by two processes', () => {
     await close()
   })
 
-  it('refuses new calls when the host is gone, but does not report an in-flight write as unapplied', async () => {
+  it('refuses new calls after the host has closed, but does not report an in-flight write as unapplied', async () => {
     const { stores, endParent, close } = await hosted(1)
     const [store = assert.fail()] = stores
     await store.get('/k')

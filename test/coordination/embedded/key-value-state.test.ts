@@ -10,7 +10,7 @@ describe('KeyValueState', () => {
     state.transact({ compare: [], success: [{ type: 'put', key, value }], failure: [] })
   }
 
-  it('returns ranges like a map sorted by UTF-8, after any puts and deletes', () => {
+  it('returns the keys with a prefix in UTF-8 byte order after random puts and deletes', () => {
     const key = fc.string({
       unit: fc.constantFrom('a', 'b', '/', 'é', '\uffee', '😀'),
       minLength: 1,
@@ -55,7 +55,7 @@ describe('KeyValueState', () => {
     )
   })
 
-  it('returns the changes after a revision only within its history limit', () => {
+  it('returns the changes between two revisions only if they are within its history limit', () => {
     const state = new KeyValueState([], 1, 10)
     for (let i = 0; i < 30; i++) put(state, `k${i}`)
     const recent = state.changesBetween(state.revision - 10, state.revision)

@@ -106,7 +106,7 @@ describe('Coordinator on a real etcd', function () {
     assert.ok(!b.holding.has('moved'))
 
     await etcd.kill()
-    // Longer than the 3 s lease: both stay active on peer leases, because the mesh is intact.
+    // The outage outlasts the 3 s lease. Both nodes stay active through peer leases, because the mesh is intact.
     for (let waitedMs = 0; waitedMs < 5000; waitedMs += 50) {
       await time.advance(50)
       assert.ok(a.coordinator.mayAcknowledge() && b.coordinator.mayAcknowledge())

@@ -17,7 +17,7 @@ const page = join(import.meta.dirname, '../../../docs/ETCD.md')
 describe('docs/ETCD.md', function () {
   this.timeout(30_000)
 
-  it('documents commands that create an etcd user with exactly the permissions a node needs', async function () {
+  it('documents commands that create an etcd user who can use the keys of its cluster but cannot write outside them', async function () {
     // Skip without etcdctl, which Debian ships in a separate package, etcd-client.
     if (spawnSync('etcdctl', ['version']).status !== 0) this.skip()
     const commands = [...(await readFile(page, 'utf8')).matchAll(/^etcdctl .*$/gm)].join('\n')
@@ -49,7 +49,7 @@ describe('docs/ETCD.md', function () {
     assert.equal(await store.keepAlive(leaseId), 'alive')
     assert.equal((await store.range(keys.leader)).entries.length, 1)
     assert.equal(await put('/grapevine/other/leader'), 'unavailable')
-    // Some releases reveal the status only to root; the call must still succeed for the leader's duties to continue.
+    // Some etcd releases allow only root to read the status. The call must still succeed: the leader depends on it.
     await store.status()
     await store.revokeLease(leaseId)
     await store.close()

@@ -141,7 +141,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
     describe('when etcd requires authentication', () => {
       before(askForPasswords)
 
-      it('creates a key without the etcd client, through any endpoint that responds, and never replaces it', async () => {
+      it('creates a key with putIfAbsent through the first working endpoint, and does not overwrite it', async () => {
         const store = await open(login('grapevine', 'secret'))
         const access = await readEtcdAccess(login('grapevine', 'secret'), [etcd.url])
         const key = '/grapevine/test/restarting/a'
@@ -155,7 +155,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
         await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
       })
 
-      it('renews a lease from a thread', async () => {
+      it('renews a lease from the standby renewal thread', async () => {
         const store = await open(login('grapevine', 'secret'))
         const { leaseId } = await store.grantLease(600_000)
         const renewed = new Promise<LeaseRenewal>(resolve => store.leaseStandby.onRenewed(resolve))
@@ -183,7 +183,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
           isErrorWith('ETCD_REFUSED', /readwrite with --prefix on \/grapevine\/<cluster>\//),
         ))
 
-      it('reads, writes and watches under the cluster prefix, also after the token has expired', async () => {
+      it('reads, writes and watches under the cluster prefix, also after the etcd auth token has expired', async () => {
         const store = await open(login('grapevine', 'secret'))
         const put = async (key: string): Promise<string> => {
           const success = [{ type: 'put' as const, key, value: new Uint8Array([1]) }]
@@ -209,7 +209,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
         await store.revokeLease(leaseId)
       })
 
-      it('advises auto-compaction where etcd lets only root compact', async function () {
+      it('recommends auto-compaction if the etcd release allows only root to compact', async function () {
         const store = await open(login('grapevine', 'secret'))
         const write = async (): Promise<number> => {
           const success = [{ type: 'put' as const, key: '/grapevine/test/c', value: new Uint8Array() }]
@@ -331,7 +331,7 @@ describe('an endpoint that is not etcd', () => {
     ))
 
   it('is reported when its host name cannot be resolved', async () => {
-    // Replaces both queries that gRPC makes, so that none reaches a name server.
+    // Mock both DNS queries that gRPC makes, so that neither reaches a name server.
     const notFound = () => Promise.reject(Object.assign(new Error('ENOTFOUND'), { code: 'ENOTFOUND' }))
     const mocks = [mock.method(dns, 'lookup', notFound), mock.method(dns, 'resolveTxt', notFound)]
     try {

@@ -122,7 +122,7 @@ describe('EtcdCoordinationStore on a three-member etcd cluster', function () {
     })
 
     for (const fault of ['killed', 'frozen'] as const) {
-      it(`renews a lease well within its TTL when the endpoint is ${fault}`, async () => {
+      it(`renews a lease within half its TTL when the current endpoint is ${fault}`, async () => {
         const { leader, other } = await leaderAndOther()
         const third = cluster.members.find(member => member !== leader && member !== other) as PrivateEtcd
         store = await connect([other.url, third.url], 3000)

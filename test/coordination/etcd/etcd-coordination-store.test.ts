@@ -54,7 +54,7 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     return { subject, advance: sleep, close: () => subject.close() }
   })
 
-  it('retains no response once its caller has it', async () => {
+  it('keeps no reference to a response after returning it', async () => {
     const store = await connect()
     const responses: WeakRef<object>[] = []
     for (let i = 0; i < 20; i++) {
@@ -70,7 +70,7 @@ describe('EtcdCoordinationStore on a real etcd', function () {
     await store.close()
   })
 
-  it('reports the quota from etcd (3.6 and later) unless one is configured', async () => {
+  it('reports the configured quota, else the quota that etcd 3.6 or later reports, else 2 GiB', async () => {
     const quota = 64 * 1024 ** 2
     const small = await startPrivateEtcd({ flags: ['--quota-backend-bytes', String(quota)] })
     const [clock, random, logger] = [new SystemClock(), new SystemRandom(), new RecordingLogger()]

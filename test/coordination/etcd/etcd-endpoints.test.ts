@@ -59,7 +59,7 @@ describe('an etcd endpoint that responds but cannot serve', function () {
       await voter.close()
     })
 
-    it('is skipped by every kind of call, and logged once', async () => {
+    it('is skipped for writes, watches, leases and range reads, and is logged once', async () => {
       await connect(learner, voter)
       assert.equal(await put('/learner/a'), 'done')
       const events: CoordinationEvent[] = []
@@ -76,7 +76,7 @@ describe('an etcd endpoint that responds but cannot serve', function () {
       await store.close()
     })
 
-    it('is abandoned again once the other endpoints are back', async () => {
+    it('does not keep the store from returning to a voting member that has restarted', async () => {
       await connect(voter, learner)
       await voter.kill()
       assert.match(await put('/learner/c'), /^(unavailable|unknown)/)
@@ -85,7 +85,7 @@ describe('an etcd endpoint that responds but cannot serve', function () {
       await store.close()
     })
 
-    it('prevents startup with advice when it is the only endpoint', () =>
+    it('makes connect fail with a suggested fix if it is the only endpoint', () =>
       assert.rejects(connect(learner), refused(/is a learner.*coordination\.etcd\.endpoints/)))
   })
 
@@ -122,7 +122,7 @@ describe('an etcd endpoint that responds but cannot serve', function () {
       await store.close()
     })
 
-    it('prevents startup when no cluster has the most endpoints', () =>
+    it('makes connect fail if two clusters have equally many endpoints', () =>
       assert.rejects(
         connect(first, stranger),
         refused(/different etcd clusters \(http\S+ to \d+, http\S+ to \d+\); list the members of only one/),

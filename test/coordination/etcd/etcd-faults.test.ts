@@ -41,7 +41,7 @@ describe('etcdFault', () => {
     })
   }
 
-  it('does not classify an error that may come from a proxy as refused', () => {
+  it('classifies a permission error that may come from a proxy as unknown, not as refused', () => {
     assert.equal(etcdFault(new Error('7 PERMISSION_DENIED: blocked by policy')).kind, 'unknown')
   })
 })

@@ -87,7 +87,7 @@ describe('an etcd that runs out of space', function () {
     assert.match(store.refusal.reason ?? '', /NOSPACE/)
   })
 
-  it('accepts writes again after compaction, defragmentation and disarming, without a node restart', async () => {
+  it('accepts writes again after compaction, defragmentation and disarming the alarm, without a reconnect', async () => {
     for (let i = 0; i < written; i++) await transact({ type: 'delete', key: `/full/${i}` })
     await store.compact((await store.get('/full/0')).revision)
     const endpoint = new EtcdEndpoint(etcd.url, {})

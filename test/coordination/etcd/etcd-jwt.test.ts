@@ -65,7 +65,7 @@ describe('EtcdCoordinationStore on an etcd with JWT authentication', function ()
     await rm(directory, { recursive: true, force: true })
   })
 
-  /** Each change invalidates every earlier token, including root's. */
+  /** Adds a role, which invalidates every earlier token, including root's. */
   async function changeRoles(): Promise<void> {
     for (;;) {
       await root.authenticate(Date.now() + 5000)
@@ -89,7 +89,7 @@ describe('EtcdCoordinationStore on an etcd with JWT authentication', function ()
     return outcome.result.succeeded
   }
 
-  it('completes every kind of call after a role change', async () => {
+  it('completes transactions, reads, lease calls and status calls after a role change', async () => {
     const { leaseId } = await store.grantLease(30_000)
     const calls: Record<string, () => Promise<unknown>> = {
       transact: async () => assert.equal(await claimed('a'), true),

@@ -72,7 +72,7 @@ describe('a running node whose etcd permissions are revoked', function () {
     /^grapevine_coordination_store_refusing (\d)$/m.exec(await (await get('/metrics')).text())?.[1]
   const logged = (pattern: RegExp): number => logger.lines.filter(line => pattern.test(line)).length
 
-  it('reports it with one warning, readiness and a metric, and keeps serving connected clients', async () => {
+  it('logs one warning, reports not ready, sets a metric, refuses new clients and keeps serving connected ones', async () => {
     const connected = await connect('connected')
     assert.equal(await refusing(), '0')
     await revoke()

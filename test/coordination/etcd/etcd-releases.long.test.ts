@@ -15,7 +15,7 @@ const all = readdirSync(import.meta.dirname).filter(
 const runs: readonly (readonly [version: string, files: readonly string[]])[] = [
   ['3.4', all],
   ...Object.values(etcdReleases).map(version => [version, all] as const),
-  // One of the releases that reveal their status only to root.
+  // This release allows only root to read the status.
   ['3.6.9', ['documented-user.test.ts']],
 ]
 

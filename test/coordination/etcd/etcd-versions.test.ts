@@ -29,7 +29,7 @@ describe('isSupportedVersion', () => {
 })
 
 describe('faultsOfVersion', () => {
-  it('names each known bug and the release in the same minor line that fixes it', () => {
+  it('names the bugs of an affected release and the patch release that fixes each', () => {
     const faults = ['3.4.19', '3.5.6'].flatMap(faultsOfVersion)
     assert.match(faults[0] ?? '', /refuse even deletes.*NOSPACE.*3\.4\.20 or later/)
     assert.match(faults[1] ?? '', /refuse even deletes.*NOSPACE.*3\.5\.7 or later/)

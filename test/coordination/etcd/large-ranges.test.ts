@@ -80,7 +80,7 @@ describe('a large etcd range', function () {
     await wandering
   })
 
-  it('is read again when the history is compacted between two pages', async () => {
+  it('is read in full while the history is compacted concurrently', async () => {
     let isReading = true
     const forgetting = (async () => {
       for (let i = 0; isReading; i++) {

@@ -13,7 +13,7 @@ import { SystemRandom } from '../../../src/system/system-random.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 
-describe('Calls to a real etcd without its client', function () {
+describe('Calls to a real etcd that bypass the etcd3 client library', function () {
   this.timeout(60_000)
   const clock = new SystemClock()
   let etcd: PrivateEtcd
@@ -33,7 +33,7 @@ describe('Calls to a real etcd without its client', function () {
     await etcd.close()
   })
 
-  describe('the lease thread', () => {
+  describe('the lease renewal thread', () => {
     const nextRenewal = (): Promise<LeaseRenewal> =>
       new Promise(resolve => store.leaseStandby.onRenewed(resolve))
     const blockEventLoop = (ms: number): unknown =>
@@ -75,7 +75,7 @@ describe('Calls to a real etcd without its client', function () {
     })
   })
 
-  describe('the early restart notice', () => {
+  describe('the restart notice that a node writes early in its startup', () => {
     const keys = new CoordinationKeys('test')
     let dataDir: string
 
@@ -104,7 +104,7 @@ describe('Calls to a real etcd without its client', function () {
       assert.equal((await noticeAfterStart('b')).entry, undefined)
     })
 
-    it('is revoked once the node finds that no replica record names its disk', async () => {
+    it('is deleted by announceStart if no replica record names the disk of the node', async () => {
       await mkdir(join(dataDir, 'store'))
       assert.ok((await noticeAfterStart('c')).entry)
       await new RestartNotice({ store, clock, logger, keys }, 60_000).announceStart('c', 'a disk', () => 0)

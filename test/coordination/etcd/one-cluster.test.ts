@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { EtcdEndpoint, EtcdEndpoints } from '../../../coordination/etcd/etcd-endpoints.ts'
 import { OneCluster } from '../../../coordination/etcd/one-cluster.ts'
 
-/** A fake endpoint that reports its cluster id, or does not respond if that is undefined. */
+/** A fake etcd endpoint that reports `clusterId`, or is unreachable while `clusterId` is undefined. */
 class Member {
   clusterId: string | undefined
   readonly url = 'http://member'
@@ -54,7 +54,7 @@ describe('OneCluster', () => {
     await admit(2)
   })
 
-  it('never switches to a cluster whose endpoint was foreign from the start', async () => {
+  it('does not switch to a cluster that was already rejected at startup', async () => {
     await start('old', 'old', 'other')
     set(undefined, undefined, 'other')
     await assert.rejects(admit(2), /another etcd cluster/)

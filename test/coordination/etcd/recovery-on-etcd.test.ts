@@ -112,7 +112,7 @@ describe('A node that lost its lease on a real etcd', function () {
     assert.ok(a.holding.has('kept'))
   })
 
-  it('surrenders the sessions marked under lost/ and keeps the rest', async () => {
+  it('surrenders the sessions that another node has taken and recorded under lost/, and keeps the rest', async () => {
     a.events.length = 0
     assert.ok(await a.claim('taken'))
     a.store.setContact('cut')

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { decodeStatusResponse } from '../../../coordination/etcd/status-response.ts'
 
 /**
- * An encoded StatusResponse: version "3.6.1", 4096 bytes, leader, revisions, an alarm of two members, 2048 bytes in
- * use.
+ * An encoded StatusResponse: version "3.6.1", a 4096-byte database with 2048 bytes in use, leader and Raft fields, and
+ * NOSPACE alarms from two members.
  */
 const told = [
   '0a06' + '08b29801' + '1801', // header

@@ -5,7 +5,7 @@ import type { CoordinationTransaction } from '../../../src/core/ports/coordinati
 const nothing = { compare: [], success: [], failure: [] }
 
 describe('encodeTxnRequest', () => {
-  it('encodes a nested claim in the wire format of etcd', () => {
+  it('encodes a nested transaction in the wire format of etcd', () => {
     const claim: CoordinationTransaction = {
       compare: [{ key: 'k', target: 'modRevision', is: 'equal', revision: 300 }],
       success: [{ type: 'put', key: 'k', value: Buffer.from('v'), leaseId: '7587848943239472601' }],

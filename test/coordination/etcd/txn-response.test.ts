@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { decodeTxnResponse } from '../../../coordination/etcd/txn-response.ts'
 
-/** An encoded TxnResponse at revision 300: a claim that failed and read "k", a delete, and a put. */
+/** An encoded TxnResponse at revision 300: a nested transaction that failed and read "k", a delete, and a put. */
 const answer = [
   '0a1b' + '08b298eaf1948386fccd01' + '10cdd2918bd2b881cf8e01' + '18ac02' + '2002', // header: cluster, member, revision, term
   '1001', // succeeded

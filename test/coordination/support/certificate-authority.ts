@@ -32,7 +32,7 @@ export class CertificateAuthority {
     )
   }
 
-  /** Issues a server and client certificate for `altName`, such as `IP:127.0.0.1`. */
+  /** Issues one certificate for `altName` (such as `IP:127.0.0.1`), valid for server and client authentication. */
   sign(name: string, altName: string): SignedFiles {
     const files = {
       caFile: this.caFile,

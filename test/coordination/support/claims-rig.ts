@@ -44,7 +44,7 @@ export class Claimant {
   /** Current wills of its clients. */
   readonly wills = new Map<ClientId, { readonly will: WillRecord; readonly dueAtMs: number | undefined }>()
   answer: ConsentAnswer | Promise<ConsentAnswer> = 'unreachable'
-  /** Number of requests sent to other owners. */
+  /** Number of takeover requests that this node has sent to session owners. */
   asks = 0
 
   constructor(
@@ -143,7 +143,7 @@ export class Rig {
     return this.settled(claims.claim({ clientId, cleanStart, expiryIntervalSeconds, will }))
   }
 
-  /** Returns the number of the client's will under that incarnation, or `left out` if only its header is stored. */
+  /** Returns the message number in the id of the stored will, or `left out` if only its header is stored. */
   willOf(nodeId: NodeId, incarnation: number, clientId: ClientId): number | 'left out' | undefined {
     const entry = this.service.state.get(keys.will(nodeId, incarnation, clientId))
     const kept = entry && decodeWill(entry.value)
@@ -156,7 +156,7 @@ export class Rig {
   }
 }
 
-/** A will that takes about 42 B plus its payload. */
+/** Returns a will whose stored size is about 42 bytes plus `payloadBytes`. */
 export function willRecord(number: number, payloadBytes = 100): WillRecord {
   const publication = {
     topic: 't',

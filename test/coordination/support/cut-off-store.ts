@@ -15,11 +15,11 @@ const TIMEOUT_MS = 1000
 
 /**
  * `open`: calls pass through. `cut`: requests are dropped. `deaf`: requests are applied but responses are lost. `mute`:
- * responses to transactions are lost unless their comparisons (the nested ones, if any) failed.
+ * transactions are applied, but their responses are lost if `hasHeld` is true; other calls are dropped.
  */
 export type Contact = 'open' | 'cut' | 'deaf' | 'mute'
 
-/** One node's store connection, which a test can cut. Calls then time out; watches go silent and reset later. */
+/** A store connection that a test can cut. While it is cut, calls time out; watches are reset when it reopens. */
 export class CutOffStore implements CoordinationStore {
   #store: CoordinationStore
   readonly #clock: Clock
@@ -27,9 +27,9 @@ export class CutOffStore implements CoordinationStore {
   #contact: Contact = 'open'
   /** Number of transactions sent. */
   transactions = 0
-  /** Response delay while the connection is open; keep it below the timeout. */
+  /** Delay of responses while the connection is open. Keep it below `TIMEOUT_MS`. */
   answerDelayMs = 0
-  /** Delivers responses and events to the process, so that a test can pause it. */
+  /** Runs the delivery of a response or watch event. Tests replace it to hold deliveries during a process pause. */
   arrive: (task: () => void) => void = task => task()
 
   constructor(store: CoordinationStore, clock: Clock) {
@@ -52,7 +52,7 @@ export class CutOffStore implements CoordinationStore {
     }
   }
 
-  /** Stops the watches, until the contact is set to open. */
+  /** Stops delivering watch events until `setContact('open')` is called. */
   silenceWatches(): void {
     for (const watch of this.#watches.values()) watch.close()
   }
@@ -148,7 +148,7 @@ export class CutOffStore implements CoordinationStore {
   }
 }
 
-/** True if the comparisons of any nested transaction held or, without nesting, those of the transaction itself. */
+/** True if any nested transaction succeeded or, if there is none, if the transaction itself succeeded. */
 function hasHeld({ succeeded, results }: CoordinationTransactionResult): boolean {
   const nested = results.filter(result => result.type === 'transaction')
   if (nested.length === 0) return succeeded

@@ -1,6 +1,6 @@
 import type { LogFields, Logger } from '../../../src/core/ports/logger.ts'
 
-/** A logger that records its lines as `level message` for assertions. */
+/** Records info, warn and error lines as `<level> <message> <fields as JSON>` for assertions. */
 export class RecordingLogger implements Logger {
   readonly lines: string[] = []
 

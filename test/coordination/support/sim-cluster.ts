@@ -55,10 +55,9 @@ export class SimNode {
   readonly sessions: SessionPorts
   readonly transport: SimPeerTransport
   readonly store: CutOffStore
-  /** This process's clock. */
   readonly clock: PausableClock
   readonly logger = new RecordingLogger()
-  /** Tokens of the clients it serves. */
+  /** Fencing tokens of the sessions that this process serves. */
   readonly holding = new Map<ClientId, FencingToken>()
   readonly surrendered: ClientId[] = []
   /** Sessions on its disk that this process has not claimed. */
@@ -182,7 +181,7 @@ export class SimCluster {
   readonly #nodes: SimNode[] = []
   #seed: number
 
-  /** `areCopied`: nodes use the shortened lease of replicated nodes. */
+  /** If `areCopied` is true, nodes are configured as replicated and use the shorter lease TTL. */
   constructor(seed = 1, onOwnerLost: OwnerLostPolicy = 'wait', areCopied = false) {
     this.#areCopied = areCopied
     this.#seed = seed
@@ -241,7 +240,7 @@ export class SimCluster {
     return promise
   }
 
-  /** Revokes the node's lease in the store without the node's knowledge, as an operator could. */
+  /** Revokes the node's lease directly in the store, as an operator could. */
   revokeLeaseOf(node: SimNode): Promise<void> {
     const { incarnation } = node.coordinator
     const leaseId = this.service.state.get(`/grapevine/test/members/${node.nodeId}/${incarnation}`)?.leaseId

@@ -34,7 +34,7 @@ export class SimLeader {
   mayTake = true
   /** Nodes whose failover is pending. */
   readonly awaited = new Set<NodeId>()
-  /** While set, published wills are never accepted. */
+  /** While true, publishing a will is recorded but never completes. */
   isHolding = false
   readonly #cluster: SimLeaders
   readonly #live = new Map<string, { nodeId: NodeId; incarnation: Incarnation }>()

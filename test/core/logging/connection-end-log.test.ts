@@ -38,7 +38,7 @@ describe('ConnectionEndLog', () => {
     ])
   })
 
-  it('logs the first connections individually and summarizes the rest with a count and a sample', async () => {
+  it('logs the first connections that end for a reason individually, and summarizes the rest with a count and a sample', async () => {
     const count = 10_000
     for (let i = 0; i < count; i++) ended.note('not-authorized', refusedOf(`c${i}`))
     assert.equal(logger.lines.length, limits.loggedLinesMax)
@@ -56,7 +56,7 @@ describe('ConnectionEndLog', () => {
     assert.equal(ended.count('not-authorized'), count + 1)
   })
 
-  it('does not let one client in a reconnect loop hide the others', () => {
+  it('limits the lines per client, so that one client in a reconnect loop does not hide the others', () => {
     for (let i = 0; i < 1000; i++) ended.note('not-authorized', refusedOf('stubborn'))
     ended.note('not-authorized', refusedOf('other'))
     assert.equal(logger.lines.length, limits.loggedLinesPerClientMax + 1)
