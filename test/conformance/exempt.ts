@@ -4,7 +4,7 @@ const clientOnly = 'binds the client, and a broker cannot see whether it is foll
 const clientReuse = 'binds the client, whose reuse of an identifier looks like a retransmission to a broker'
 const fullQos = 'binds brokers without QoS 1 or 2; Grapevine has both'
 const oneCopy = 'Grapevine sends one copy with all identifiers, see MQTT-3.3.4-4'
-const noOutbound = 'Grapevine makes no MQTT connections to other servers'
+const bridgeAsClient = 'adds no requirement of its own; bridges act as MQTT clients and are tested against Mosquitto'
 const wholeSuite = 'adds no requirement of its own: every test here uses only the specified protocol'
 const innerFault = 'a client cannot provoke a transient fault inside the broker'
 
@@ -25,7 +25,7 @@ export const exemptions: Readonly<Record<Specification, ReadonlyMap<string, stri
     [clientOnly, '3.1.2-23 3.14.4-1 3.14.4-2 4.5.0-2 6.0.0-3 7.1.2-1'],
     [clientReuse, '2.3.1-2 2.3.1-3'],
     [innerFault, '4.8.0-2'],
-    [noOutbound, '7.0.0-1'],
+    [bridgeAsClient, '7.0.0-1'],
     [wholeSuite, '7.0.0-2'],
   ),
 }
