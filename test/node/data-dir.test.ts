@@ -15,14 +15,14 @@ describe('the data directory', () => {
 
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  it('can be claimed after the first start failed on a full disk', async () => {
+  it('can be claimed after a failed first start left an empty grapevine.json and a partial temporary file', async () => {
     await writeFile(join(directory, 'grapevine.json'), '')
     await writeFile(join(directory, 'grapevine.json.new'), '{')
     await claimDataDir(directory, identity)
     assert.equal((await readMarker(directory))?.['node'], 'n')
   })
 
-  it('is refused if it has data and an empty marker', async () => {
+  it('is refused if it has a foreign file and an empty grapevine.json', async () => {
     await writeFile(join(directory, 'grapevine.json'), '')
     await writeFile(join(directory, 'photo.jpg'), 'x')
     await assert.rejects(claimDataDir(directory, identity), { code: 'DATA_DIR_FOREIGN' })
