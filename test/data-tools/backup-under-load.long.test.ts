@@ -48,7 +48,7 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
     return stdout
   }
 
-  it('restores every session with its queued message and a working subscription', async () => {
+  it('restores every session with its queued message and all its subscriptions', async () => {
     const node = await start('original')
     await forEachDevice(async clientId => {
       const client = await connect(node, clientId)
@@ -86,6 +86,9 @@ describe(`a backup of ${SESSIONS} sessions under load`, function () {
     )
     assert.match(output, new RegExp(`: ${SESSIONS + CONCURRENT_CONNECTS + PUBLISHERS} sessions`))
     const restored = await start('restored')
+    const status = await fetch(`${restored.adminUrl}/cluster/status`)
+    const { local } = (await status.json()) as { local: { subscriptions: number } }
+    assert.equal(local.subscriptions, SESSIONS * SUBSCRIPTIONS + PUBLISHERS)
     await publishToDevices(restored, SUBSCRIPTIONS - 1, 'after')
     await forEachDevice(async clientId => {
       const client = await connect(restored, clientId)
