@@ -7,7 +7,7 @@ export type IsForPart = (partitionRoute: string, publication: Publication) => bo
 
 /**
  * Returns the other nodes to forward a publication to, ignoring shared subscriptions. For a partitioned queue, only the
- * nodes of its partition count.
+ * nodes that host the publication's partition are included.
  */
 export function interestedIn(
   remote: Pick<RemoteIndex, 'match' | 'matchParts'>,

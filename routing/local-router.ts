@@ -45,9 +45,9 @@ type RouterJournal = Pick<SessionJournal, 'appended' | 'atomically'>
 
 export class LocalRouter {
   readonly stats: LocalRouterStats = { duplicateIds: 0 }
-  /** Tells routing whether to trace or sample, and holds the publication being traced. */
+  /** The hook through which publications are traced and sampled. */
   readonly point = new TracePoint()
-  /** Group members whose sessions are migrating to another node. */
+  /** Shared-subscription members whose sessions are migrating to another node. */
   readonly #leaving = new Set<LocalSubscription & SharedTarget>()
   readonly #index: Pick<LocalIndex, 'match' | 'matchShared'>
   /** The session journal. What a delivery appends must be committed before the publication is acknowledged. */
@@ -73,7 +73,7 @@ export class LocalRouter {
     this.given = new SharedDispatchLog(seenJournal)
   }
 
-  /** Loads the ids that earlier incarnations delivered, and returns the previous incarnation. Call it before any delivery. */
+  /** Loads the message ids that earlier incarnations delivered, and returns the previous incarnation. Call it first. */
   async restore(): Promise<Incarnation | undefined> {
     const { ids, shared, life } = await this.#seenJournal.load()
     for (const id of ids) this.#seen.add(id, id.isRelayed)
@@ -108,17 +108,16 @@ export class LocalRouter {
   }
 
   /**
-   * Like `deliverOrdinary`, but drops duplicates. `sender` is undefined if this node publishes on behalf of the id's
-   * origin.
+   * Like `deliverOrdinary`, but returns `DUPLICATE` for a known id; the earlier delivery may not be on disk yet.
+   * `sender` is undefined if this node publishes on behalf of the id's origin.
    *
-   * A sender's own ids are already deduplicated by link sequence. They are looked up only if reserved or overtaken,
-   * since another node may have published those, or at QoS 2, since this node may have crashed before its ACCEPT
-   * arrived. QoS 2, relayed and reserved ids are persisted with the delivery's writes; that includes this node's own
-   * reserved ids, because the leader repeats unconfirmed wills. If the result is `DUPLICATE`, the earlier delivery may
-   * not be on disk yet.
+   * The link already deduplicates a sender's own ids, so an id is looked up only if another node may have published it
+   * too (it is relayed, reserved or overtaken), or at QoS 2, since this node may have crashed before acknowledging. If
+   * the delivery writes to the journal, a forwarded QoS 2 or relayed id is persisted with it. So is any reserved id,
+   * because the leader republishes unconfirmed wills.
    */
   deliverOnce(publication: Publication, id: MessageId, sender: Sender | undefined): number {
-    // A queue deduplicates dead letters itself, and may take one that it refused earlier.
+    // A queue deduplicates dead letters itself, and may accept one that it refused earlier.
     if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(publication, sender)
     const { qos } = publication
     const wasRelayed = isRelayed(id, sender)
@@ -150,8 +149,8 @@ export class LocalRouter {
   }
 
   /**
-   * Like `deliverOnce`, for a client's retransmission of a message that its previous owner received. That node may
-   * deliver it too, even after a restart. Call it inside a journal transaction.
+   * Like `deliverOnce`, for a client's retransmission of a message that the session's previous owner received. That
+   * node may deliver it too, even after a restart. Call it inside a journal transaction.
    */
   deliverRepeated(publication: Publication, id: MessageId): number {
     const before = this.journal.appended
@@ -161,7 +160,7 @@ export class LocalRouter {
     return matchCount
   }
 
-  /** Records and persists the id as delivered, so that a copy from another node is dropped even after a restart. */
+  /** Persists an unknown id as delivered, so that a duplicate from another node is dropped even after a restart. */
   noteDelivered(id: MessageId): void {
     if (this.#seen.has(id)) return
     this.#seen.add(id)
@@ -251,8 +250,8 @@ export class LocalRouter {
   }
 
   /**
-   * Delivers a publication addressed to a durable queue. Returns the journal sequence to await, 0 if the queue is not
-   * on this node, or undefined if it is full.
+   * Delivers a publication addressed to a durable queue. Returns the journal sequence to await, 0 if nothing was
+   * written (the queue is not on this node), or undefined if the queue is full or the publication has no id.
    */
   offerToQueue(publication: Publication, sender: Sender | undefined): number | undefined {
     const { id, topic } = publication

@@ -32,7 +32,7 @@ import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
 type RouterForwarder = Pick<Forwarder, 'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'hasQueues'>
 
-/** Publications counted by the known location of their ordinary subscribers. */
+/** Publication counts by where non-shared subscribers are known to be: on this node, other nodes, both or none. */
 export interface RoutedCounts {
   nowhere: number
   here: number
@@ -44,7 +44,7 @@ const NO_DISPATCHES: readonly SharedDispatch[] = []
 
 export class MeshRouter implements PublishRouter {
   readonly stats: RoutedCounts = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
-  /** The latest queue resize number known to this node, which is stamped on publications. It only increases. */
+  /** The latest queue resize sequence number known to this node; attached to publications. It only increases. */
   growth = 0
   readonly #local: LocalRouter
   readonly #remote: RouterRemote
@@ -141,8 +141,8 @@ export class MeshRouter implements PublishRouter {
   }
 
   /**
-   * Routes to one member of each matching shared subscription, except those in `given`, which an earlier attempt
-   * served.
+   * Routes to one member of each matching shared subscription, except those in `given`, to which an earlier attempt
+   * already dispatched the publication.
    */
   #routeShared(
     publication: Publication,
@@ -183,14 +183,14 @@ export class MeshRouter implements PublishRouter {
       this.#mayStillHave(share, publication.topic),
     )
     for (const { target, nodeId } of given) {
-      // A local member's delivery was written together with the receipt.
+      // The delivery to a local member was journaled together with the record of receiving the PUBLISH.
       if (nodeId === this.self) acceptance.requireCommitted(this.#local.journal.appended)
       else this.#forwardToGroup(nodeId, publication, target, acceptance, 0)
     }
     this.#routeShared(publication, nodes, acceptance, given)
   }
 
-  /** Returns false if the node has left permanently and nothing is spooled for it. */
+  /** True if the node is this one, is a cluster member, has unknown interest, or is still indexed for the group. */
   #mayStillHave({ target, nodeId }: SharedDispatch, topic: string): boolean {
     if (nodeId === this.self || this.#forwarder.members.includes(nodeId)) return true
     const group = this.#remote.matchShared(topic)?.find(found => isSame(found, target))
@@ -219,8 +219,8 @@ export class MeshRouter implements PublishRouter {
 
   /**
    * Dispatches a shared-subscription publication again after `nodeId` did not deliver it. It goes to another node with
-   * known members or unknown interest, or to the same node for a wider class of members. As a last resort it is spooled
-   * for an offline node that has not refused it.
+   * known members or unknown interest, or to the same node with a less strict `Eligibility`. As a last resort it is
+   * spooled for an offline node that has not refused it.
    */
   redispatch(
     nodeId: NodeId,
@@ -247,7 +247,7 @@ export class MeshRouter implements PublishRouter {
     const known = wasRefused
       ? this.#shared.chooseAfterRefusal(group, publication, nodeId, target.among ?? eligibility.any, isLast)
       : this.#shared.choose(group, publication, undefined, isLast)
-    // True if the node has no member at all, rather than none in the requested class or no chance to respond.
+    // True if the node refused although any member was eligible, so it has no member of this group.
     const hasNone = wasRefused && (target.among ?? eligibility.any) === eligibility.any
     const unknown = this.#unknownBut(nodeId) ?? (hasNone ? undefined : this.#unknownBut(undefined))
     const chosen = mayTry ? (known ?? unknown) : undefined
@@ -279,7 +279,7 @@ export class MeshRouter implements PublishRouter {
     }
   }
 
-  /** Returns a node with unknown interest other than `tried`, preferring a live one. */
+  /** Returns a node other than `tried` whose subscriptions are not known yet, preferring a live one. */
   #unknownBut(tried: NodeId | undefined): NodeId | undefined {
     const others = this.#remote.unknownNodes.filter(nodeId => nodeId !== tried)
     const { members } = this.#forwarder
@@ -309,7 +309,7 @@ export class MeshRouter implements PublishRouter {
     acceptance: Acceptance | undefined,
   ): void {
     const known = this.#shared.choose(group, publication)
-    // Also consider nodes with unknown interest: those with known members may have just refused.
+    // Also consider nodes whose subscriptions are not known yet: those with known members may have just refused.
     const unknown =
       publication.qos === 0
         ? undefined
@@ -346,7 +346,7 @@ export class MeshRouter implements PublishRouter {
         : this.#local.deliverToGroup(publication, target, undefined)
     const isStored = storeSequence !== undefined && storeSequence > 0
     if (isStored) acceptance?.requireCommitted(storeSequence)
-    // An in-memory member does not survive a restart, so the note need not be persisted.
+    // An in-memory member does not survive a restart, so the dispatch record need not be persisted.
     if (storeSequence !== undefined) this.#noteGiven(publication, target, nodeId, isReceived && isStored)
   }
 
@@ -366,7 +366,7 @@ export class MeshRouter implements PublishRouter {
     this.#forwarder.forwardToGroup(nodeId, publication, target, acceptance, attempt)
   }
 
-  /** Asks nodes with unknown interest to serve any of their groups for which no member is known here. */
+  /** Asks nodes whose subscriptions are not known yet to deliver to any of their groups that is unknown here. */
   #publishToUnknown(
     publication: Publication,
     here: readonly SharedGroup[],
@@ -382,7 +382,7 @@ export class MeshRouter implements PublishRouter {
     }
   }
 
-  /** Fallback when the wildcard search was cut short: every node serves its own groups, so that no message is missed. */
+  /** Fallback if the remote wildcard search hit its limit: this node and `nodes` each deliver to their own groups. */
   #publishToEveryGroup(
     publication: Publication,
     nodes: readonly NodeId[],

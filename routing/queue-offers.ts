@@ -2,8 +2,8 @@
  * Routes a publication addressed to a durable queue (`$queue/<name>/…`) whose publisher can be notified that the queue
  * is full.
  *
- * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. Once the publisher has
- * been acknowledged, the message is forwarded normally instead and displaces older ones.
+ * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. If the publisher can no
+ * longer be notified, it is forwarded as an ordinary message instead and displaces older ones from a full queue.
  */
 import type { NodeId } from '../src/core/ids.ts'
 import type { Acceptance, Forwarder, SharedTarget } from '../src/core/ports/routing.ts'

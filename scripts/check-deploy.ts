@@ -15,7 +15,7 @@ const deploy = join(root, 'deploy')
 const chart = join(deploy, 'helm/grapevine')
 const scratch = mkdtempSync(join(tmpdir(), 'grapevine-deploy-'))
 
-/** Chart values: the required minimum, and a set that enables every option. */
+/** Helm values to check the chart with: the required minimum, and a set that uses many optional settings. */
 const charts = {
   least: `config: { auth: { anonymous: true }, coordination: { etcd: { endpoints: ['http://etcd:2379'] } } }`,
   most: `

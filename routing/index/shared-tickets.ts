@@ -18,7 +18,7 @@ export class SharedTickets {
     this.#random = random
   }
 
-  /** Returns a ticket that is uniform in [0, 2^32), or undefined for round-robin selection. */
+  /** Returns the publication's ticket, in [0, 2^32), or undefined for `round-robin` and `local-first`. */
   draw(publication: Publication): number | undefined {
     return this.strategy === 'random' ? this.#random.uint32() : this.predict(publication)
   }
@@ -29,7 +29,7 @@ export class SharedTickets {
     return this.strategy === 'hash-topic' ? keyOf(topic) : undefined
   }
 
-  /** Attaches the publisher's key before forwarding, because the receiving node may not be sent the client id. */
+  /** For `sticky`, attaches the hash of the client id, because the receiving node may not be sent the id itself. */
   prepare(publication: { readonly publisher: string; publisherKey?: number | undefined }): void {
     if (this.strategy === 'sticky') publication.publisherKey ??= keyOf(publication.publisher)
   }

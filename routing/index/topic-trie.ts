@@ -34,7 +34,7 @@ export class TopicTrie<V extends object> {
   readonly #starts: number[] = []
   readonly #hashes: number[] = []
 
-  /** `secret`: 32 random bits; needed if clients choose the filters. */
+  /** `secret` is a random 32-bit hash seed, so that clients cannot choose filters that collide. */
   constructor(secret: number) {
     this.#table = new ChildTable(secret)
   }
@@ -167,7 +167,7 @@ export class TopicTrie<V extends object> {
 
   #addChild(node: TrieNode<V>, level: string): TrieNode<V> {
     const child = emptyNode<V>(level)
-    // `+` is added to the table only to get a number; lookups use `plus`.
+    // A `+` child is added to the table only so that the table assigns its `number`; lookups use `plus`.
     this.#table.add(node, this.#table.hashLevel(level, 0), child)
     if (level === '+') node.plus = child
     else node.children++

@@ -2,8 +2,8 @@
  * Fetches the payloads of large retained messages from other nodes, trying the holders first.
  *
  * A payload is accepted only if its stamp and length match the local entry. Invariants: concurrent requests for a
- * message share one fetch; each callback is called once; fetches in flight are bounded in count and bytes, and the rest
- * are queued.
+ * message share one fetch; each callback is called at most once; fetches in flight are bounded in count and bytes, and
+ * the rest are queued.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -123,7 +123,7 @@ export class RetainedFetches {
   }
 
   #beginWaiting(): void {
-    // Guard against re-entry from fetches that fail immediately.
+    // Guard against re-entry: a fetch that fails synchronously calls this method again.
     if (this.#isBeginning) return
     this.#isBeginning = true
     for (const fetch of this.#waiting) {
@@ -204,7 +204,7 @@ export class RetainedFetches {
 
 /** Delay before a retry after all candidates have failed. */
 const RETRY_MS = 500
-/** Minimum time between warnings. The counter records every occurrence. */
+/** Minimum time between "payload unavailable" warnings. `stats.undelivered` counts every occurrence. */
 const LOG_INTERVAL_MS = 10_000
 
 function keyOf(topic: string, { time, origin }: RetainedStamp): string {

@@ -65,7 +65,7 @@ export class RetainedHolders {
     return [...holders, ...others.map(({ nodeId }) => nodeId)]
   }
 
-  /** Returns the best candidate for the topic hashed last, excluding `first` and preferring another machine than its. */
+  /** Returns the best candidate other than `first` for the last hashed topic, preferring one on a different machine. */
   #best(first?: Candidate): Candidate | undefined {
     let best: Candidate | undefined
     let bestScore = -1

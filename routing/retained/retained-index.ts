@@ -14,7 +14,7 @@ import { TopicTable } from './topic-table.ts'
 const NONE = -1
 const LENGTH_MIN = 16
 
-/** Flags in `#kinds` for the location of a columnar message's payload. A kind of 0 means an object or no message. */
+/** Flags in `#kinds` for the payload's location. An entry of 0 means that the message is in `#whole`, or absent. */
 const IN_JOURNAL = 4
 const ELSEWHERE = 8
 const QOS = 3
@@ -30,7 +30,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   #origins = new Float64Array(LENGTH_MIN)
   /** Expiry times by topic number; allocated when the first message with one is stored. */
   #expiries: Float64Array | undefined
-  /** Each bucket is a doubly linked list of topics. */
+  /** The first topic of each anti-entropy bucket. `#nexts` and `#previous` link a bucket's topics. */
   readonly #buckets = new Int32Array(RETAINED_BUCKETS).fill(NONE)
   #nexts = new Int32Array(LENGTH_MIN)
   #previous = new Int32Array(LENGTH_MIN)
@@ -165,7 +165,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return Buffer.byteLength(topic) + payloadBytes + (whole.properties?.length ?? 0)
   }
 
-  /** Returns the payload bytes of a columnar entry; 0 if only other nodes hold the payload. */
+  /** Returns the payload size of an entry stored in the typed arrays; 0 if only other nodes hold the payload. */
   #heldBytes(node: number): number {
     return ((this.#kinds[node] as number) & IN_JOURNAL) === 0 ? 0 : (this.#payloadBytes[node] as number)
   }

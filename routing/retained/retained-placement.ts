@@ -34,7 +34,7 @@ export interface PlacementComponents {
 export interface PlacementOptions {
   readonly nodeId: NodeId
   readonly cluster: string
-  /** Larger payloads are stored on only two nodes. */
+  /** Payloads larger than this are stored only on their topic's two holders. */
   readonly inlineBytesMax: number
   readonly intervalMs: number
 }
@@ -45,9 +45,9 @@ export class RetainedPlacement implements RetainedPayloads {
   readonly #components: PlacementComponents
   readonly #options: PlacementOptions
   readonly #holders: RetainedHolders
-  /** Topics whose payload is surplus or missing on this node. */
+  /** Topics whose payload this node stores without being a holder (surplus), or lacks although it is one. */
   readonly #misplaced = new Set<string>()
-  /** For surplus payloads: the first holder that confirmed having it. */
+  /** For each payload that this node wants to release: the first holder that confirmed storing it. */
   readonly #confirmedBy = new Map<string, NodeId>()
   /** Responses to offers, sent once the journal has committed `sequence`. */
   #confirmations: { readonly to: NodeId; readonly frame: Uint8Array; readonly sequence: number }[] = []
@@ -59,7 +59,7 @@ export class RetainedPlacement implements RetainedPayloads {
   #bucket: number | undefined
   #round: Iterator<string, undefined> | undefined
   #roundBegunMs = 0
-  /** True if the current round has repaired something. */
+  /** True if the current round over `#misplaced` has stored a missing payload. */
   #hasRepaired = false
   #nextRoundMs = 0
   #repairs = 0
@@ -94,7 +94,7 @@ export class RetainedPlacement implements RetainedPayloads {
     this.fetches.stop()
   }
 
-  /** Number of payloads that are surplus or missing on this node. */
+  /** Number of payloads that this node stores without being a holder, or lacks although it is one. */
   get misplacedCount(): number {
     return this.#misplaced.size
   }
@@ -110,7 +110,7 @@ export class RetainedPlacement implements RetainedPayloads {
     this.#bucket = undefined
   }
 
-  /** True if the entry is synchronized without its payload. */
+  /** True if the payload exceeds `inlineBytesMax`, so that anti-entropy sends the entry without it. */
   isLarge(entry: RetainedEntry): boolean {
     return payloadBytesOf(entry) > this.#options.inlineBytesMax
   }
@@ -238,7 +238,7 @@ export class RetainedPlacement implements RetainedPayloads {
     this.#continueRound()
   }
 
-  /** Scans all entries after a membership change, a slice per turn. */
+  /** Finds misplaced payloads after a membership change, examining about `ENTRIES_PER_TURN` entries at a time. */
   #scanBuckets(): void {
     const replica = this.#replica
     let looked = 0
@@ -279,7 +279,7 @@ export class RetainedPlacement implements RetainedPayloads {
     if (this.#round !== undefined && !this.#isWaitingForRepairs) this.#later(() => this.#continueRound())
   }
 
-  /** Backs off after a fruitless round, so that payloads on offline nodes do not keep the other nodes busy. */
+  /** Backs off if the round stored no payload, so that payloads on offline nodes are not requested constantly. */
   #endRound(): void {
     this.#round = undefined
     if (this.#hasRepaired) return
@@ -330,7 +330,7 @@ type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' 
 /** Entries examined per turn, and the pause between turns. */
 const ENTRIES_PER_TURN = 2000
 const PAUSE_MS = 5
-/** After a fruitless round, the next one waits this multiple of its duration, up to a maximum. */
+/** After a round that stored no payload, the next one waits this multiple of its duration, up to `BACKOFF_MS_MAX`. */
 const BACKOFF_FACTOR = 10
 const BACKOFF_MS_MAX = 300_000
 /** Maximum concurrent repair fetches. Fetches for subscribers are not counted. */

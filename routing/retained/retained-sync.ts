@@ -29,7 +29,7 @@ import {
 import type { RetainedPlacement } from './retained-placement.ts'
 
 export interface RetainedSyncStats {
-  /** Passes that this node requested because checksums differed. */
+  /** Anti-entropy passes that this node requested because checksums differed. */
   passes: number
   /** Newer entries received through a pass. */
   repaired: number
@@ -42,10 +42,10 @@ export interface RetainedSyncStats {
 interface Peer {
   readonly incarnation: number
   readonly pump: FramePump
-  /** Rate limits for the peer's requests and for this node's. The latter is half as high, so that it never trips the peer's limit. */
+  /** Rate limit on passes that the peer requests. `asked` limits this node's requests to half that rate. */
   readonly passes: RateLimit
   readonly asked: RateLimit
-  /** True while the differing buckets are being sent to the peer. */
+  /** True while this node is sending the peer its versions in the buckets that differ. */
   isAnswering: boolean
   isLinkUp: boolean
   /** True if, on this link, the replicas were found equal or a pass has completed. */
@@ -54,7 +54,7 @@ interface Peer {
   passProgressMs: number | undefined
   /** Topics that the peer has listed so far for the current bucket. */
   readonly named: Set<string>
-  /** How far this node's clock is ahead, as reported by the peer; 0 if it has not complained. */
+  /** How far this node's clock is ahead of the peer's, as last reported by the peer; 0 if it never reported. */
   clockAheadMs: number
   complaintAtMs: number
 }
@@ -151,7 +151,7 @@ export class RetainedSync {
     this.#changed()
   }
 
-  /** True if the replica has been compared with at least one peer's, or there are no peers. */
+  /** True if the retained messages have been compared with at least one peer's, or there are no peers. */
   get isSynchronized(): boolean {
     return this.#peers.size === 0 || [...this.#peers.values()].some(({ isCompared }) => isCompared)
   }
@@ -160,7 +160,7 @@ export class RetainedSync {
     this.#listeners.push(listener)
   }
 
-  /** Peers that reject this node's stamps because its clock is too far ahead of theirs. */
+  /** Peers that recently reported this node's clock as too far ahead for them to accept its timestamps. */
   get clockComplaints(): readonly { readonly nodeId: NodeId; readonly aheadMs: number }[] {
     const oldestMs = this.#clock.now() - COMPLAINT_DIGESTS * this.#digestIntervalMs
     return [...this.#peers]
@@ -245,7 +245,7 @@ export class RetainedSync {
   }
 
   #onDigest(nodeId: NodeId, peer: Peer, checksum: number, wallMs: number): void {
-    // The digest spent time in transit, so this is a lower bound.
+    // The digest spent time in transit, so the peer's clock is ahead by at least this much.
     const aheadMs = wallMs - this.#clock.wallNow()
     if (aheadMs > STAMP_AHEAD_MS_MAX) {
       this.#transport.send(nodeId, 'retained', encodeRetainedFrame({ type: 'clock', aheadMs }))
@@ -369,7 +369,7 @@ export class RetainedSync {
     }
   }
 
-  /** Applies an ENTRY or LARGE frame; false if it is invalid. `payloadBytes` is the size of the payload LARGE omits. */
+  /** Applies an ENTRY or LARGE frame; returns false if it is invalid. LARGE has `payloadBytes` instead of a payload. */
   #onEntry(peer: Peer, publish: Uint8Array, payloadBytes?: number): boolean {
     if (peer.passProgressMs !== undefined) peer.passProgressMs = this.#clock.now()
     const publication = decodePublish(publish, this.#timeline.now())?.publication
@@ -385,7 +385,7 @@ export class RetainedSync {
     return true
   }
 
-  /** Runs the handshake that ends a pass: all buckets listed → "have you sent everything?" → done. */
+  /** Handles MARK. The requester answers LISTED_ALL with ARE_YOU_DONE; the peer sends DONE after its queued entries. */
   #onMark(nodeId: NodeId, peer: Peer, step: number): void {
     if (step === STEP_ARE_YOU_DONE) {
       peer.pump.add([encodeRetainedFrame({ type: 'mark', step: STEP_DONE })])
@@ -411,7 +411,7 @@ export class RetainedSync {
   }
 }
 
-/** Estimates the memory of a list whose strings are held elsewhere anyway. */
+/** Estimates the list's memory in bytes: one pointer per topic, not counting the strings. */
 function sizeOf(topics: readonly string[]): number {
   return 8 * topics.length
 }

@@ -37,7 +37,7 @@ export class TopicNames {
     this.#lengths[node] = 0
   }
 
-  /** Splits the name of `node`: the first `length` bytes go to the unnamed `upper`, and the part after the slash stays. */
+  /** Splits the name of `node` at the slash at offset `length`: `upper` gets the first part, `node` the rest. */
   split(node: number, upper: number, length: number): void {
     const start = this.#starts[node] as number
     this.#starts[upper] = start

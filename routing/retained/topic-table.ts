@@ -1,5 +1,5 @@
 /**
- * A radix tree of topics in flat arrays. Among millions of topics, each takes about 50 bytes and no string or object.
+ * A radix tree of topics in flat arrays. With millions of topics, each takes about 50 bytes and no string or object.
  *
  * A node is a number, and its name is one or more levels, split where topics diverge. One hash table finds nodes by
  * parent and first level, and siblings form a linked list. Invariants: every branch leads to a topic in use; a topic
@@ -41,9 +41,9 @@ export class TopicTable {
   #previous = new Int32Array(NODES_MIN)
   readonly #names = new TopicNames(NODES_MIN)
   #isUsed = new Uint8Array(NODES_MIN)
-  /** How often each number has been freed, modulo 256. */
+  /** How often each node number has been freed, modulo 256. */
   #generations = new Uint8Array(NODES_MIN)
-  /** The first number that was never assigned. */
+  /** The lowest node number that has never been assigned. */
   #end = 1
   /** Head of the free list, which is linked through `#nexts`. */
   #free = NONE
@@ -165,7 +165,7 @@ export class TopicTable {
     return walk
   }
 
-  /** Returns the nodes from below `parent` down to `node`: several if its name was split meanwhile, none if it was deleted. */
+  /** Returns the nodes from below `parent` to `node`: several if it was split during the walk, none if deleted. */
   #chain(parent: number, node: number): number[] {
     const chain = [node]
     for (let at = this.#parents[node] as number; at !== parent; at = this.#parents[at] as number) {
@@ -193,7 +193,7 @@ export class TopicTable {
     let count = 0
     for (let at = this.#children[parent] as number; at !== NONE; at = this.#nexts[at] as number) count++
     const nodes = new Int32Array(count)
-    // The list starts with the newest child.
+    // The list starts with the newest child, so fill the array backwards to get insertion order.
     for (let at = this.#children[parent] as number; at !== NONE; at = this.#nexts[at] as number)
       nodes[--count] = at
     return nodes

@@ -64,7 +64,7 @@ export class PublishTracer implements TraceControl {
   readonly #traces = new Map<string, Trace>()
   /** Spans of forwards that have not been sent yet, by span id. */
   readonly #unsent = new Map<string, OpenSpan>()
-  /** By sender: spans of received publications that are not yet accepted, in sequence order. */
+  /** By sending node: spans of received forwards that this node has not yet acknowledged, in sequence order. */
   readonly #received = new Map<NodeId, { readonly sequence: number; readonly span: OpenSpan }[]>()
   #wallOffsetMs = 0
 
@@ -99,7 +99,7 @@ export class PublishTracer implements TraceControl {
     for (const trace of [...this.#traces.values()]) this.#remove(trace)
   }
 
-  /** Starts the span of a publication that enters at this node. Returns undefined if no trace samples it. */
+  /** Starts the span of a publication published on this node. Returns undefined if no trace samples it. */
   begin(publication: Publication, acceptance: Acceptance | undefined): TracedPublication | undefined {
     const { topic, publisher, qos, payload } = publication
     const traces = this.#matching(topic).filter(({ left }) => left > 0)
@@ -126,7 +126,7 @@ export class PublishTracer implements TraceControl {
     return traced
   }
 
-  /** Starts the span of a traced forward, which at QoS ≥ 1 lasts until `accepted`. Returns undefined if no local trace matches. */
+  /** Starts the span of a received forward; at QoS ≥ 1, `accepted` ends it. Returns undefined if no trace matches. */
   received(
     context: TraceContext,
     from: NodeId,
@@ -167,7 +167,7 @@ export class PublishTracer implements TraceControl {
     this.#unsent.delete(spanId)
   }
 
-  /** Called when ACCEPT up to `sequence` is sent to a peer. */
+  /** Ends a peer's receive spans up to `sequence`. Called when the ACCEPT for them is sent. */
   accepted(nodeId: NodeId, sequence: number): void {
     const waiting = this.#received.get(nodeId)
     if (waiting === undefined) return

@@ -2,7 +2,7 @@ import type { Publication } from '../../src/core/publication.ts'
 import type { PublishTracer } from './publish-tracer.ts'
 import type { TracedPublication } from './traced-publication.ts'
 
-/** Receives every publication that enters at this node, before it is routed. Must not throw. */
+/** Receives each publication published on this node (not forwarded to it), before it is routed. Must not throw. */
 type Sampler = (publication: Publication) => void
 
 /**

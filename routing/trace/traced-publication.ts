@@ -5,7 +5,7 @@ import type { Publication } from '../../src/core/publication.ts'
 import { encodePublish } from '../wire/forward-codec.ts'
 import type { OpenSpan } from './open-span.ts'
 
-/** The frame and acceptance that replace those of an untraced forward. */
+/** The frame and acceptance to use for forwarding a traced publication; both are tied to the forward's span. */
 export interface TracedForward {
   readonly frame: Uint8Array
   readonly acceptance: Acceptance | undefined
@@ -40,7 +40,7 @@ export class TracedPublication {
     this.span.event('delivered', { clients: 1, names: clientId, group, filter })
   }
 
-  /** Prepares a forward to a node. Each gets its own frame, because each has its own span. */
+  /** Starts the span of a forward to a node. The frame is encoded per node, because it carries that span's id. */
   forward(
     nodeId: NodeId,
     publication: Publication,
@@ -59,7 +59,7 @@ export class TracedPublication {
   }
 }
 
-/** Records an acceptance's calls as span events and passes them on. */
+/** Wraps an `Acceptance` and records its settlement, storage and holds as span events. */
 class TracedAcceptance implements Acceptance {
   readonly #acceptance: Acceptance | undefined
   readonly #span: OpenSpan
@@ -98,7 +98,7 @@ class TracedAcceptance implements Acceptance {
   }
 
   hold(): void {
-    this.#span.event('held') // by a slow subscriber
+    this.#span.event('held') // a slow subscriber is pausing the publisher
     this.#acceptance?.hold?.()
   }
 

@@ -129,7 +129,7 @@ export function encodePublish(
 
 /** Separates a group name from the optional publisher key. Group names cannot contain this character. */
 const KEY_MARK = '\0'
-/** Precedes the class of eligible members. Older versions stop parsing the key here. */
+/** Precedes the target's `Eligibility` (which members may receive it). Older versions stop parsing the key here. */
 const AMONG_MARK = '~'
 
 function encodeTarget(target: SharedTarget, publisherKey: number | undefined): Uint8Array {
@@ -201,7 +201,7 @@ export interface ForwardedPublish {
 
 type Optional = 'id' | 'stamp' | 'publisherKey' | 'growth'
 
-/** Returns undefined if the frame is malformed. `nowMs` is on this node's timeline and is used only if the frame `expires`. */
+/** Returns undefined if the frame is malformed. `nowMs` is added to the frame's remaining expiry time, if any. */
 export function decodePublish(
   frame: Uint8Array,
   nowMs: number,
@@ -274,7 +274,7 @@ export function decodePublish(
   return { sequence, publication, target }
 }
 
-/** Returns undefined, meaning any member, if the class is absent or unknown to this version. */
+/** Parses the `Eligibility` from an encoded group name. Returns undefined (any member) if it is absent or unknown. */
 function amongOf(name: string): Eligibility | undefined {
   const mark = name.lastIndexOf(AMONG_MARK)
   if (mark < name.indexOf(KEY_MARK)) return undefined
@@ -321,7 +321,7 @@ function readPair(frame: Uint8Array, at: number): readonly [number, number] | un
 const packetsHead = Uint8Array.of(frameKind.packets)
 const packets5Head = Uint8Array.of(frameKind.packets5)
 
-/** Returns the header of a PACKETS frame, always the same object per MQTT version. Verbatim client packets follow it. */
+/** Returns the header of a PACKETS frame, one shared array per MQTT version. Verbatim client packets follow it. */
 export function headOfPackets(isVersion5: boolean): Uint8Array {
   return isVersion5 ? packets5Head : packetsHead
 }

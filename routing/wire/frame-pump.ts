@@ -1,7 +1,7 @@
 import type { NodeId } from '../../src/core/ids.ts'
 import type { PeerChannel, PeerTransport } from '../../src/core/ports/peer-transport.ts'
 
-/** Approximate fixed memory cost of a source. */
+/** Approximate memory overhead of one queued frame iterator. */
 const SOURCE_BYTES = 256
 
 interface Source {

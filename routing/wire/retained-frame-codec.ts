@@ -29,7 +29,7 @@ export type RetainedFrame =
       readonly versions: readonly RetainedVersion[]
     }
   | { readonly type: 'want'; readonly topics: readonly string[] }
-  /** One retained message, encoded as a stamped PUBLISH frame of the "forward" channel. */
+  /** One retained message, encoded as a PUBLISH frame of the "forward" channel that includes its retained stamp. */
   | { readonly type: 'entry'; readonly publish: Uint8Array }
   | { readonly type: 'mark'; readonly step: number }
   | { readonly type: 'clock'; readonly aheadMs: number }

@@ -1,4 +1,4 @@
-/** Loaded into each mocha process of a group that runs in the background, on the CPU time that the other groups leave idle. */
+/** Loaded into each mocha process of a background test group: lowers its CPU priority and extends its timeouts. */
 import { writeFileSync } from 'node:fs'
 import { constants, setPriority } from 'node:os'
 import Mocha from 'mocha'
@@ -14,7 +14,7 @@ try {
   // Without autogroups, the process priority is enough.
 }
 
-// Mocha's --timeout is only a default, which suites and tests override.
+// Patch `timeout` itself: mocha's --timeout is only a default, which suites and tests override.
 const { prototype } = Mocha.Runnable
 const timeout = Reflect.get(prototype, 'timeout') as (this: Mocha.Runnable, ...ms: number[]) => unknown
 Reflect.set(prototype, 'timeout', function (this: Mocha.Runnable, ...ms: number[]) {

@@ -1,4 +1,4 @@
-/** Sorts test files into groups, and finds what they need, from their path and their source text. No test is loaded. */
+/** Determines a test file's group and required programs from its path and source text, without loading it. */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { programs, type Program } from './programs.ts'
@@ -46,7 +46,7 @@ export function describeFile(path: string): TestFile {
 function groupOf(path: string, own: string, all: string): Group {
   if (path.endsWith('.long.test.ts')) return 'long'
   if (MEASURES.test(own) || BROKER_PROCESSES.test(all)) return 'system'
-  // Simulations run at a low priority, which real timers would notice.
+  // The simulation group runs at low CPU priority, which would disturb tests that use real timers.
   const simulation = REAL_TIME.test(own) ? 'integration' : 'simulation'
   if (/^test\/(sim\/|cli\/sim-)/.test(path)) return simulation
   // Load generators and fuzzers saturate the CPU while real timers run.
@@ -60,7 +60,7 @@ function isUsed(program: Program, sources: ReadonlyMap<string, string>): boolean
     return [...sources.values()].some(source => source.includes('PostgresServer.start('))
   const runs = new RegExp(`(\\(\\s*'${program}',|^\\s*'${program}',$|\\b${program}\\.launch\\()`, 'm')
   if (program !== 'etcd') return [...sources.values()].some(source => runs.test(source))
-  // These two helpers are also imported by tests that start no etcd, so search only the files that call them.
+  // Exclude these two helpers: they can start etcd, but are also imported by tests that do not.
   const callers = [...sources].filter(([file]) => !/\/(private-etcd|real-mesh)\.ts$/.test(file))
   return callers.some(([, source]) => runs.test(source) || STARTS_ETCD.test(source))
 }

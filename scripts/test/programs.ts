@@ -22,7 +22,7 @@ export const programs = {
 
 export type Program = keyof typeof programs
 
-/** Where a package keeps its program. Chromium's file in usr/bin is a script with absolute paths, so its own folder comes first. */
+/** Folders to search in an unpacked package. Chromium's own is first: its usr/bin script uses absolute paths. */
 const PROGRAM_FOLDERS = ['usr/lib/chromium', 'usr/lib/postgresql/*/bin', 'usr/bin', 'usr/sbin', 'bin', 'sbin']
 
 /**
@@ -40,10 +40,10 @@ export function providePrograms(wanted: readonly Program[]): Program[] {
   if (missing().length === 0 || !isOnPath('apt-get')) return missing()
   if (process.getuid?.() === 0) {
     install(packagesOf(missing()))
-    // PostgreSQL's folder is named after its version.
+    // Add the folders again: PostgreSQL's is named after its version and exists only after installation.
     addServerFolders()
   }
-  // Install the packages one by one, so that one which this distribution lacks does not block the others.
+  // Unpack the packages one by one, so that a package missing from this distribution does not block the others.
   for (const name of packagesOf(missing())) {
     try {
       process.env['PATH'] = [process.env['PATH'], join(unpacked(name), 'wrappers')].join(delimiter)
@@ -75,7 +75,7 @@ function install(packages: readonly string[]): void {
   aptGet('-o', 'DPkg::Lock::Timeout=600', 'install', '--yes', '--no-install-recommends', ...packages)
 }
 
-/** The cache folder with the files of a package and of its uninstalled dependencies, and a `wrappers` folder to put on PATH. */
+/** Unpacks a package and its missing dependencies into a cache folder, whose `wrappers` subfolder belongs on PATH. */
 function unpacked(name: string): string {
   return cached(`debian-${name}`, folder => {
     console.error(`unpacking ${name} into the user's cache for the tests`)
@@ -86,7 +86,7 @@ function unpacked(name: string): string {
     const options = [`Dir::Cache=${state}`, `Dir::State::Lists=${state}/lists`, 'Debug::NoLocking=1'].flatMap(
       option => ['-o', option],
     )
-    // This fails if any one repository is unreachable; the download shows whether that matters.
+    // Ignore the result: `update` fails if any repository is unreachable, even one that the download does not need.
     aptGet(...options, 'update')
     if (
       !aptGet(

@@ -43,7 +43,7 @@ const named = options._.map(path => relative(root, resolve(process.env['INIT_CWD
 const files = findFiles().map(describeFile).filter(isSelected)
 if (files.length === 0) abort('no test file matches; long tests need --group long')
 
-// Exiting runs the handlers that stop mocha. A background group gets no signal from the terminal.
+// `process.exit` runs the handlers that stop mocha; a background group does not get the terminal's signals.
 for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]))
 
@@ -73,7 +73,7 @@ async function runAll(): Promise<boolean> {
   const pathsOf = (group: Group): string[] =>
     runnable.filter(file => file.group === group).map(({ path }) => path)
   const groups = [...DEFAULT_GROUPS, 'long' as const].filter(group => pathsOf(group).length > 0)
-  // Simulations need much CPU but no real time, and the other groups mostly wait.
+  // Run simulations in the background: they are CPU-bound but use virtual time, while the other groups mostly wait.
   const isOverlapping = options.jobs > 1 && groups.length > 1 && groups.includes('simulation')
   const background = isOverlapping ? runGroup('simulation', pathsOf('simulation'), true) : undefined
   const times: string[] = []
@@ -167,7 +167,7 @@ async function runGroup(
   const env = {
     NODE_COMPILE_CACHE: compileCache,
     ...process.env,
-    // With an empty PATH, a unit test that runs an external program fails on every machine.
+    // PATH is a folder without programs, so a unit test that runs an external program fails on every machine.
     ...(group === 'unit' && { PATH: directory }),
   }
   const logFile = join(directory, 'log')

@@ -42,7 +42,7 @@ export const calibrationParts = [
 
 export type CalibrationPart = (typeof calibrationParts)[number]
 
-/** The other parts measure etcd itself, or nodes joined to it. */
+/** The parts that can run without etcd. The others measure etcd itself, or nodes that use it. */
 export const partsWithoutEtcd: readonly CalibrationPart[] = ['gossip', 'structures', 'queues']
 
 export interface CalibrationPlan {

@@ -14,7 +14,7 @@ const WARM_UP_MS = 300
 const MEASURED_MS = 5000
 
 export interface ClaimLoad {
-  /** Batched by the production code, or one transaction per claim. */
+  /** Whether session claims are batched as in production, or use one transaction each. */
   readonly how: 'batched' | 'single'
   /** A closed loop with a fixed number in flight, or a fixed rate per second. */
   readonly load: { readonly underWay: number } | { readonly perSecond: number }
@@ -26,7 +26,7 @@ export interface ClaimFigures {
   readonly p99: number
 }
 
-/** Runs the production claim code in virtual time against a store with these costs. Nothing else takes time. */
+/** Runs session claims in virtual time against a simulated etcd with these costs; returns their rate and latency. */
 export async function modelClaims({ how, load }: ClaimLoad, costs: StoreCosts): Promise<ClaimFigures> {
   const clock = new VirtualClock()
   const random = new SeededRandom(1)

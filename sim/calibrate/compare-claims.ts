@@ -13,8 +13,8 @@ interface ClaimCase extends ClaimLoad {
 /** Tolerance for throughput. Other writes to the disk that holds etcd's log make it vary from minute to minute. */
 const THROUGHPUT: Tolerance = { better: 0.35, worse: 0.35 }
 /**
- * Tolerance for latency. The costs come from full batches and include the client's own work. With fewer claims that
- * work overlaps etcd's write, so the model is too slow.
+ * Tolerance for latency. The costs are measured with full batches and include the client's own work. Under a lighter
+ * load that work overlaps etcd's write, so the model overestimates latency.
  */
 const LATENCY: Tolerance = { better: 0.5, worse: 1, floor: 2 }
 

@@ -14,8 +14,8 @@ const SLOW_CLIENTS = 250
 const SLOW_RATE = 5000
 
 /**
- * Tolerance for the forwarding cost. Measurement windows vary by 20 %, as do those behind the constants. Overestimating
- * is the safe direction.
+ * Tolerance for the forwarding cost. Both these measurements and the constants vary by about 20 % between runs.
+ * Overestimating the cost is the safe direction.
  */
 const COST: Tolerance = { better: 0.35, worse: 0.5 }
 /** Compares the forwarding cost predicted from the constants with two real nodes, batched and unbatched. */

@@ -55,7 +55,7 @@ export type RealGossip = readonly (readonly GossipFigures[])[]
 
 const cases: readonly GossipCase[] = SIZES.flatMap(nodes => WINDOWS.map(window => ({ nodes, ...window })))
 
-/** Measures subscriptions with barrier `all` on real nodes in one process. */
+/** Measures SUBACK latency (with `subackBarrier: all`) and CPU use of real nodes that share one process. */
 export async function realGossip(lab: Lab): Promise<RealGossip> {
   return await repeated(lab, async round => {
     const figures: GossipFigures[] = []
@@ -67,12 +67,12 @@ export async function realGossip(lab: Lab): Promise<RealGossip> {
   })
 }
 
-/** The case used to fit the costs that the operation constants do not explain. All other cases are predicted. */
+/** Index of the case from which the pause length and per-change CPU cost are derived. The others test the model. */
 const FITTED = cases.findIndex(({ nodes, changesPerSecond }) => nodes === 5 && changesPerSecond === 20)
 
 /**
- * Derives the pause length from the gap between P50 and P95. A pause is twice that gap, because an event that arrives
- * during a pause waits for half of it on average.
+ * Derives the length of a process pause, per node, from the gap between P50 and P95 latency. A pause is twice that gap,
+ * because an event that arrives during a pause waits for half of it on average.
  */
 export function readPauses(real: RealGossip): Reading {
   const { nodes, changesPerSecond } = cases[FITTED] as GossipCase
@@ -88,7 +88,7 @@ export function readPauses(real: RealGossip): Reading {
   }
 }
 
-/** Derives the per-change CPU cost from the real nodes' CPU time that the model leaves unexplained, in one case only. */
+/** Derives the CPU cost per subscription change: in case `FITTED`, real CPU time minus the model's without it. */
 export async function readChanges(lab: Lab, constants: Constants, real: RealGossip): Promise<Reading> {
   lab.progress('gossip: simulated nodes without the per-change cost')
   const fitted = cases[FITTED] as GossipCase
@@ -164,7 +164,7 @@ async function realFigures(lab: Lab, nodes: number): Promise<GossipFigures[]> {
     }
     const closed = async (): Promise<void> => {
       await load.request({ kind: 'spread-close' })
-      // Subscriptions removed when their clients disconnect are also changes.
+      // Disconnecting removes the clients' subscriptions; wait for those changes to propagate.
       await pause(1000)
     }
     // Warm up, so that cold code is not measured.
@@ -192,7 +192,7 @@ function at95({ curve }: LatencySummary): number {
   return curve.find(([percent]) => percent === 95)?.[1] ?? Number.NaN
 }
 
-/** Latencies are NaN if every `all` barrier timed out, which means that the core is overloaded. */
+/** Latencies are NaN if the run failed, or if every `all` barrier timed out because the core was overloaded. */
 function figuresOf(result: PointResult | undefined): GossipFigures {
   if (result?.fault !== undefined || result === undefined || result.suback.all.count === 0)
     return { p50: Number.NaN, p95: Number.NaN, cores: result?.cpu.mean ?? Number.NaN }

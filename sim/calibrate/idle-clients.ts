@@ -10,7 +10,7 @@ import { withPair } from './node-pair.ts'
 import type { Reading } from './reading.ts'
 import { settledRss } from './settled-rss.ts'
 
-/** Clients at the measured node and at the validating node. `Lab.size` does not apply: the heap grows in steps. */
+/** Clients on the node that yields the constants and on the one that tests them. Unscaled: the heap grows in steps. */
 const CLIENTS = [8000, 6000] as const
 /** Clients connected to each node before measuring. */
 const WARM_UP_CLIENTS = 2500

@@ -65,7 +65,7 @@ interface Load {
   readonly delaysMs: readonly number[]
 }
 
-/** Measures the cost of one request to the centre in both processes, until shortly after it completes. */
+/** Runs one request on the centre host, and measures both processes until 50 ms after it completes. */
 async function loadOf({ centre, neighbours }: Star, request: LinkRequest): Promise<Load> {
   const before = [await collectFrom(centre), await collectFrom(neighbours)] as const
   await centre.request(request)

@@ -12,9 +12,9 @@ export interface Pair {
   /** Runs a flow with its publishers at the first node and its subscribers at the first or the second. */
   readonly flow: (spec: FlowSpec, subscribersAt: 'first' | 'second') => Promise<FlowResult>
   /**
-   * Moves the second node from the load generator's core to the first node's. Fixed-rate clients never sleep, so a node
-   * on their core would see batches where a fleet sends single messages. Not for bulk runs, where two nodes on one core
-   * compete.
+   * Moves the second node from the load generator's core to the first node's. A fixed-rate generator never sleeps, so a
+   * node on its core would receive messages in unrealistic batches. Do not use it for bulk runs, in which the two nodes
+   * would compete for the core.
    */
   readonly leaveLoad: () => void
 }
@@ -70,7 +70,7 @@ export async function withPair<T>(
   })
 }
 
-/** Returns only the fields that can be sent to another process. */
+/** Copies only `port` and `pid`, because the result is sent to another process. */
 function portOf({ subscribers }: { subscribers?: { port: number; pid: number } }) {
   if (subscribers === undefined) return {}
   const { port, pid } = subscribers

@@ -3,7 +3,7 @@ import type { Lab } from './lab.ts'
 
 const WINDOW_MS = 1500
 
-/** Returns a full-size lab on this machine. */
+/** Returns a `Lab` with unscaled counts, which pins processes to cores 0 and 1 if this machine allows it. */
 export function openLab(told: Pick<Lab, 'repetitions' | 'signal' | 'progress'>): Lab {
   const isPinned = canPin()
   if (!isPinned)

@@ -1,6 +1,6 @@
 /**
  * A simulated store with etcd's group commit: each log write covers everything that arrived during the previous one. A
- * write has a fixed cost plus costs per transaction and per claim, and responses follow after a transit delay.
+ * write has a fixed cost plus costs per transaction and per session claim, and some responses are delayed further.
  *
  * The cost does not depend on the kind of operation. Invariant: transactions execute in request order.
  */
@@ -28,9 +28,9 @@ export interface StoreCosts {
 }
 
 /**
- * Solves three equations for the three costs. A lone claim takes the low-load write latency. With a fixed number in
- * flight, one is written as soon as their write ends and the rest in the next write, so two writes carry them all; this
- * holds for single claims and for batches.
+ * Derives the costs per write, transaction and claim from the low-load write latency and the rates of single and
+ * batched claims. With a fixed number of transactions in flight, the first to be reissued gets a write of its own and
+ * the rest share the next, so every round takes two writes.
  */
 export function storeCosts({ values }: Constants): StoreCosts {
   const alone = values['etcd.writeMsP50'].value

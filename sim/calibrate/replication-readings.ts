@@ -7,8 +7,8 @@ import type { Reading } from './reading.ts'
 import { windows } from './traffic-readings.ts'
 
 /**
- * Each pair has one message in flight, so every packet is a separate read or write, as in a device fleet, and the nodes
- * stay busy. A fixed rate would hide the costs, because a node spends spare CPU on smaller commits.
+ * Publisher-subscriber pairs for the unbatched costs. Each has one message in flight, so every packet is a separate
+ * read or write and the nodes stay busy. A fixed rate would hide the costs: a node spends spare CPU on smaller commits.
  */
 const LONE_PAIRS = 100
 const kept = { qos: 1, cleanSession: false } as const

@@ -150,7 +150,7 @@ async function cpuPerMigration(lab: Lab, node: StartedNode, other: StartedNode):
       connections[index] = connection
       await before?.close()
     })
-    // Wait for the old owner to send the migration tail and delete the session.
+    // Wait for the old owner to finish the migration and delete the session.
     await pause(2 * BATCH_INTERVAL_MS)
   }
   for (let i = 0; i < WARM_UP_MIGRATIONS; i++) await move()
@@ -186,7 +186,7 @@ async function subscribeMore(connections: readonly LoadConnection[]): Promise<vo
   })
 }
 
-/** Returns the connection options for a group of clients. A closed connection shows up as a failure of its next operation. */
+/** Returns a factory of connection options, by group name and client index. Connection faults are ignored. */
 export function clientsOf({ port }: StartedNode, { cleanSession }: { cleanSession: boolean }) {
   const receive = createReceiveBuffer()
   return (crowd: string) =>
@@ -196,7 +196,7 @@ export function clientsOf({ port }: StartedNode, { cleanSession }: { cleanSessio
     })
 }
 
-/** Returns the size of a node's data directory once it stops changing. */
+/** Returns the size of a node's data directory once it stops changing, or after 20 samples. */
 async function settledDirectoryBytes({ dataDir }: StartedNode): Promise<number> {
   let last = -1
   for (let look = 0; look < 20; look++) {

@@ -3,7 +3,7 @@ import type { StartedNode } from '../../bench/peers/grapevine.ts'
 import { pause } from './lab.ts'
 import { residentBytes } from './process-memory.ts'
 
-/** V8 keeps freed pages for about eight seconds after a collection. These tens of MiB would hide later growth. */
+/** Longer than the eight seconds for which V8 keeps freed pages after a collection; those would hide later growth. */
 const POOL_KEPT_MS = 11_000
 
 /** Returns each node's resident memory in bytes, after garbage is collected and released to the system. */

@@ -8,7 +8,7 @@ import { lineThrough } from './regression.ts'
 
 /** Number of measurement windows per flow in one run. */
 const WINDOWS = 3
-/** Total messages per second of clients that each publish rarely. At much higher rates the node would batch them. */
+/** Total messages per second in the unbatched measurement. At much higher rates the node would batch them. */
 const SLOW_RATE = 3000
 const SLOW_PAIRS = 400
 /** Publish rates of one publisher to many subscribers, low enough that each delivery is a separate write. */
@@ -105,7 +105,7 @@ async function alone(lab: Lab, pair: Pair): Promise<Costs> {
   return await costsOf(pair, spec, lineThrough(fanOut).slope)
 }
 
-/** Derives the publish and forward costs of a cross-node flow, given the cost of one delivery. */
+/** Measures the CPU costs of a publish and of both ends of a forward, given the cost of one delivery. */
 async function costsOf(pair: Pair, spec: FlowSpec, delivery: number): Promise<Costs> {
   // Without subscribers, only the publish itself costs CPU time.
   const unheard = await windows(pair, { ...spec, shape: 'fan-out', subscribers: 0 }, 'first')

@@ -1,7 +1,7 @@
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { BLOCK_POSITIONS, HASH_POSITIONS } from '../../src/core/interest-hash.ts'
 
-/** Number of filters per block at which every position is set. */
+/** Above this many entries per Bloom filter block, the block is treated as full: the false positive rate is 1. */
 const FULL_BLOCK = 4_000
 
 /**

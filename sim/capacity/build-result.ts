@@ -1,4 +1,4 @@
-/** Tasks and results of the builders of real routing structures. Only `measured` varies between runs of a task. */
+/** A request to build a real routing structure. In its result, only `measured` varies between runs. */
 
 export type BuildTask = RemoteTask | LocalTask | FilterTask
 
@@ -13,7 +13,7 @@ export interface RemoteTask {
   readonly deviceShapes: number
   readonly wildcardSubscriptions: number
   readonly sharedSubscriptions: number
-  /** Distinct common wildcard filters in the whole cluster. `sharedGroups` is also cluster-wide. */
+  /** Distinct wildcard filters that clients have in common, cluster-wide. `sharedGroups` is also cluster-wide. */
   readonly wildcardFilters: number
   readonly sharedGroups: number
 }
@@ -24,7 +24,7 @@ export interface LocalTask {
   readonly seed: number
   readonly clients: number
   readonly subscriptionsPerClient: number
-  /** Distinct filters per non-wildcard subscription. */
+  /** Ratio of distinct non-wildcard filters to non-wildcard subscriptions. */
   readonly distinctShare: number
   /** Wildcard filters per client that contain the client's own id. */
   readonly deviceWildcards: number
@@ -47,10 +47,10 @@ export interface RemoteResult {
   /** Each node's Bloom filter has 2^bits positions. */
   readonly bits: number
   readonly tableBytes: number
-  /** Distinct verbatim wildcards and groups. `patternsOfNodes` counts each once per node that has it. */
+  /** Distinct wildcard filters and shared subscriptions stored as text. `patternsOfNodes` counts each once per node. */
   readonly patterns: number
   readonly patternsOfNodes: number
-  /** Number of nodes whose checksum in the index matches the origin's. */
+  /** Number of remote nodes for which the index's checksum equals that of the node's own Bloom filter. */
   readonly digestsEqual: number
   /** Number of probe topics without subscribers. `wasted` counts the nodes falsely matched for them. */
   readonly strays: number

@@ -119,7 +119,7 @@ export type MemoryModel = ValuesOf<typeof memoryParameters>
 export interface CapacityPlan {
   /** The workload as requested. */
   readonly asked: Workload
-  /** The workload per cluster member, where every worker counts as a member. */
+  /** `asked`, with every worker counted as a node. */
   readonly workload: Workload
   readonly limits: Limits
   readonly memory: MemoryModel
@@ -152,7 +152,7 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   }
 }
 
-/** Treats each worker as a member. A node-local message is then forwarded unless its subscriber is on the same worker. */
+/** Counts each worker as a node. A message between two workers of one node then counts as crossing nodes. */
 function ofMembers(asked: Workload): Workload {
   const { nodes, workers, crossNodeShare } = asked
   const apart = (1 - crossNodeShare) * (1 - 1 / workers)
@@ -202,10 +202,10 @@ export interface NodeSubscriptions {
   readonly all: number
   readonly exact: number
   readonly exactFilters: number
-  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` counts their distinct shapes. */
+  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` is their number per client. */
   readonly device: number
   readonly deviceShapes: number
-  /** Distinct filters in the node's Bloom filter: exact ones and summarized wildcards. */
+  /** Distinct filters in the node's Bloom filter: exact ones, and wildcards beyond the number that is sent verbatim. */
   readonly hashedFilters: number
   readonly wildcard: number
   readonly shared: number

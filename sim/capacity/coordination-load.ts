@@ -17,7 +17,7 @@ import { clientName } from './filter-names.ts'
 export const reconnectProfiles = ['sticky', 'hourly', 'storm'] as const
 export type ReconnectProfile = (typeof reconnectProfiles)[number]
 
-/** Compaction rate of etcd 3.4.23 on one core. It scans every record and deletes old revisions a few thousand at a time. */
+/** Records that etcd 3.4.23 compacts per second on one core. A compaction scans every record. */
 const COMPACTED_PER_SECOND = 100_000
 
 export interface CoordinationLoad {
@@ -36,7 +36,7 @@ export interface CoordinationLoad {
 
 export interface StoreFigures {
   readonly records: number
-  /** Size of one record, key and value. */
+  /** Size of one session ownership record, key and value. */
   readonly recordBytes: number
   /** Keys attached to a lease: members and the leader. Sessions have none. */
   readonly leaseKeys: number

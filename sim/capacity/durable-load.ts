@@ -1,6 +1,6 @@
 /**
- * The cost of durable queues to the busiest node. A queue lives on one node, so that node has its share of the queues
- * rounded up, and an equal share of publishers and consumers.
+ * Calculates the cost of durable queues on the busiest node. Each queue is on one node, so the busiest has
+ * `durableQueues / nodes` of them, rounded up. Publishers and consumers are spread evenly over all nodes.
  */
 import { limits } from '../../src/core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
@@ -35,7 +35,7 @@ export function durableHops(asked: Asked): number {
   return durablePerSecond * elsewhere * (share + 1 / nodes)
 }
 
-/** Returns bytes per second in each direction, to clients and to other nodes. */
+/** Returns the node's durable queue traffic in bytes per second each way, to clients and other nodes together. */
 export function durableBytes(asked: Asked): number {
   const { nodes, durablePerSecond, messageBytes } = asked
   return messageBytes * (durablePerSecond / nodes + durableHops(asked))
@@ -55,7 +55,7 @@ export function durableMemory(asked: Asked, { values }: Constants): number {
   return queuesHere(asked) * (Math.min(each, limits.queueWindow) * perMessage + ids)
 }
 
-/** Returns disk usage in bytes. The constant includes a payload of 256 B. */
+/** Returns disk usage in bytes. `disk.bytesPerQueuedMessage` was measured with a 256 B payload, which is subtracted. */
 export function durableDisk(asked: Asked, { values }: Constants): number {
   const perMessage = Math.max(0, values['disk.bytesPerQueuedMessage'].value - 256 + asked.messageBytes)
   return queuesHere(asked) * waitingEach(asked) * perMessage

@@ -1,6 +1,6 @@
 /** Generates subscription filters and probe topics from numbers, identically in every thread. */
 
-/** Minimum number of sites that clients belong to. Each wildcard filter covers one site. */
+/** Minimum number of distinct `site/<n>` prefixes in exact filters. Each `wildcardFilter` covers one such prefix. */
 const SITES_MIN = 1_000
 
 /** Returns the non-wildcard filter with this cluster-wide number. */
@@ -27,7 +27,7 @@ export function sharedFilter(number: number): { readonly group: string; readonly
   return { group: `workers-${number % 10}`, filter: `site/${number}/device/+/event` }
 }
 
-/** Returns a topic without subscribers that must be looked up under `shapes` shapes of device filter. */
+/** Returns a topic that no filter matches, with a prefix and depth that fit `deviceFilter` shapes 0 to `shapes` - 1. */
 export function unsubscribedTopic(number: number, shapes = 0): string {
   if (shapes === 0) return `plant/${number % 1_000}/device/${number}/state`
   return `devices/x${number}/${'in/'.repeat(shapes - 1)}state`

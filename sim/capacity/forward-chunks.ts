@@ -12,13 +12,13 @@ export interface Forwarding {
   readonly arrivals: number
 }
 
-/** Cap on CPU utilization. A turn of a saturated core finds about twenty arrivals; the model cannot resolve more. */
+/** Cap on CPU utilization, which keeps `arrivalsPerTurn` finite: about twenty at this value. */
 const SHARE_MAX = 1 - 1e-9
 
 /**
- * Returns the mean arrivals per event loop turn at the given CPU utilization. A turn handles what arrived during the
- * previous turn, or else the one arrival that woke it. With Poisson arrivals and turn length proportional to them, n =
- * n·share + e^(−n·share).
+ * Returns the mean number of messages handled per event loop turn at CPU utilization `share`. A turn handles the
+ * messages that arrived during the previous turn, or else the one that woke it. With Poisson arrivals and a turn length
+ * proportional to its messages, n = n·share + e^(−n·share).
  */
 export function arrivalsPerTurn(share: number): number {
   const busy = Math.min(share, SHARE_MAX)

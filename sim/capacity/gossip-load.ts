@@ -12,7 +12,7 @@ import type { CoordinationLoad } from './coordination-load.ts'
 export interface GossipLoad {
   /** Filters added to or removed from a node's interest, in the whole cluster. */
   readonly changesPerSecond: number
-  /** Batches in the whole cluster. */
+  /** Batches of subscription changes that all nodes together produce per second. */
   readonly batchesPerSecond: number
   readonly way: 'gossip' | 'streams'
   /** Batch transmissions that a node sends. It receives as many. */
@@ -32,7 +32,7 @@ export function gossipLoad(
   { values }: Constants,
 ): GossipLoad {
   const { clients, nodes, persistentShare, subscriptionsPerClient, churnPerHour } = workload
-  // Filters with many subscribers rarely change, so count only distinct filters, and treat wildcards as distinct.
+  // Count only distinct filters, because one with many subscribers rarely changes. Wildcards are treated as distinct.
   const own = subscriptionsPerClient * workload.distinctShare
   const withSessions = movesPerSecond * persistentShare + connectsPerSecond * (1 - persistentShare)
   const changesPerSecond = 2 * own * withSessions + (clients * churnPerHour * workload.distinctShare) / 3600
@@ -48,8 +48,8 @@ export function gossipLoad(
   const copies = isByGossip ? batches * nodes * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
   const batchBytes = bytesOfBatch(batches === 0 ? 0 : perNode / batches)
   const apply = perNode * peers * values['node.cpuUsPerAppliedChange'].value
-  // The receiver acknowledges each delta with a frame. On streams, that frame is batched with the receiver's next
-  // delta, unless churn has lengthened the interval.
+  // The receiver acknowledges each delta with a frame. On streams, that frame shares a write with the receiver's own
+  // next delta, unless a high change rate has lengthened the batch interval.
   const more = values['node.cpuUsPerForwardOut'].value + values['node.cpuUsPerForwardIn'].value
   const acknowledge =
     batches * peers * (isByGossip || intervalMs > streamMs ? 2 * values['stream.cpuUsPerFrame'].value : more)

@@ -117,8 +117,8 @@ function distinctFilterCount({
 }
 
 /**
- * Draws a subscription. `exact` counts the non-wildcard subscriptions so far, which cycle through the distinct filters.
- * The client's `deviceFilters` are used up before any of those.
+ * Draws a random subscription. One that is neither shared nor a common wildcard takes the client's next `deviceFilters`
+ * entry, or else an exact filter, selected by `exact`: the number of exact subscriptions drawn so far.
  */
 function draw(
   task: LocalTask,

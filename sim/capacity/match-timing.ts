@@ -2,7 +2,7 @@ import type { Meter } from './build-result.ts'
 
 const RUNS = 5
 
-/** Returns how many topics to probe in a structure of this size: enough to count rare errors, with an upper bound. */
+/** Returns how many topics to probe in an index of `filters` filters: one per filter, but 5,000 to 200,000. */
 export function probesOf(filters: number): number {
   return Math.min(200_000, Math.max(5_000, filters))
 }

@@ -28,7 +28,7 @@ export interface Structures {
   readonly bits: number
   readonly tableBytes: number
   readonly ownBloomBytes: number
-  /** Distinct verbatim wildcards and groups of other nodes. `patternsOfNodes` counts each once per node. */
+  /** Other nodes' distinct wildcards and groups stored as text. `patternsOfNodes` counts each once per node. */
   readonly patterns: number
   readonly patternsOfNodes: number
   /** False positive forwards per message, summed over all other nodes. */
@@ -61,7 +61,7 @@ export function expectedStructures(workload: Workload): Structures {
   }
 }
 
-/** Returns the Bloom filter lookups per message: at every other node, one for the topic and one per summarized shape. */
+/** Returns the Bloom filter lookups per message: per remote node, one for the topic and one per wildcard shape. */
 export function probesPerMessage(workload: Workload): number {
   const { clients, deviceShapes } = nodeSubscriptions(workload)
   return (workload.nodes - 1) * (1 + (clients > limits.verbatimWildcardsPerShapeMax ? deviceShapes : 0))
@@ -80,7 +80,7 @@ export interface NodeMemory {
   readonly queued: number
   readonly durable: number
   readonly retained: number
-  /** Reserve for the loss of another node: its promoted replica, and this node's share of its clients. */
+  /** Reserve for another node's failure: for promoting its replica, and for this node's share of its clients. */
   readonly failover: number
 }
 
@@ -146,7 +146,7 @@ export function nodeDisk(workload: Workload, constants: Constants): Readonly<Rec
       persistentShare *
       (clients * values['disk.bytesPerSession'].value +
         (all - clients) * values['disk.bytesPerSubscription'].value),
-    // The constant includes a payload of 256 B.
+    // The constant was measured with a 256 B payload; replace that with the workload's message size.
     queued: queued * Math.max(0, values['disk.bytesPerQueuedMessage'].value - 256 + messageBytes),
     durable: durableDisk(workload, constants),
   }
@@ -221,7 +221,7 @@ export interface NodeCpu {
   readonly durable: number
   /** Reconnects to the session's current owner. */
   readonly connects: number
-  /** Session migrations, measured together with their connects, plus the flush frames to all nodes that complete them. */
+  /** Session migrations, including their connects and the FLUSH exchange with every other node. */
   readonly moves: number
   readonly gossip: number
   /** Background work of a node without clients. */
@@ -264,8 +264,8 @@ export function nodeCpu(
 }
 
 /**
- * Returns the flush frames per second that a node sends and receives for migrations. Sessions that leave together share
- * one request to each peer for its pending forwards.
+ * Returns the FLUSH and FLUSHED frames per second that a node sends and receives for migrations. Sessions that leave
+ * together share one FLUSH to each peer.
  */
 function flushFrames(nodes: number, leavingPerSecond: number): number {
   const peers = nodes - 1

@@ -128,7 +128,7 @@ export function buildFilter(task: FilterTask, meter: Meter, onProgress: OnProgre
   }
 }
 
-/** Returns the cluster name. It includes the seed, because topic hashes depend on it. */
+/** Returns a cluster name that includes the seed. Topic hashes are keyed by the name, so they vary with the seed. */
 export function clusterName(seed: number): string {
   return `capacity-${seed}`
 }

@@ -85,8 +85,8 @@ export function claimsLimit({ limits }: CapacityPlan, { values }: Constants): nu
 }
 
 /**
- * Returns, by resource name, the smallest client count that exceeds the limit, or Infinity. Use need not grow
- * monotonically, because Bloom filters grow in steps.
+ * Returns, by resource name, the approximate client count at which use first exceeds the limit, or Infinity. It scans
+ * upwards before bisecting, because use is not monotonic: Bloom filters grow in steps.
  */
 export function clientsWhenFull(plan: CapacityPlan, constants: Constants): ReadonlyMap<string, number> {
   const usesAt = (clients: number): readonly Resource[] =>
@@ -134,7 +134,7 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
     limit: number,
     note: string,
   ): void => {
-    // Estimates are per member, so multiply them by the node's worker count.
+    // Estimates are per worker, so multiply them by the node's worker count.
     const whole = scope === 'node' && PER_WORKER_UNITS.has(unit) ? use * workload.workers : use
     const verdict = whole <= limit * WARN_UTILIZATION ? 'good' : whole <= limit ? 'warn' : 'bad'
     found.push({ name, scope, unit, use: whole, limit, verdict, note })

@@ -63,7 +63,7 @@ export async function chaos(
     for (let next = plan.from; ;) {
       while (next < end && begun.length < plan.threads * SEEDS_AHEAD_PER_THREAD) {
         const run = runSeed(plan, next++, runs)
-        // The promise is awaited later, in seed order.
+        // Suppress an unhandled rejection: the promise is awaited later, in seed order.
         run.catch(() => undefined)
         begun.push(run)
       }

@@ -28,7 +28,7 @@ export interface ChaosOptions {
   readonly minutes: number
   /** True if clients connect to any node, so that their sessions migrate. */
   readonly isRoaming: boolean
-  /** True if an operator switches the subscription mode and drains and restarts nodes during the run. */
+  /** True if the faults include operator actions: switching the propagation mode, draining and restarting nodes. */
   readonly isOperated?: boolean | undefined
   /** Replication factor. Above 1, faults include permanent node loss. Default: 1. */
   readonly copies?: number | undefined
@@ -62,7 +62,7 @@ type Ending = Pick<Outcome, 'unsettled' | 'retained'>
 const QUIET_MS = 6000
 /** Time for links to recover and queues to drain after a fault ends. */
 const RECOVERY_MS = 8000
-/** Typical maximum of the backlog that a clogged link accumulates, in seconds of delay per second clogged. */
+/** Seconds that a clogged link may need to drain its backlog, per second for which it was clogged. */
 const CLOG_BACKLOG_FACTOR = 3
 /** Event budget per node and virtual minute, 20 times normal use. Each run gets one extra minute to settle. */
 const EVENTS_PER_NODE_MINUTE_MAX = 300_000
@@ -148,9 +148,9 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
         fromMs: atMs,
         toMs: atMs + durationMs * (kind === 'clogged-link' ? 1 + CLOG_BACKLOG_FACTOR : 1) + RECOVERY_MS,
       })),
-      // Use the measured congestion periods, because a burst of traffic follows a partition.
+      // Also count the observed congestion as a fault period, because a burst of traffic follows a partition.
       ...world.conditions.congestionPeriods.map(({ fromMs, toMs }) => ({ fromMs, toMs: toMs + RECOVERY_MS })),
-      // A slow network alone can make peers lag, so that other nodes skip their connected members.
+      // A slow network alone can make a peer lag, so that other nodes skip its shared-subscription members.
       ...world.peerLagTimesMs.map(atMs => ({ fromMs: atMs, toMs: atMs + RECOVERY_MS })),
     ],
     pauses: world.pauses,
@@ -179,7 +179,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   }
 }
 
-/** Runs `course` and reports an exhausted event budget as a failure to settle. */
+/** Returns the result of `course`, or a failure to settle if the simulation exceeds its event budget. */
 async function withinEventBudget(course: () => Promise<Ending>): Promise<Ending> {
   try {
     return await course()

@@ -1,6 +1,6 @@
 /**
- * The connector workload: publishers feed a sink and a partitioned, pipelined connector. Their destinations go down, lose acknowledgements and
- * reject poison messages, and an operator changes the definitions. All of that ends with the other faults.
+ * The connector workload: publishers feed two connectors, one of them partitioned and pipelined. Their destinations go
+ * down, lose acknowledgements and reject poison messages, and an operator changes a definition, until `windDown`.
  */
 import { connectorQueue } from '../../src/core/connector-queue.ts'
 import type { ConnectorDefinition } from '../../src/core/ports/connectors.ts'
@@ -26,7 +26,7 @@ export class ConnectorWorkload {
   readonly #destinations: ReadonlyMap<string, SimDestination>
   #isOver = false
 
-  /** `routedMs` is filled in during the run, by `watchQueues`. */
+  /** `routedMs` maps a queue name to when messages were first routed to it; `watchQueues` fills it during the run. */
   constructor(world: World, routedMs: ReadonlyMap<string, number>, isRoaming: boolean) {
     const { clock, trace } = world
     this.#world = world

@@ -8,7 +8,7 @@ import type { World } from '../world/world.ts'
 import { describeFault, type Fault } from './fault-plan.ts'
 
 const SLOW_LINK_MS = 400
-/** Time after a store replacement by which nodes have recorded their in-sync replicas again. */
+/** Time that nodes are given, after the coordination store is replaced, to record their in-sync replicas again. */
 const STORE_SETTLED_MS = 20_000
 const SLOW_DISK_MS = 150
 const HEALTHY_DISK_MS = 1
@@ -175,15 +175,15 @@ export class FaultInjector {
   }
 
   /**
-   * Loses the node permanently, but only if it has an in-sync replica and no other data depends on a single disk.
-   * Losing both disks would legitimately lose data.
+   * Destroys the node and its disk, unless data could legitimately be lost: the node has no in-sync replica, some data
+   * is on one disk only, another node is down, or the coordination store is down or was just replaced.
    */
   #loseNode(nodeId: NodeId): () => void {
     const { trace, nodes } = this.#world
     const { name, broker } = this.#world.node(nodeId)
     const { availability, clock, storeReplacedMs } = this.#world
     const isStoreNew = clock.now() - (storeReplacedMs.at(-1) ?? -Infinity) < STORE_SETTLED_MS
-    // The node now acknowledges without its replica, although the coordination store does not reflect that yet.
+    // True if the node acknowledges without waiting for its replica, which the store may still list as in sync.
     const isBypassingReplica = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
     const isOtherDown = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
     if (

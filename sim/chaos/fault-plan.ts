@@ -105,7 +105,7 @@ export function planFaults(
   },
 ): readonly Fault[] {
   const faults: Fault[] = []
-  // Each run uses a random subset of the kinds, so that kinds also occur alone and in pairs.
+  // Each run uses a random subset of the fault kinds, so that each kind is also tested without most of the others.
   const drawn = kinds.filter(() => random.fraction() < 0.5)
   const allowed = [
     ...(drawn.length === 0 ? kinds : drawn),

@@ -5,7 +5,7 @@ import type { World } from '../world/world.ts'
 
 const POLL_INTERVAL_MS = 100
 
-/** Periodically records which nodes would deliver from each queue. */
+/** Polls the nodes to record when each queue is first fully routed, and whenever two nodes serve the same partition. */
 export function watchQueues(world: World): QueueOutcome {
   const routedMs = new Map<string, number>()
   const shared: QueueOutcome['shared'][number][] = []
@@ -34,7 +34,7 @@ function labelOf({ name, partition }: Pick<QueueStatus, 'name' | 'partition'>): 
   return partition === undefined ? name : `${name}, partition ${partition}`
 }
 
-/** Describes the queues that are not empty or whose partitions are not each on exactly one node. */
+/** Describes the queues that are not empty, are still being resized, or have missing or duplicate partitions. */
 export function unfinishedQueues({ queues, nodes }: World): readonly string[] {
   const here = nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
   const declared = nodes.flatMap(({ broker }) => broker?.queues.declared() ?? [])

@@ -14,7 +14,7 @@ import type { World } from '../world/world.ts'
 const LONG_SECONDS = 40 * 86_400
 const WORK_MS = 300
 const CONSUMER_ACK_TIMEOUT_MS = 4000
-/** One in this many messages is a poison message that every consumer rejects. */
+/** One in this many messages of the `jobs` queue is a poison message that every consumer rejects. */
 const POISON_ONE_IN = 23
 
 const common = { maxBytes: 2 ** 40, inflightMax: 3, answerMs: CONSUMER_ACK_TIMEOUT_MS, attemptsMax: 3 }
@@ -27,7 +27,7 @@ export const simulatedQueues: readonly QueueOptions[] = [
   { ...common, name: 'wide', filters: ['wide/+'], ordered: true, partitions: 3 },
   { ...common, name: 'team@one', filters: ['work/2'] },
   { ...common, name: 'team@two', filters: [] },
-  // Frequently full, so that it rejects messages.
+  // This small queue is frequently full, so that it rejects messages.
   { ...common, name: 'few', filters: [], maxBytes: 1024 },
 ]
 
@@ -111,7 +111,7 @@ export class QueueWorkload {
     this.#resizeNext()
   }
 
-  /** Stops publishing, lets the consumers finish, and starts a consumer for the dead letters. */
+  /** Stops publishing, makes all consumers respond normally, and adds a consumer for the dead letters. */
   windDown(): void {
     this.#isOver = true
     this.#addConsumer('undertaker', 'dead', steady)

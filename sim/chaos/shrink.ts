@@ -4,8 +4,8 @@ import type { ChaosOptions, ChaosResult } from './chaos-run.ts'
 const RUNS_MAX = 60
 
 /**
- * Minimizes the faults that make the same checker fail, by removing halves and then ever smaller parts until no single
- * fault can be removed. Returns the remaining faults' indices in the seed's schedule.
+ * Reduces the faults to a subset that still fails one of the same checkers, by removing halves and then ever smaller
+ * parts, in at most `RUNS_MAX` reruns. Returns the remaining faults' indices in the seed's schedule.
  */
 export async function shrink(
   options: ChaosOptions,

@@ -44,10 +44,10 @@ export class Workload {
   readonly #random: Random
   readonly #isRoaming: boolean
   readonly #publishers: Publisher[] = []
-  /** Clients that disconnect on their own. The others disconnect only when their node fails. */
+  /** Clients that repeatedly disconnect and reconnect at random times, independently of faults. */
   readonly #reconnecting: SimClient[] = []
   readonly #readers: SimClient[] = []
-  /** Group members whose sessions end repeatedly. */
+  /** Shared-subscription members whose sessions end repeatedly. */
   readonly #brief: BriefMember[] = []
   /** A separate generator for the `#brief` group, so that it does not change the draws of other clients. */
   readonly #briefRandom: Random
@@ -230,7 +230,7 @@ export class Workload {
     this.#permanentlyLeaving = this.#client('will-last', { willDelaySeconds: 1 })
   }
 
-  /** Creates several clients with the same client id, which repeatedly take over each other's session. */
+  /** Creates three clients with the same client id, which repeatedly take over each other's session. */
   #makeRacers(): void {
     for (let i = 0; i < 3; i++) {
       const client = this.#client('racer', {})
@@ -239,8 +239,8 @@ export class Workload {
   }
 
   /**
-   * Creates a group with one permanent member and others whose sessions end with unacknowledged messages, in each way
-   * that a persistent session can end.
+   * For one in `BRIEF_ONE_IN` seeds, creates a shared subscription with one permanent member and three whose sessions
+   * end with unacknowledged messages: by expiry, by DISCONNECT and by Clean Start.
    */
   #makeBrief(): void {
     if (this.#briefRandom.uint32() % BRIEF_ONE_IN !== 0) return
@@ -297,7 +297,7 @@ export class Workload {
         cleanStart: false,
         expirySeconds: LONG_SECONDS,
         willDelaySeconds: undefined,
-        // Competing clients always connect to any node.
+        // The clients that share the id `racer` always connect to any node.
         home: this.#isRoaming || clientId === 'racer' ? undefined : home,
         ...profile,
       },

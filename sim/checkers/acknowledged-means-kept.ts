@@ -2,8 +2,8 @@ import { payloadOf, type PublishRecord, type SubscriptionRecord } from '../clien
 import { type Checker, filterMatches, mayHaveExpired, seconds, type Violation } from './checker.ts'
 
 /**
- * Invariants 1 and 13: an acknowledged message reaches every durable subscription whose SUBACK preceded the send.
- * Exempt under PROTOCOL 1.4: subscriptions with barrier `local`, for messages published at other nodes.
+ * Invariants 1 and 13: an acknowledged, unexpired message reaches every lasting durable subscription at QoS ≥ 1 whose
+ * SUBACK preceded the send. Exempt (PROTOCOL 1.4): barrier `local`, for messages published at other nodes.
  */
 export const acknowledgedMeansKept: Checker = outcome => {
   const { history } = outcome

@@ -41,7 +41,7 @@ export interface Outcome {
   readonly clockAheadMs: number
   /** Largest error a node may have made in measuring its downtime. */
   readonly downtimeErrorMs: number
-  /** Clients whose migration tail did not arrive in time (counted as `tailsLate`), with the time this first happened. */
+  /** By client id: when a new owner first stopped waiting for the last messages from the session's previous owner. */
   readonly tailsLate: ReadonlyMap<string, number>
   /** Times at which a node began to resynchronize a peer's interest. */
   readonly repairsMs: readonly number[]
@@ -89,7 +89,7 @@ export interface OwnershipChange {
   readonly atMs: number
 }
 
-/** A pure function that checks a finished run for violations of one invariant. */
+/** A pure function that returns the invariant violations that it finds in a finished run. */
 export type Checker = (outcome: Outcome) => readonly Violation[]
 
 /** True if the topic matches the filter. Implements only the subset of MQTT matching that workloads use. */

@@ -1,6 +1,6 @@
 import type { Checker } from './checker.ts'
 
-/** Invariant 21: once faults have ended, nodes are ready, clients are connected and nothing is left in flight. */
+/** Invariant 21: the cluster settles once faults have ended. Also reports uncaught errors and dropped messages. */
 export const comesToRest: Checker = ({ unsettled, uncaughtErrors, dropped, endMs }) => [
   ...unsettled.map(detail => ({ invariant: 21, atMs: endMs, detail })),
   ...uncaughtErrors.map(detail => ({ invariant: 0, atMs: endMs, detail })),

@@ -20,9 +20,9 @@ export function isPoison(payload: string): boolean {
 }
 
 /**
- * Invariant 23: every acknowledged message reaches the destination of each connector, unless that rejects it. It arrives with its own topic
- * and QoS, under an id that no other message has and that a replay keeps. First writes are in order per publisher and topic, with the
- * exemptions of invariant 5.
+ * Invariant 23: every acknowledged message sent after a connector was routed reaches its destination, unless it is
+ * poison. It keeps its topic and QoS, and has a unique id that stays the same on redelivery. First writes are in order
+ * per publisher and topic, with the exemptions of invariant 5.
  */
 export const connectorsDeliver: Checker = outcome => {
   const { connectors } = outcome

@@ -2,10 +2,10 @@ import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import { type Checker, type OwnershipChange, seconds, type Violation } from './checker.ts'
 
 /**
- * Invariant 4: a QoS 1 message is duplicated only after the publisher or subscriber reconnects. A message sent once
- * arrives once per subscriber connection. Exempt: shared subscriptions, whose messages are redispatched, and messages
- * in transit from or to a crashed process (the publisher's node, or any node that has since owned the subscriber's
- * session), whose acknowledgement between nodes is unknown.
+ * Invariant 4: below QoS 2, a message that was sent once arrives at most once per subscriber connection. Exempt:
+ * retained deliveries; shared subscriptions, whose messages are redispatched; and messages in transit while the
+ * publisher's node or an owner of the subscriber's session restarted, since an acknowledgement between nodes may have
+ * been lost.
  */
 export const noNeedlessDuplicates: Checker = ({ history, starts, ownerships }) => {
   const owned = Map.groupBy(ownerships, ({ clientId }) => clientId)

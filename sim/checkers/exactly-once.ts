@@ -2,8 +2,8 @@ import { payloadOf } from '../clients/history.ts'
 import { type Checker, seconds, type Violation } from './checker.ts'
 
 /**
- * Invariant 3: with QoS 2 on both sides, a message arrives once per subscriber session, even if the publisher resends
- * it to the same or another node. Only persistent sessions are checked, on both sides.
+ * Invariant 3: with QoS 2 on both sides, a persistent session receives a message at most once, even if the publisher
+ * resends it to the same or another node. A will that is delivered twice violates invariant 11.
  */
 export const exactlyOnce: Checker = ({ history }) => {
   const published = new Set(

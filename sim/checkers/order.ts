@@ -17,9 +17,8 @@ import {
 
 /**
  * Invariant 5: messages with the same publisher, topic and QoS first reach a session in the order sent; at QoS 0, only
- * within one connection. Shared subscriptions are unordered. Documented exemptions: sessions whose node stopped waiting
- * for the migration tail (`tailsLate`); messages that a returning node still had to forward to an owner before the
- * previous one; a message skipped as expired and then resent with its successors after an immediate crash; and messages
+ * within one connection. Exempt: shared subscriptions; sessions in `Outcome.tailsLate`; messages for which
+ * `isDelayedByUnreachableNode` holds; a message that was skipped as expired and then resent after a crash; and messages
  * from a publisher's new session on another node, which cannot know of the old session's pending forwards.
  */
 export const inOrder: Checker = outcome => {
@@ -85,8 +84,8 @@ export const inOrder: Checker = outcome => {
 }
 
 /**
- * True if the message's ingress node became unreachable after receiving it and the session migrated at least twice
- * before delivery. That node forwards the message to an owner before the previous one.
+ * True if the node that received the message later went without a lease renewal for `FAILOVER_AFTER_MS`, and the
+ * subscriber's ownership record changed at least twice before delivery. The node then forwards it to an outdated owner.
  */
 export function isDelayedByUnreachableNode(
   { sends: [first] }: PublishRecord,
@@ -105,7 +104,7 @@ export function isDelayedByUnreachableNode(
   return wasAway && ownerships.filter(change => change.clientId === clientId && isSince(change)).length > 1
 }
 
-/** Propagation allowance after a SUBACK with barrier `local`: gossip may lose the change, and two digests repair it. */
+/** Time allowed for a subscription with barrier `local` to reach other nodes, even if gossip loses the change. */
 const PROPAGATION_MS = 3000
 
 /**

@@ -16,7 +16,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
     const before = latest.get(clientId)
     latest.set(clientId, connection)
     const had = (before?.expirySeconds ?? 0) > 0
-    // Connections without a CONNACK may also have ended the session, in any order: a starting node reads them late.
+    // Unanswered CONNECTs may also have ended the session, in any order, because a starting node reads them late.
     const since = history.connections.filter(other => {
       if (other.clientId !== clientId || other === connection) return false
       if (other.reasonCode === undefined) return other.connectSentMs < (connackWrittenMs ?? 0)
@@ -25,7 +25,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
     })
     if (!sessionPresent && since.some(other => sessionMayHaveEnded(other, connackWrittenMs ?? 0))) continue
     const expected = had && !cleanStart
-    // A CONNECT whose CONNACK was lost may have created the session.
+    // Any earlier CONNECT may have created the session, even if its CONNACK was lost.
     const mayExist =
       !cleanStart &&
       history.connections.some(

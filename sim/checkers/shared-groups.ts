@@ -69,7 +69,7 @@ export const sharedGroupsServe: Checker = outcome => {
 /** A broker may notice a member's disconnect this late, and dispatch to it in the meantime. */
 const DETECTION_DELAY_MS = 1000
 
-/** Reports a message delivered to two members although nothing failed. */
+/** Reports a message delivered to two members although it was sent once and no member disconnected meanwhile. */
 function unexplainedDuplicates(
   { sends }: PublishRecord,
   deliveries: readonly DeliveryRecord[],
@@ -86,13 +86,13 @@ function unexplainedDuplicates(
   return [{ invariant: 12, atMs: copy.atMs, detail }]
 }
 
-/** Propagation allowance for a member's connection state: gossip may lose the change, and two digests repair it. */
+/** Time allowed for a member's connection state to reach other nodes, even if gossip loses the change. */
 const PROPAGATION_MS = 3000
 
 /** True if a fault may have affected which member received the message. */
 function isNearFault({ sends, qos }: PublishRecord, { faultPeriods, repairsMs }: Outcome): boolean {
   const atMs = sends[0]?.readMs ?? 0
-  // A node knows nothing of the group during an interest repair, and at QoS 0 it does not ask its peers.
+  // While a node resynchronizes a peer's subscriptions, it does not send QoS 0 messages to that peer's members.
   if (qos === 0 && repairsMs.some(beganMs => atMs >= beganMs && atMs - beganMs < DETECTION_DELAY_MS))
     return true
   return faultPeriods.some(
@@ -110,7 +110,7 @@ function sentToOfflineMember(
     takenBackMs,
   }: {
     readonly connections: readonly ConnectionRecord[]
-    /** Rejection times of subscriptions that other nodes may already have learned of. */
+    /** Times at which a member's SUBSCRIBE was rejected; other nodes may already have learned of the subscription. */
     readonly takenBackMs: readonly number[]
   },
 ): Violation[] {

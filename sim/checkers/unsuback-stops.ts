@@ -2,8 +2,8 @@ import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import { type Checker, filterMatches, seconds, type Violation } from './checker.ts'
 
 /**
- * Invariant 9: a message sent after UNSUBACK, or after a rejecting SUBACK, is not delivered unless the client has sent
- * another SUBSCRIBE. A SUBSCRIBE may take effect before its SUBACK, even if its barrier then times out.
+ * Invariant 9: a message sent after UNSUBACK is not delivered, unless the client has since sent a SUBSCRIBE that was
+ * not rejected before the message was sent. A SUBSCRIBE may take effect before its SUBACK, even if that rejects it.
  */
 export const unsubackStops: Checker = ({ history }) => {
   const publishes = new Map<string, PublishRecord>()

@@ -13,7 +13,7 @@ const KEEP_ALIVE_TIMEOUT_MS = 45_000
 const AFTER_FAULT_MS = 65_000
 /** Time for a DISCONNECT to reach the coordination store, so that the will is deleted everywhere. */
 const DISCONNECT_RECORDED_MS = 1000
-/** Upper bound for any series of faults: each lasts less than 30 s, and there is a leader between them. */
+/** Maximum time by which faults can extend a will's deadline: each lasts under 30 s, with a leader in between. */
 const LATEST_MS = 600_000
 
 /**
@@ -61,7 +61,7 @@ export const willsFire: Checker = outcome => {
   return violations
 }
 
-/** True if a restored backup explains the will: it holds old wills of incarnations that are then found to be dead. */
+/** True if the store was replaced between the connection's end and the will: a restored backup contains old wills. */
 function isFromRestoredBackup(
   { storeReplacedMs }: Outcome,
   { closedMs }: ConnectionRecord,

@@ -44,7 +44,7 @@ export const workIsDone: Checker = ({ work, faultPeriods, ownerships }) => {
         detail: `${clientId} received ${payload}, which was never published`,
       })
   violations.push(...outOfOrder(work))
-  // Messages accepted for an unreachable node may find its queue full and displace older messages.
+  // In runs with faults, messages accepted for an unreachable node may find its queue full and displace older ones.
   violations.push(...neverCompleted(work, faultPeriods.length > 0))
   return faultPeriods.length === 0 ? [...violations, ...deliveredTwice(work, ownerships)] : violations
 }
@@ -75,7 +75,7 @@ function outOfOrder({ queues, history }: QueueOutcome): Violation[] {
   return violations
 }
 
-/** A queue size limit above what any run publishes. */
+/** A queue whose `maxBytes` is at least this cannot fill up in any run. */
 const AMPLE_BYTES = 2 ** 30
 
 function neverCompleted({ queues, routedMs, history }: QueueOutcome, mayDrop: boolean): Violation[] {
@@ -114,7 +114,7 @@ function neverCompleted({ queues, routedMs, history }: QueueOutcome, mayDrop: bo
 /** Transit allowance: the node's timeout starts when it sends a message, the consumer's when it receives it. */
 const TRANSIT_MS = 500
 
-/** Reports repeated first attempts of a message held by a connected consumer that acknowledges in time. */
+/** Reports a message delivered twice as attempt 1 while its first consumer was connected and had not timed out. */
 function deliveredTwice(
   { queues, history }: QueueOutcome,
   ownerships: readonly OwnershipChange[],

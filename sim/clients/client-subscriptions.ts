@@ -21,7 +21,7 @@ export interface SubscriptionLink {
 interface Request {
   readonly wanted: DesiredSubscription
   readonly sentMs: number
-  /** Undefined for an UNSUBSCRIBE. */
+  /** The history record of a SUBSCRIBE; undefined for an UNSUBSCRIBE. */
   readonly attempt: SubscribeAttempt | undefined
 }
 
@@ -40,7 +40,7 @@ export class ClientSubscriptions {
     this.#link = link
   }
 
-  /** True if every desired subscription is active. */
+  /** True if every desired subscription is active and no SUBSCRIBE or UNSUBSCRIBE is outstanding. */
   get isComplete(): boolean {
     return this.#requests.size === 0 && [...this.#desired.keys()].every(key => this.#active.has(key))
   }
@@ -72,7 +72,7 @@ export class ClientSubscriptions {
       this.#active.clear()
     }
     this.#requests.clear()
-    // An UNSUBSCRIBE in flight when the connection broke may or may not have arrived.
+    // Repeat each unacknowledged UNSUBSCRIBE: it may not have arrived before the connection broke.
     for (const [key, { filter, group, qos, barrier }] of this.#active) {
       if (this.#desired.has(key)) continue
       const wanted = { filter, qos, barrier, ...(group !== undefined && { group }) }

@@ -49,7 +49,7 @@ export interface PublishRecord {
   readonly qos: QoS
   readonly retain: boolean
   readonly isEmpty: boolean
-  /** True if the payload is padded. */
+  /** True if the payload is padded to `LARGE_BYTES`. */
   readonly isLarge: boolean
   readonly expirySeconds: number | undefined
   /** Every transmission of the PUBLISH, starting with the original. */
@@ -100,7 +100,7 @@ export interface DeliveryRecord {
   readonly isRetained: boolean
   readonly atMs: number
   readonly writtenMs: number
-  /** True for a QoS 2 packet id that the client already holds and that awaits PUBREL; it is not a new delivery. */
+  /** True if this is not a new delivery: its QoS 2 packet id awaits PUBREL, or the client has left this connection. */
   readonly isRetransmission: boolean
   /** The delivery attempt number of a durable queue message. */
   readonly attempt?: number

@@ -39,7 +39,7 @@ interface ConnectionState {
   readonly socket: ClientSocket
   lastReceivedMs: number
   readonly inFlight: Map<number, string>
-  /** When the response to the latest message is due; Infinity means never. */
+  /** When the PUBACK for the most recently received message is due; Infinity means never. */
   answeredMs: number
 }
 
@@ -81,7 +81,7 @@ export class SimClient {
     return this.#outgoing.size
   }
 
-  /** True if every desired subscription is active. */
+  /** True if every desired subscription is active and no SUBSCRIBE or UNSUBSCRIBE is outstanding. */
   get isSubscribed(): boolean {
     return this.#subscriptions.isComplete
   }

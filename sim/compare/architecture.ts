@@ -15,7 +15,7 @@ export interface Demand {
   readonly changes: number
 }
 
-/** A matrix cell: a number in the property's unit, or a text, each with its origin. In JSON, `null` means unbounded. */
+/** A cell of the comparison matrix: a number in the property's unit, or a text, each with its origin. */
 export type PropertyValue = Figure | TextCell
 
 export interface TextCell {

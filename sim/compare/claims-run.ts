@@ -1,6 +1,6 @@
 /**
- * Simulates a cluster's claims against one store in virtual time, either batched by the production `ClaimBatcher` or as
- * one transaction each. The store takes the measured time per transaction, so queueing is realistic.
+ * Simulates a cluster's session claims against one store in virtual time, either batched by the production
+ * `ClaimBatcher` or as one transaction each. Transactions queue, and each takes the measured service time.
  */
 import { ClaimBatcher, OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
 import { newClaimStats } from '../../coordination/claims/claim-stats.ts'
@@ -25,7 +25,7 @@ export interface ClaimsTask {
 export interface ClaimsResult {
   readonly claims: number
   readonly transactions: number
-  /** Time from the first claim to the last response. */
+  /** Virtual time from the start of the run to the last response. */
   readonly seconds: number
   readonly p50Ms: number
   readonly p99Ms: number

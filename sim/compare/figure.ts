@@ -1,4 +1,4 @@
-/** Numbers that carry their origin. A computed number has the weakest origin of its inputs and lists their reasons. */
+/** Numbers that carry their origin. A computed number takes the least reliable origin among its inputs. */
 import type { Constant } from '../constants/constants.ts'
 
 /** Measured on a real machine; counted by production code in virtual time or at full size; or assumed for a stated reason. */
@@ -9,7 +9,7 @@ const WEAKEST_FIRST: readonly Origin[] = ['assumed', 'simulated', 'measured']
 export interface Figure {
   readonly value: number
   readonly origin: Origin
-  /** Why the value holds; never empty. An assumed figure lists every assumption. */
+  /** The sources or assumptions behind the value; never empty. */
   readonly reasons: readonly string[]
 }
 

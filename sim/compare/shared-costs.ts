@@ -21,10 +21,10 @@ export interface SharedCosts {
   readonly plan: ComparePlan
   readonly constants: Constants
   readonly simulations: Simulations
-  /** Demand of a reconnect storm if any node may serve a client. `neededAtHome` assumes fixed home nodes. */
+  /** Rates that a reconnect storm demands if sessions migrate. `neededAtHome` assumes that they stay on fixed nodes. */
   readonly needed: Demand
   readonly neededAtHome: Demand
-  /** Distinct exact filters in the cluster, excluding wildcards and groups. */
+  /** Distinct exact filters and per-device wildcards in the cluster, excluding other wildcards and groups. */
   readonly filters: number
   readonly subscriptions: number
   readonly roundTrip: Figure
@@ -34,11 +34,11 @@ export interface SharedCosts {
   /** Bytes per filter in an index that stores whole filters, as the local index does. */
   readonly bytesPerFilter: Figure
   readonly plainIndex: Figure
-  /** Assumed total bytes of all session records. The next two figures are totals in bytes too. */
+  /** Assumed total bytes of all session records. The next two are totals for subscriptions and retained messages. */
   readonly sessionRecords: Figure
   readonly subscriptionRecords: Figure
   readonly hybridRetained: Figure
-  /** Propagation time of a gossip message under memberlist. */
+  /** Assumed time for a gossip message to reach all nodes with hashicorp/memberlist. */
   readonly memberlistPropagationMs: Figure
   readonly memberlistChangesPerSecond: Figure
 }

@@ -88,7 +88,7 @@ export interface Constants {
 /** The constants shipped with this version. */
 export const shippedConstants: Constants = shipped as Constants
 
-/** Returns the shipped constant for a calibration that lacks it, marked as assumed because it is from another machine. */
+/** Returns the shipped value of a constant that a calibration lacks, marked as assumed: it is from another machine. */
 export function assumedConstant(name: ConstantName): Constant {
   const { value, how } = shippedConstants.values[name]
   return { value, origin: 'assumed', how: `not measured here: ${how}` }

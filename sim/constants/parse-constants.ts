@@ -8,7 +8,7 @@ import {
 } from './constants.ts'
 
 const names = Object.keys(constantMeanings) as ConstantName[]
-/** Constants that calibration files of the first release do not have. */
+/** Constants that a calibration file may omit, because the first release did not measure them. */
 const OPTIONAL = /^(queue\.|copy\.|node\.cpuUsPerKeptAlone$)/
 
 /**

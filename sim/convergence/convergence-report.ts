@@ -16,7 +16,7 @@ import {
 } from './run-names.ts'
 import { sweptFields, type Scenario } from './scenario.ts'
 
-/** Budgets from docs/PERFORMANCE.md. */
+/** Budget for the P99 propagation time. It and the budget for missed messages below are from docs/PERFORMANCE.md. */
 const PROPAGATION_MS_MAX = 100
 const MISSED_SHARE_MAX = 0.0001
 
@@ -247,7 +247,7 @@ function basis({ scenario, constants }: Convergence): Section {
   }
 }
 
-/** True if the budget applies to the run: one region and no partition. */
+/** True if the budgets apply to the run: it produced results, in one region and without a partition. */
 function isJudged({ settings, fault }: PointResult): boolean {
   return fault === undefined && settings.profile !== 'three-regions' && settings.partition === undefined
 }

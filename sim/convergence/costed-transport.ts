@@ -19,7 +19,7 @@ export interface FrameWatcher {
   sent(to: NodeId, frame: InterestFrame | undefined, bytes: number): void
 }
 
-/** A peer transport that counts interest frames and charges their CPU time to the sender and the receiver. */
+/** A peer transport that charges each frame's CPU time to sender and receiver, and reports sent frames to a watcher. */
 export class CostedTransport implements PeerTransport {
   readonly #inner: PeerTransport
   readonly #core: CpuCore

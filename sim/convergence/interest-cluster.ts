@@ -12,7 +12,7 @@ import { PlacedNetwork, placements } from './placed-network.ts'
 import type { PointCosts, PointSettings } from './point.ts'
 import { PropagationLog } from './propagation-log.ts'
 
-/** Fraction of the time for which a process is paused. */
+/** Approximate fraction of the time for which a simulated process is stalled by random pauses. */
 const PAUSED_SHARE = 0.1
 
 /** Number of background work slices per second in an idle process. */

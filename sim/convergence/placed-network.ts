@@ -123,7 +123,7 @@ export class PlacedNetwork extends NetworkConditions {
     return this.#aheadMs(from) + this.travelMs(from, to) + bytes / this.#placement.bytesPerMs
   }
 
-  /** Draws a one-way network latency. */
+  /** Returns a random one-way latency in ms between the two nodes' zones. */
   travelMs(from: Site, to: Site): number {
     const [low, high] = [this.zoneOf(from), this.zoneOf(to)].sort((a, b) => a - b) as [number, number]
     const { within, between } = this.#placement

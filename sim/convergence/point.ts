@@ -8,7 +8,7 @@ export interface PointSettings {
   readonly seconds: number
   readonly nodes: number
   readonly profile: PlacementName
-  /** New subscriptions in the whole cluster. */
+  /** New subscriptions per second in the whole cluster. */
   readonly changesPerSecond: number
   /** Poisson arrivals on random nodes, or evenly spaced arrivals round-robin. */
   readonly arrivals: 'random' | 'even'
@@ -27,13 +27,13 @@ export interface PointSettings {
 }
 
 export interface Partition {
-  /** Seconds from the first change. */
+  /** Start of the partition, in seconds after the workload begins. `to` is its end. */
   readonly from: number
   readonly to: number
   readonly cut: 'one-node' | 'half' | 'zone'
 }
 
-/** Operation costs, in ms. */
+/** Operation costs, in ms unless the name gives another unit. */
 export interface PointCosts {
   /** Cost of waking an idle core. */
   readonly wakeMs: number
@@ -141,6 +141,6 @@ export interface PointResult {
   readonly repairs: number
   /** CPU utilization: the mean over all cores, and that of the busiest. */
   readonly cpu: { readonly mean: number; readonly most: number }
-  /** Time series, in seconds from the first change, of node pairs in which one lacks the other's current interest. */
+  /** Time series of the number of node pairs in which one lacks the other's current interest. */
   readonly divergence: readonly (readonly [seconds: number, pairs: number])[]
 }

@@ -162,8 +162,8 @@ class PointRun {
   }
 
   /**
-   * Publishes a probe at every other node at the earliest time that a nearby client could relay its SUBACK there.
-   * Probes queue on each node's core but cost no CPU time, so they do not slow down what they measure.
+   * Checks on every other node whether the topic is routed to `node`, at the earliest time that a client could have
+   * relayed the SUBACK there. These probes queue on each core but cost no CPU time, so they do not affect the result.
    */
   #publishElsewhere(node: InterestNode, topic: string, misses: MissCount): void {
     const { clock, network, nodes } = this.#cluster

@@ -7,7 +7,7 @@ export type LinkRequest =
   | { kind: 'link'; peers: PeerAddress[] }
   /** The first host publishes messages at a steady rate. */
   | { kind: 'gossip'; perSecond: number; forMs: number }
-  /** The first host sends a frame of `bytes` to each of `to` at a steady rate, or floods one link if `perSecond` is null. */
+  /** The first host sends frames to each of `to` at a steady rate, or floods `to[0]` if `perSecond` is null. */
   | { kind: 'frames'; to: string[]; bytes: number; perSecond: number | null; forMs: number }
   /** Returns what was sent and received since the last `take`, and the total CPU time. */
   | { kind: 'take' }

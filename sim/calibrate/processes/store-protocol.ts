@@ -4,7 +4,7 @@ export type StoreRequest =
   | { kind: 'puts'; prefix: string; underWay: number; perTransaction: number; forMs: number }
   /** Watches everything under the prefix from now on. */
   | { kind: 'watch'; prefix: string }
-  /** Returns the events since the watch began, and the CPU time of the process. */
+  /** Returns the number of watch events received so far, and the CPU time of the process. */
   | { kind: 'count' }
 
 export interface StoreResponse {

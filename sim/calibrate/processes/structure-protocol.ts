@@ -1,4 +1,4 @@
-/** Bytes per item, and µs of CPU per applied change. */
+/** Heap bytes per item of each structure (the `per…` fields), and CPU µs per applied subscription change. */
 export interface StructureResponse {
   readonly perPattern: number
   readonly perFurtherNode: number
