@@ -119,7 +119,7 @@ export type MemoryModel = ValuesOf<typeof memoryParameters>
 export interface CapacityPlan {
   /** The workload as requested. */
   readonly asked: Workload
-  /** The workload per cluster member, where every worker counts as a member. */
+  /** `asked`, with every worker counted as a node. */
   readonly workload: Workload
   readonly limits: Limits
   readonly memory: MemoryModel
@@ -214,10 +214,10 @@ export interface NodeSubscriptions {
   readonly all: number
   readonly exact: number
   readonly exactFilters: number
-  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` counts their distinct shapes. */
+  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` is their number per client. */
   readonly device: number
   readonly deviceShapes: number
-  /** Distinct filters in the node's Bloom filter: exact ones and summarized wildcards. */
+  /** Distinct filters in the node's Bloom filter: exact ones, and wildcards beyond the number that is sent verbatim. */
   readonly hashedFilters: number
   readonly wildcard: number
   readonly shared: number
