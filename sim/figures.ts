@@ -9,7 +9,7 @@ export function bitsPerSecondText(bits: number): string {
   return scaled(bits, ['bit/s', 'kbit/s', 'Mbit/s', 'Gbit/s', 'Tbit/s'])
 }
 
-/** Formats a count or rate with at least three significant digits: 16,667 or 0.42. */
+/** Formats a count or rate: as an integer from 100 up (16,667), otherwise with up to 3 significant digits. */
 export function countText(count: number): string {
   if (count === 0) return '0'
   const digits = Math.abs(count) >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 3 }

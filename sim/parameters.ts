@@ -12,7 +12,7 @@ export interface Parameter {
 
 type Table = Readonly<Record<string, Parameter>>
 
-/** One number per parameter of a table. */
+/** The parsed value of each parameter in `T`, by name. */
 export type ValuesOf<T extends Table> = { readonly [name in keyof T]: number }
 
 /** Defines an integer parameter in [from, to] with the default `value`. */

@@ -14,13 +14,13 @@ const POINTS_MAX = 500
 const CHANGES_MIN = 20
 /** Maximum (change, node) pairs in one run. Each takes a few numbers in memory. */
 const APPLICATIONS_MAX = 5_000_000
-/** Maximum events of a sweep: roughly one hour of work for two cores. */
+/** Maximum estimated simulation events in a sweep: roughly one hour of work for two cores. */
 const EVENTS_MAX = 2_000_000_000
 const INDEX_BYTES_MAX = 2 * 1024 ** 3
 
 const profileNames = Object.keys(placements) as [PlacementName, ...PlacementName[]]
 
-/** A schema for one value or a list of distinct values. */
+/** Returns a schema that parses one value or a list of distinct values into a list. The default is `[otherwise]`. */
 function several<T extends z.ZodType>(item: T, otherwise: z.output<T>) {
   const list = z
     .array(item)
@@ -97,7 +97,7 @@ export const scenarioFields = {
 export type ScenarioField = keyof typeof scenarioFields
 export type Scenario = { readonly [Field in ScenarioField]: z.output<(typeof scenarioFields)[Field]> }
 
-/** The fields that can be swept, outermost first. */
+/** The fields that accept a list of values. The first field varies slowest across runs. */
 export const sweptFields = [
   'profile',
   'nodes',
@@ -248,7 +248,7 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
   return faults
 }
 
-/** Estimates all nodes' routing tables: one bit per node and position, 32 nodes per table, 12 positions per filter. */
+/** Estimates all nodes' routing tables in bytes. Each covers 32 nodes, with at least twelve 4-byte slots per filter. */
 function indexBytes(nodes: number, filters: number): number {
   return nodes * Math.ceil(nodes / 32) * 4 * 2 ** Math.ceil(Math.log2(Math.max(1, filters) * 12))
 }

@@ -76,7 +76,7 @@ export class SimCoordinationService {
     return this.state.keepAlive(leaseId, this.#clock.now()) ? 'alive' : 'expired'
   }
 
-  /** Call after each request: notifies watchers and schedules the next lease expiry. */
+  /** Notifies watchers and schedules the next lease expiry. Must be called after each request. */
   settle(): void {
     this.watches.notify(this.state.revision)
     this.#expiry?.cancel()

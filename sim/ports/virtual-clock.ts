@@ -146,7 +146,7 @@ function isEarlier(one: Task, other: Task): boolean {
   return one.dueMs < other.dueMs || (one.dueMs === other.dueMs && one.order < other.order)
 }
 
-/** Lets every promise that can settle without time passing do so. */
+/** Yields 50 microtask turns so that pending promise chains can settle. */
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 50; turn++) await Promise.resolve()
 }

@@ -63,7 +63,7 @@ export interface BarChart {
   readonly limits?: readonly { readonly value: number; readonly label: string }[]
 }
 
-/** A value per pair of settings. */
+/** A grid with one value per combination of two settings, `x` and `y`. */
 export interface HeatMap {
   readonly kind: 'heat'
   readonly title: string

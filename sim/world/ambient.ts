@@ -1,6 +1,6 @@
 /**
- * Isolates a simulation from the real world. It may only drain promises between events and observe unhandled
- * rejections; real time and randomness throw while `isolated` runs.
+ * Isolates a simulation from real time and randomness: the globals in `forbidden` throw while `isolated` runs. The real
+ * event loop is used only to drain promises between events and to observe unhandled rejections.
  *
  * Invariant: the main thread's globals are never modified, so a simulation that hangs blocks only its own thread.
  */

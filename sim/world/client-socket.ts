@@ -34,7 +34,7 @@ export class ClientSocket {
   #server: ByteStreamListener | undefined
   #isPaused = false
   #unread: Sent[] = []
-  /** Buffered chunks; set while the client is not reading. */
+  /** Chunks that arrived while the client was not reading. Undefined while the client is reading. */
   #stalled: { chunk: Uint8Array; writtenMs: number }[] | undefined
   #stalledBytes = 0
   /** True if the client closed gracefully. The server sees the close after reading all earlier data. */

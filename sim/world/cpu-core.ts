@@ -3,7 +3,7 @@ import { ProcessClock } from './process-clock.ts'
 
 interface Job {
   readonly costMs: number
-  /** True if time passes without counting as CPU work. */
+  /** True if the job occupies the core but its cost is excluded from `busyMs`. */
   readonly isStall?: boolean
   readonly task: () => void
 }
@@ -12,7 +12,7 @@ interface Job {
  * A CPU core that runs jobs one at a time in FIFO order. It models a Node event loop, or a core shared by several
  * processes.
  *
- * Invariant: work advances virtual time exactly once: the job's declared cost before it runs, and `spend` after it.
+ * A job's declared cost elapses before its task runs. Time added with `spend` elapses after the task returns.
  */
 export class CpuCore {
   readonly #clock: VirtualClock
@@ -34,7 +34,7 @@ export class CpuCore {
     return this.#busyMs
   }
 
-  /** How far the current job has run ahead of the world's clock, in ms. */
+  /** Time that the running task has added with `spend` and that has not yet elapsed on the virtual clock, in ms. */
   get aheadMs(): number {
     return this.#aheadMs
   }
@@ -78,7 +78,7 @@ export class CpuCore {
       this.#busyMs += (isStall === true ? 0 : costMs) + spentMs
       if (spentMs === 0) return this.#end()
       this.#clock.schedule(spentMs, () => this.#end())
-      // The job's effects are now scheduled, so the world's clock tracks the core again.
+      // The spent time now elapses on the virtual clock, so it must not also count as an offset.
       this.#aheadMs = 0
     })
   }
@@ -98,7 +98,7 @@ export class CoreClock extends ProcessClock {
     this.core = core
   }
 
-  /** Advances while the process is working. */
+  /** Includes the CPU time that the running task has spent so far. */
   override now(): number {
     return super.now() + this.core.aheadMs
   }

@@ -54,7 +54,7 @@ export class CrashDisk {
     return this.#damaged.size > 0
   }
 
-  /** Flips one bit of a committed record and returns a function that undoes it. Overwriting the record also repairs it. */
+  /** Flips one bit of a random committed record, unless it is already corrupted. Returns a function that undoes it. */
   flipBit(): () => void {
     const keys = [...this.entries.keys()].filter(key => (this.entries.get(key)?.length ?? 0) > 0).sort()
     const key = keys[this.#random.uint32() % Math.max(1, keys.length)]

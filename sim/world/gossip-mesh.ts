@@ -25,7 +25,7 @@ const ENVELOPE_BYTES = 60
 const MESSAGE_ID_BYTES = 22
 
 export interface GossipMeshOptions {
-  /** Target neighbour count (gossipsub's D). A member grafts below 2/3 of it and prunes above 1.5 times it. */
+  /** Target neighbour count (gossipsub's D). A member grafts below floor(2D/3) neighbours and prunes above 1.5 D. */
   readonly degree: number
   /** Number of members that receive an advertisement on each heartbeat (gossipsub's Dlazy). */
   readonly lazy: number
@@ -38,13 +38,13 @@ export interface GossipMeshOptions {
   readonly receiveMs: number
   /** Extra CPU time at the receiver for a message it has not seen before. */
   readonly handleMs: number
-  /** Draws the extra latency of one transmission, beyond the network and the CPU time at both ends, in ms. */
+  /** Returns a random latency for one transmission, in ms, added to the network delay and the CPU time. */
   readonly overheadMs: () => number
   /** True if the two nodes are connected. */
   readonly isLinked: (a: NodeId, b: NodeId) => boolean
 }
 
-/** The network for messages that are not retransmitted. `delayMs` counts from now and includes the sender's current work. */
+/** The network model for gossip. `delayMs` counts from now and includes the CPU time of the sender's running task. */
 export type GossipConditions = Pick<NetworkConditions, 'isBlocked' | 'delayMs'>
 
 export interface GossipMeshTraffic {
@@ -136,7 +136,7 @@ export class GossipMeshMember implements Gossip {
   readonly neighbours = new Set<GossipMeshMember>()
   readonly #mesh: GossipMesh
   readonly #seen = new Set<number>()
-  /** Recent messages per heartbeat, newest first. */
+  /** Recent messages, in one map per heartbeat interval, newest first. */
   #history = [new Map<number, Message>()]
   #listener: GossipListener | undefined
 

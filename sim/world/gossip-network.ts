@@ -5,7 +5,7 @@ import type { VirtualClock } from '../ports/virtual-clock.ts'
 import type { NetworkConditions, Site } from './network-conditions.ts'
 import type { ProcessClock } from './process-clock.ts'
 
-/** Gossip unreliability, as fractions of messages per receiver. */
+/** Gossip faults. `lost` and `doubled` are the probabilities that a receiver misses a message or is sent it twice. */
 export interface GossipFaultRates {
   readonly lost: number
   readonly doubled: number
@@ -36,7 +36,7 @@ export class GossipNetwork {
     this.faultRates = faultRates
   }
 
-  /** `peerId` is the peer id of the member's transport. */
+  /** Adds a member. `peerId` is the peer id of its transport, which receivers see as the sender. */
   member(site: Site, peerId: string, clock: ProcessClock): GossipMember {
     const member = new GossipMember(site, peerId, clock, message => this.#broadcast(member, message))
     this.#members.add(member)

@@ -54,7 +54,7 @@ export class MeshNetwork {
     return transport
   }
 
-  /** Links `from` with `peer` if both directions are open and each lists the other as a member. */
+  /** Tries to link `from` with `peer`. Returns false if it cannot, for example if either direction is blocked. */
   dial(from: MeshTransport, peer: PeerAddress): boolean {
     const { conditions } = this.#context
     const other = this.#transports.get(peer.peerId)
@@ -138,7 +138,7 @@ class LinkEnd {
     return true
   }
 
-  /** Runs the task in this end's process, once this end has seen the link come up. */
+  /** Runs the task in this end's process. Holds it while the link is opening and drops it if the link is closed. */
   arrive(task: () => void): void {
     this.owner.clock.deliver(() => {
       if (this.#state === 'opening') this.#early.push(task)
@@ -315,7 +315,7 @@ export class MeshTransport implements PeerTransport {
     return this.#upEnd(nodeId)?.send(channel, frame) === true
   }
 
-  /** Sends each piece as a separate frame. */
+  /** Sends `head` and `source[start, end)` as one frame, without coalescing consecutive calls. */
   sendPiece(
     nodeId: NodeId,
     channel: PeerChannel,

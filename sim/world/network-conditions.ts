@@ -34,7 +34,7 @@ interface Direction {
 
 /**
  * Current reachability and latency for each direction. Blocks are counted, so overlapping partitions end when the last
- * one ends. This class delivers nothing: holders of blocked messages listen for changes.
+ * one ends. This class delivers nothing: callers hold blocked messages and retry on `onChanged`.
  */
 export class NetworkConditions {
   readonly #profile: LatencyProfile
@@ -78,7 +78,7 @@ export class NetworkConditions {
     this.#direction(from, to).clog = { bytesPerMs, sinceMs: nowMs, freeAtMs: nowMs }
   }
 
-  /** Removes the bandwidth limit. Queued messages keep their delivery times and stay ahead of new ones. */
+  /** Removes the bandwidth limit. Messages that are already queued keep their delivery times. */
   unclog(from: Site, to: Site): void {
     const direction = this.#direction(from, to)
     const { clog } = direction

@@ -8,7 +8,7 @@ export const FAILOVER_AFTER_MS = 3000
 /** The value of `sessions.restartGraceMs`, short enough to expire within a simulated run. */
 export const RESTART_GRACE_MS = 15_000
 
-/** Returns the default configuration with limits too high for any run to reach, so that any loss indicates a bug. */
+/** Returns the options of a simulated broker. Runs do not reach its queue limits, so message loss indicates a bug. */
 export function nodeOptions(
   nodeId: NodeId,
   mode: SubscriptionMode = 'gossip',

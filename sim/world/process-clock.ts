@@ -54,7 +54,7 @@ export class ProcessClock implements Clock {
     return timer
   }
 
-  /** Like real timers, does not make up for ticks missed while the process was stopped. */
+  /** Repeats the task. As with real timers, ticks missed while the process was paused collapse into one. */
   repeat(intervalMs: number, task: () => void): Timer {
     if (!(intervalMs > 0)) throw new Error(`interval must be > 0 ms, got ${intervalMs}`)
     const timer = new ProcessTimer()
@@ -70,7 +70,7 @@ export class ProcessClock implements Clock {
     this.#world.defer(() => this.deliver(task))
   }
 
-  /** Runs an external event in the process now, or when it resumes. */
+  /** Runs an external event in the process, after any held events. Holds it while paused and drops it if dead. */
   deliver(task: () => void): void {
     if (this.#state === 'dead') return
     if (this.#state === 'stopped' || this.#held.length > 0) {

@@ -30,7 +30,7 @@ export class ReplicaDisks {
     }
   }
 
-  /** While full, writes to the replicas fail, and they cannot be opened. */
+  /** Simulates a full disk: while `isFull` is true, opening or writing to a replica fails. */
   setFull(isFull: boolean): void {
     this.#isFull = isFull
     for (const disk of this.#disks.values()) disk.isFull = isFull

@@ -1,4 +1,4 @@
-/** Options for a production `BrokerNode` that runs on simulated ports inside a simulated process. */
+/** Runs a production `BrokerNode` on simulated ports inside a simulated process. */
 import { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { StoreGuard } from '../../coordination/store/store-guard.ts'
@@ -31,7 +31,7 @@ export interface SimBrokerOptions {
   /** The id of the broker's disk. */
   readonly dataDirId: string
   readonly isRenamed?: boolean
-  /** The configured id, if the member id has a failover suffix. */
+  /** The configured node id. Set only if `nodeId` differs from it by a suffix added after a failover. */
   readonly configuredId?: NodeId | undefined
   /** Set for a promoted replica: the member that hosts it. */
   readonly standIn?: NodeId

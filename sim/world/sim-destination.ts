@@ -19,7 +19,7 @@ export interface StoredMessage extends Omit<ConnectorMessage, 'payload'> {
   readonly atMs: number
 }
 
-/** `silent`: the batch is stored but never acknowledged. `lost`: it and all later ones on the connection vanish. */
+/** `silent` stores the batch but never responds. `lost` drops it and every later batch on the connection. */
 export type DestinationResponse = SendResult | 'silent' | 'lost'
 
 export class SimDestination implements ConnectorType {

@@ -32,7 +32,7 @@ const CLOCK_SAVED_MS = 2000
 /** Maximum drain time during a graceful shutdown. */
 const DRAIN_MS = 10_000
 const DRAIN = { ratePerSecond: 100, isForced: false }
-/** How long a starting node waits for its own name to become available. */
+/** How long a starting node waits for its previous member name to become available. */
 const NAME_TIMEOUT_MS = 5000
 const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000, machineRun: '' }
 const CHANGE_LOG = { entriesMax: 32, machineRun: '' }
@@ -53,7 +53,7 @@ export class SimNode {
   readonly nodeId: NodeId
   #disk: CrashDisk
   #replicaDisks: ReplicaDisks
-  /** Number of machines this node has permanently lost. */
+  /** How many times this node has permanently lost its machine and disks. */
   #lostMachines = 0
   readonly #world: World
   #process: SimProcess | undefined
@@ -127,7 +127,7 @@ export class SimNode {
     else this.#resolveNodeId(clock)
   }
 
-  /** Records the start of an incarnation, also under the machine's name, by which clients know the node. */
+  /** Records the start of an incarnation under its member name and under the configured id, which clients use. */
   #noteStart(name: NodeId): void {
     const atMs = this.#world.clock.now()
     for (const nodeId of new Set([name, name.split('.')[0] ?? name]))
@@ -224,7 +224,7 @@ export class SimNode {
     const promote = async (copy: HostedReplica): Promise<Incarnation> => {
       const { nodeId, disk: dataDirId } = copy
       const store = new ReplicatedStore(await disks.open(nodeId), clock)
-      // A process that has crashed or is paused meanwhile does not continue.
+      // Wait while the process is paused. If it has crashed, this promise never resolves.
       await new Promise<void>(resolve => clock.deliver(resolve))
       this.#noteStart(nodeId)
       const logger = new TraceLogger(this.#world, `${nodeId} at ${this.nodeId}`, {})
@@ -273,7 +273,7 @@ export class SimNode {
     return { store, copying, standIns }
   }
 
-  /** Records a permanent end of this machine's node if its current member name is `name`. */
+  /** If `name` is this node's current member name, records that the member will never return. */
   recordPermanentEnd(name: NodeId): void {
     if (name === this.#name)
       this.#world.permanentEnds.push({ nodeId: this.nodeId, atMs: this.#world.clock.now() })
@@ -335,7 +335,7 @@ export class SimNode {
     this.#process.clock.continue(isSuspension)
   }
 
-  /** Runs `grapevine mode set`, which may be refused. */
+  /** Requests a routing mode change, as `grapevine mode set` does, and traces whether the broker accepts it. */
   setMode(mode: SubscriptionMode): void {
     this.#operate(async ({ broker }) => {
       const { isAccepted } = await broker.control.setMode(mode)
@@ -352,7 +352,7 @@ export class SimNode {
     this.#operate(({ broker }) => void broker.control.cancelDrain())
   }
 
-  /** Sends SIGTERM, with `onStop` as `sessions.onStop`. The supervisor then restarts the process. */
+  /** Shuts the broker down as SIGTERM does, with `onStop` as `sessions.onStop`. The supervisor then restarts it. */
   restart(onStop: 'drain' | 'keep' = 'drain'): void {
     this.#operate(async process => {
       if (process.isStopping) return
@@ -405,7 +405,7 @@ export class SimNode {
   }
 }
 
-/** Writes a node's log to the timeline. */
+/** Writes a node's log to the trace, and records the times of certain log messages in the `World`. */
 class TraceLogger implements Logger {
   readonly #world: World
   readonly #nodeId: NodeId

@@ -1,6 +1,6 @@
 /**
- * Runs simulations in parallel, one per worker thread. A simulation disables real time and randomness in its realm and
- * may never end; a separate thread protects the caller from both.
+ * Runs simulations in parallel, one per worker thread. A simulation disables its thread's global timers and randomness
+ * and may never end; a separate thread protects the caller from both.
  *
  * Invariant: a simulation's result depends only on its argument, not on the thread count or on earlier runs.
  */

@@ -1,6 +1,6 @@
 /**
- * The worker side of `SimulationPool`: runs simulations one after another in its own realm, whose globals throw during
- * a run. A worker module calls `serveSimulations` and is named `…-thread.ts`.
+ * The worker side of `SimulationPool`: runs simulations one after another. A worker module calls `serveSimulations` and
+ * is named `…-thread.ts`.
  */
 import { parentPort } from 'node:worker_threads'
 
@@ -15,7 +15,7 @@ export function serveSimulations(
   const port = parentPort
   if (port === null) throw new Error('a simulation thread must be started by a SimulationPool')
   port.on('message', (argument: unknown) => {
-    // The pool's type parameters ensure that the argument has the right type.
+    // The cast to `never` below relies on the pool's `Argument` type matching the parameter of `simulate`.
     const onProgress = (share: number): void => port.postMessage({ share } satisfies ThreadMessage<unknown>)
     simulate(argument as never, onProgress).then(
       result => port.postMessage({ result } satisfies ThreadMessage<unknown>),

@@ -33,7 +33,7 @@ const REQUEST_BYTES = 200
 export interface StoreAvailability {
   /** True if the store is down: connections are refused and nothing is executed. */
   isDown: boolean
-  /** True during a leader election: every request fails, although half of them are executed. */
+  /** True during a leader election: every request returns an error, but each is executed with probability 0.5. */
   isElecting: boolean
 }
 
@@ -51,7 +51,7 @@ export interface StoreClientContext {
 interface ActiveWatch {
   readonly prefix: string
   readonly watcher: CoordinationWatcher
-  /** Discards events still pending from the previous connection. */
+  /** Stops the watch on its current connection and discards the events still in transit. */
   detach: (() => void) | undefined
   isClosed: boolean
 }

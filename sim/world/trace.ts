@@ -1,8 +1,8 @@
 /**
  * The ordered record of a simulation: a hash of all events, and a human-readable timeline.
  *
- * Invariant: two runs of one seed have the same hash; any nondeterminism makes the hashes differ. Detail lines are kept
- * only on request, because a run has millions.
+ * Invariant: two runs with the same seed and options have the same hash, so a different hash reveals nondeterminism.
+ * Detail lines are kept only on request, because a run has millions.
  */
 export class Trace {
   readonly #now: () => number

@@ -60,27 +60,27 @@ export class World {
   readonly nodes: readonly SimNode[]
   /** Uncaught exceptions and unhandled rejections in production code. */
   readonly uncaughtErrors: string[] = []
-  /** Every process start. */
+  /** Every start of a process or promoted replica, under both its member name and its configured id. */
   readonly starts: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Times at which a machine's node ended permanently: the machine was lost or its replica was promoted. */
+  /** Times at which a member ended permanently, because its machine was lost or its replica was promoted. */
   readonly permanentEnds: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   readonly storeReplacedMs: number[] = []
-  /** Clients whose migration tail a node reported as late, with the time of the first report. */
+  /** For each client, when a node first logged `TAIL_LATE` while migrating the client's session. */
   readonly tailsLate = new Map<string, number>()
   /** Times at which a node marked a peer as lagging. */
   readonly peerLagTimesMs: number[] = []
-  /** Times at which a node began to resynchronize a peer's interest. */
+  /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
   readonly repairsMs: number[] = []
   /** Periods during which a process was stopped or suspended before resuming. */
   readonly pauses: { readonly nodeId: NodeId; readonly fromMs: number; readonly toMs: number }[] = []
   /** Times at which the store granted or renewed a node's lease. */
   readonly renewals: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Called when the content of the store was replaced. */
+  /** Called after `replaceStore` has replaced the content of the coordination store. */
   onStoreReplaced: () => void = () => undefined
   readonly storeContext: StoreClientContext
-  /** Called for each broker before it starts. Tests use it to plant bugs. */
+  /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
   onProcess: (broker: BrokerNode) => void = () => undefined
   /** The connector types of the brokers that start from now on. */
   connectors: ConnectorAdapters | undefined
@@ -148,7 +148,7 @@ export class World {
     return node
   }
 
-  /** True if `from` can open a TCP connection to the machine of the node called `name`. */
+  /** True if the node with the member name `name` has a process, and no partition separates it from `from`. */
   acceptsConnections(from: NodeId, name: NodeId): boolean {
     const machine = this.node(name.split('.')[0] ?? name)
     const isCut =
@@ -174,7 +174,7 @@ export class World {
 
   backUpStore(): void {
     const { state } = this.service
-    // Leases expire before a backup can be restored.
+    // Omit keys with a lease: their leases would have expired by the time the backup is restored.
     const entries = state.range('').filter(({ leaseId }) => leaseId === '0')
     this.#backup = { entries, revision: state.revision }
   }

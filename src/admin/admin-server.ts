@@ -92,7 +92,7 @@ export interface AdminServer {
 }
 
 const REQUEST_TIMEOUT_MS = 10_000
-/** A percent-encoded client id exceeds Fastify's default limit for a path parameter. */
+/** Maximum length of a path parameter. A percent-encoded client id can exceed Fastify's default. */
 const PATH_PART_LENGTH_MAX = 4096
 /** Version of the API, not of the software. */
 const API_VERSION = '1'

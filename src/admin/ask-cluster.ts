@@ -15,13 +15,13 @@ interface ClusterResponses<View> extends Coverage {
   readonly views: View[]
 }
 
-/** Returns the nodes that serve the admin API, this one first. A promoted replica does not. */
+/** Returns the ids of the members that serve the admin API, this node first. Promoted replicas are excluded. */
 export function adminNodes({ nodeId, members }: ClusterStatus): string[] {
   const others = members.filter(({ standIn }) => standIn === undefined).map(member => member.nodeId)
   return [...new Set([nodeId, ...others])]
 }
 
-/** Sends a GET request to the nodes. Returns their responses, and names the nodes and workers that gave none. */
+/** Sends a GET to each node. Returns the 200 responses, and lists the other nodes as `outdated` (404) or `silent`. */
 export async function askCluster<View extends { readonly silent?: readonly string[] | undefined }>(
   ask: AskMember,
   nodes: readonly string[],

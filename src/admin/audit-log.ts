@@ -17,7 +17,7 @@ declare module 'fastify' {
   }
 }
 
-/** Restricts mutating requests to operators, and writes one audit log line for each. */
+/** Refuses mutating requests from viewers, and writes an audit log line for each authenticated mutating request. */
 export function auditRequests(app: FastifyInstance, logger: Logger): void {
   app.addHook('onRequest', async (request, reply) => {
     if (!isMutating(request) || request.caller?.role !== 'viewer') return
@@ -44,7 +44,7 @@ function isMutating({ method, routeOptions }: FastifyRequest): boolean {
   return routeOptions.url !== undefined && requiredRole(method, routeOptions) === 'operator'
 }
 
-/** Returns the request's parameters as JSON for the audit log, without payloads, or a refused connector definition, which may contain a secret. */
+/** Returns the parameters as JSON. Omits `payload`, and a failed request's `definition`, which may hold a secret. */
 function details({ params, query, body }: FastifyRequest, isDone: boolean): string {
   const fields = typeof body === 'object' && !Array.isArray(body) ? body : undefined
   const all = { ...(params as object), ...(query as object), ...fields }
@@ -53,9 +53,7 @@ function details({ params, query, body }: FastifyRequest, isDone: boolean): stri
   return printable(text, limits.loggedDetailLengthMax)
 }
 
-/**
- * Returns the error code of a response body, if any. Never throws: an error in this hook would replace the response.
- */
+/** Returns the error code in a body, or `INTERNAL`. Must not throw, which would replace the response. */
 function errorCode(payload: unknown): string {
   return /"code":"(\w+)"/.exec(String(payload))?.[1] ?? 'INTERNAL'
 }

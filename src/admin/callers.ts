@@ -23,9 +23,7 @@ export interface AdminTokens {
   readonly operators?: readonly string[]
 }
 
-/**
- * Authenticates callers by token. It stores and compares only digests, so lookup time reveals nothing about a token.
- */
+/** Authenticates callers. Configured tokens are compared as digests, so lookup time does not reveal them. */
 export class Callers {
   readonly #known = new Map<string, Pick<Caller, 'name' | 'role'>>()
   readonly #forwarded = new Map<string, Caller>()

@@ -9,7 +9,7 @@ import { errorBody } from './route-schemas.ts'
 
 const NOT_JSON = 'the body must be JSON, with the header Content-Type: application/json'
 /**
- * Maximum nesting of a request body: far more than any route accepts, and far less than overflows the stack in
+ * Maximum nesting depth of a request body. It exceeds what any route needs, and prevents a stack overflow in
  * `JSON.stringify`.
  */
 const BODY_DEPTH_MAX = 32

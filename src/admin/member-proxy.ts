@@ -5,7 +5,7 @@ import type { Caller, Callers } from './callers.ts'
 import { errorBody } from './route-schemas.ts'
 
 const PREFIX = '/nodes/'
-/** Timeouts when a request fans out. A node gets longer than its workers, so that it can name a silent one. */
+/** Timeout for a worker's response. It is below `NODE_TIMEOUT_MS`, so that a node can report an unresponsive worker. */
 const WORKER_TIMEOUT_MS = 3000
 const NODE_TIMEOUT_MS = 3500
 

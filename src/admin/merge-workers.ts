@@ -19,7 +19,7 @@ import { mergeStats } from './routes/stats-routes.ts'
 import { mergeTopics, topicsUrl } from './routes/topic-routes.ts'
 import { mergedMetrics } from './merged-metrics.ts'
 
-/** Merges the workers' successful responses, the first worker's first. `silent` names the workers that failed. */
+/** Merges the workers' successful responses, in worker order. `silent` names the workers that failed or timed out. */
 type Merge = (answers: readonly never[], silent: readonly string[]) => object
 
 /** The merge function of each route that needs one, keyed by method and route. */
@@ -82,7 +82,7 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
       await reply.type(answers.find(isSuccess)?.type ?? 'text/plain').send(mergedMetrics(texts))
     } else if (name === 'GET /api/v1/sessions') {
       const cursors = (request.query as SessionsQuery).next?.split(CURSOR_SEPARATOR)
-      // This worker's own handler refuses a cursor that it does not know.
+      // A malformed cursor falls through to this worker's route handler, which rejects it.
       if (cursors !== undefined && cursors.length !== workers.length) return
       const answers = await askAll(request, sessionUrls(request.url, cursors, workers.length))
       const unknown = answers.find(answer => answer?.status === 404)
@@ -170,14 +170,14 @@ function mergeStatus(answers: readonly NodeStatusView[], silent: readonly string
   }
 }
 
-/** Only the worker that holds the session returns `local` and `contents`. */
+/** Takes `local` and `contents` from the worker that holds the session, and the other fields from the first worker. */
 function mergeSession(answers: readonly SessionDetailsView[]): SessionDetailsView {
   const [own] = answers as [SessionDetailsView]
   const { local, contents } = answers.find(answer => answer.local !== null) ?? own
   return { ...own, local, contents }
 }
 
-/** A node is not drained while one of its workers may still hold sessions. */
+/** Reports `drained` only if every worker responded and is drained: an unresponsive worker may still hold sessions. */
 function mergeDrain(answers: readonly DrainStatusView[], silent: readonly string[]): DrainStatusView {
   const [own] = answers as [DrainStatusView]
   const sum = (of: (answer: DrainStatusView) => number): number =>

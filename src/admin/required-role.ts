@@ -2,7 +2,7 @@ import type { FastifyContextConfig } from 'fastify'
 import type { Caller } from './callers.ts'
 import { openPaths } from './dashboard-files.ts'
 
-/** Returns the least role that may use a route; `none` if the route needs no token. */
+/** Returns the least privileged role that may use a route, or `none` if the route needs no token. */
 export function requiredRole(
   method: string,
   { url, config }: { readonly url?: string | undefined; readonly config?: FastifyContextConfig },

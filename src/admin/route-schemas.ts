@@ -21,7 +21,7 @@ export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): 
   )
 }
 
-/** Returns the body of an error response. Add a new code to error-codes.ts. */
+/** Returns the body of an error response. Admin API codes are defined in error-codes.ts. */
 export function errorBody(code: AdminErrorCode | ErrorCode, message: string): z.output<typeof errorSchema> {
   return { error: { code, message } }
 }

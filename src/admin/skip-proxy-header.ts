@@ -11,7 +11,7 @@ export type ProxyHeaderParser = (bytes: Buffer) => { readonly byteCount: number 
 export function skipProxyHeader(app: FastifyInstance, parse: ProxyHeaderParser, timeoutMs: number): void {
   const { server } = app
   const httpListeners = server.listeners('connection') as ((socket: Socket) => void)[]
-  /** Sockets that the HTTP server does not know yet, and therefore would not close. */
+  /** Sockets not yet handed to the HTTP server, which therefore would not close them on shutdown. */
   const pending = new Set<Socket>()
   server.removeAllListeners('connection')
   server.on('connection', (socket: Socket) => {

@@ -14,7 +14,7 @@ import { grantOf } from './client-grant.ts'
 
 type Answer = boolean | undefined
 
-/** Accepts a client and sets its identity or permissions. */
+/** An `authenticate` hook result that accepts the client and sets its identity or permissions. */
 export interface Admission {
   /** The client's user name; by default the one in CONNECT. */
   readonly username?: string
@@ -87,7 +87,7 @@ export class HookCredentials implements CredentialSource {
   }
 }
 
-/** JavaScript hooks can return anything; `0`, `''` or an empty query result must not admit a client. */
+/** Throws unless the hook's result is an object, so that `0`, `''` or an empty query result cannot admit a client. */
 function admissionOf(answer: unknown): Admission {
   if (typeof answer !== 'object' || answer === null || Array.isArray(answer) || answer instanceof Error)
     throw new Error('it must return true, false, undefined or an object')
@@ -109,7 +109,7 @@ export class HookRules implements RuleSource {
     try {
       const answer: unknown = this.#authorize(client, access, topic) ?? undefined
       if (answer === undefined || typeof answer === 'boolean') return answer
-      // An async hook might resolve to a denial, so it must deny. Its rejection must not end the process.
+      // A promise might resolve to a denial, so deny access. Handle its rejection, which would end the process.
       if (answer instanceof Promise) answer.catch(() => undefined)
       throw new Error('it must return true, false or undefined, and cannot be async')
     } catch (error) {
@@ -125,7 +125,7 @@ export class HookRules implements RuleSource {
     }
   }
 
-  /** Always true, because a hook cannot be asked about a filter. */
+  /** Always true: the hook decides only for topic names, so any filter may match a readable topic. */
   mayReadSome(): boolean {
     return true
   }

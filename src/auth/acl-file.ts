@@ -31,7 +31,7 @@ export class AclFile implements RuleSource {
     )
   }
 
-  /** True if the file has no rules, and so denies everything. */
+  /** True if the file has no `topic` or `pattern` rules, and so allows nothing. */
   get isEmpty(): boolean {
     return this.#rulesByUser.size === 0 && this.#patterns.length === 0
   }
@@ -62,7 +62,7 @@ export class AclFile implements RuleSource {
   }
 }
 
-/** Wildcards in a client id or user name would widen a pattern to other clients' topics. */
+/** True if the client id or user name contains `+` or `#`, which would widen a pattern to other clients' topics. */
 function hasWildcardInName({ clientId, username = '' }: AccessClient): boolean {
   return /[+#]/.test(clientId) || /[+#]/.test(username)
 }

@@ -7,18 +7,18 @@ import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts
 import { freeHeapBytes } from '../system/free-heap.ts'
 
 const MIB = 1024 * 1024
-/** Limit for password, SCRAM and ACL files: about 400,000 users. */
+/** Size limit for password, SCRAM and ACL files, enough for about 400,000 users. */
 export const LINE_FILE_BYTES_MAX = 64 * MIB
 /** Limit for keys, key sets and CA bundles. */
 export const KEY_FILE_BYTES_MAX = 4 * MIB
 /** Fits the longest user name or topic that MQTT allows, with room for a hash. */
 const LINE_LENGTH_MAX = 70_000
-/** Upper estimates of the heap that parsing takes for each entry, and for each level of a topic. */
+/** Upper estimate of the heap needed to parse one line, excluding `LEVEL_HEAP_BYTES` per topic level. */
 const ENTRY_HEAP_BYTES = 500
 const LEVEL_HEAP_BYTES = 40
-/** A file that needs no more heap than this is always loaded, since garbage can make a healthy heap look full. */
+/** Minimum heap budget for loading a file, because uncollected garbage can make the heap look full. */
 const HEAP_BUDGET_MIN = 16 * MIB
-/** Characters parsed between two turns of the event loop. A long stall would cost the node its lease. */
+/** Characters parsed before yielding to the event loop. A long stall could let the node's lease expire. */
 const SLICE_LENGTH = 64 * 1024
 
 /** A file with one user or ACL rule per line. */
@@ -32,7 +32,7 @@ export interface AuthFile {
   readonly digest?: Hash | undefined
 }
 
-/** Rejects with an Error whose message is the reason, for the caller to complete with the path and the configuration key. */
+/** Reads a regular file of at most `bytesMax` bytes. The caller adds the path and configuration key to any error. */
 export async function readLimitedFile(path: string, bytesMax: number): Promise<Buffer> {
   const stats = await stat(path).catch((error: unknown) => {
     throw systemErrorCode(error) === 'ENOENT' ? new Error('there is no such file', { cause: error }) : error
@@ -59,7 +59,7 @@ export async function forEachAuthLine(
     throw unreadable(file, reason)
   }
   const contents = await contentsOf(file, spend)
-  // Nodes compare the digest across releases: it covers the JSON array of the key and the entries.
+  // Nodes of different releases compare this digest, so its input must stay the JSON array `[key, ...lines]`.
   file.digest?.update(`[${JSON.stringify(file.key)}`)
   for (let start = 0, number = 1, yieldAt = SLICE_LENGTH; start < contents.length; number++) {
     const newline = contents.indexOf('\n', start)
@@ -91,7 +91,7 @@ export function lineError({ path }: AuthFile, line: number, fault: string): Grap
 async function contentsOf(file: AuthFile, spend: (heapBytes: number) => void): Promise<string> {
   try {
     const bytes = await readLimitedFile(file.path, LINE_FILE_BYTES_MAX)
-    // Decoding takes up to two bytes a character, and converting line ends copies the text piece by piece.
+    // Charge the heap budget two bytes per decoded character, plus the string copy for each CR that is converted.
     spend(2 * bytes.length)
     for (let at = bytes.indexOf(0x0d); at !== -1; at = bytes.indexOf(0x0d, at + 1)) spend(100)
     return decodeText(bytes)

@@ -22,7 +22,7 @@ export interface ClientRule {
   readonly action: 'publish' | 'subscribe' | 'all'
   /** A topic filter that may contain `${clientid}` and `${username}`. The prefix `eq ` makes wildcards and placeholders literal. */
   readonly topic: string
-  /** Limits the rule to publishes at these QoS levels. Has no effect on read access. */
+  /** On publish, the rule applies only at these QoS levels. Has no effect on read access. */
   readonly qos?: readonly QoS[]
   readonly retain?: boolean
 }
@@ -94,7 +94,7 @@ export class ClientAcl implements PerClientAcl {
     if (exact.length === 0) return 'accepted'
     const first = this.#rules.find(rule => appliesToFilter(rule, filter) && covers(rule.levels, levels))
     if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
-    // No rule allows this filter as a whole, and a wider filter would deliver everything that the denied one does.
+    // No rule covers this filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
     if (/[+#]/.test(filter) && exact.some(rule => !rule.isAllowed)) return 'refused'
     return exact.some(rule => rule.isAllowed) ? 'if-readable' : 'accepted'
   }
@@ -104,7 +104,7 @@ export class ClientAcl implements PerClientAcl {
   }
 }
 
-/** An allowed `eq` filter makes its topics readable; a denied one is enforced by `judgeFilter`. */
+/** True if the rule governs read access. A denying `eq` rule with wildcards does not: `judgeFilter` enforces it. */
 function appliesToDelivery({ action, isAllowed, exactFilter }: AclRule): boolean {
   return action !== 'publish' && (isAllowed || exactFilter === undefined)
 }
@@ -140,7 +140,7 @@ const ACTIONS = new Map<unknown, ClientRule['action']>([
   ['all', 'all'],
 ])
 
-/** Fields with which EMQX limits a rule to some clients. They are not evaluated here. */
+/** Fields with which EMQX limits a rule to some clients. They disable an allow rule and are ignored in a deny rule. */
 const UNSUPPORTED_CONDITIONS = 'clientid_re username_re ipaddr zone zone_re listener listener_re'.split(' ')
 
 /** Returns one rule for each of the entry's topics, leaving out allow rules that cannot be evaluated. */
@@ -180,15 +180,15 @@ function qosLevelsOf(qos: unknown): number[] {
   return levels.map(level => [0, 1, 2].findIndex(valid => level === valid || level === String(valid)))
 }
 
-/** Reads a boolean as services backed by SQL or Redis send it. Returns null for any other value. */
+/** Parses a boolean given as true or false, 1 or 0, or one of these as a string. Returns null for any other value. */
 export function flagOf(value: unknown): boolean | null {
   if (value === true || value === 'true' || value === 1 || value === '1') return true
   return value === false || value === 'false' || value === 0 || value === '0' ? false : null
 }
 
 /**
- * Replaces each `${…}`. A placeholder is unresolvable if its value is missing, empty or contains a wildcard. An allow rule is then dropped
- * (undefined), and a deny rule covers everything from the placeholder's level down.
+ * Replaces each `${…}`. If a value is missing, empty or contains a wildcard, an allow rule yields undefined and a deny
+ * rule gets `#` at that level. A user name with `/` also makes an allow rule yield undefined.
  */
 function resolvePlaceholders(
   topic: string,

@@ -10,9 +10,7 @@ export interface GrantClaims {
   readonly attributes?: unknown
 }
 
-/**
- * Validates the claims. Throws an Error that names an invalid one: ignoring it could grant more access than intended.
- */
+/** Converts claims to a grant. Throws on an invalid expiry, ACL or attributes rather than grant too much. */
 export function grantOf(
   { expiresAt, isSuperuser, acl, attributes }: GrantClaims,
   client: AccessClient,
@@ -29,7 +27,7 @@ export function grantOf(
   }
 }
 
-/** Attributes without an exact text form are left out, which makes their placeholders unresolvable. */
+/** Converts `client_attrs` to strings. Omits values that `claimText` rejects, so their placeholders stay unresolved. */
 function attributesOf(attributes: unknown): ClientAttributes {
   if (typeof attributes !== 'object') throw new Error('client_attrs is not an object')
   return Object.fromEntries(
@@ -40,7 +38,7 @@ function attributesOf(attributes: unknown): ClientAttributes {
   )
 }
 
-/** Returns a JSON scalar as text. Numbers beyond 2^53 have none, because JSON parsing rounds different ids to the same value. */
+/** Returns a string, boolean or number as text. Rejects numbers beyond 2^53, because parsing may have rounded them. */
 export function claimText(value: unknown): string | undefined {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? String(value) : undefined
   return typeof value === 'string' || typeof value === 'boolean' ? String(value) : undefined

@@ -48,7 +48,7 @@ export class HttpCaller {
   readonly #options: HttpCallerOptions
   readonly #clock: Clock
   readonly #agent: HttpAgent
-  /** Opens a new connection for each request. */
+  /** The agent for retries after a pooled connection was reset. It opens a new connection for each request. */
   readonly #retryAgent: HttpAgent
   #isClosed = false
 
@@ -72,8 +72,8 @@ export class HttpCaller {
   }
 
   /**
-   * POSTs `request`, or GETs the configured URL without one. Rejects with an Error whose message reads as a
-   * continuation of `name`.
+   * POSTs `request`, or GETs the configured URL without one. Error messages are phrased to follow `name`, for example
+   * "did not answer within 5000 ms".
    */
   fetchJson(request?: HttpRequest): Promise<HttpResponse> {
     return this.#timed(signal => this.#exchange(request, signal))
@@ -154,7 +154,7 @@ export class HttpCaller {
       })
       request.on('response', resolve)
       request.on('error', error => {
-        // The server may have dropped this idle connection, and then probably the others in the pool too.
+        // The server may have closed this pooled connection and the other idle ones, so retry once on a new one.
         const code = systemErrorCode(error)
         if (request.reusedSocket && agent === this.#agent && (code === 'ECONNRESET' || code === 'EPIPE'))
           this.#send(message, signal, this.#retryAgent).then(resolve, reject)

@@ -16,11 +16,11 @@ import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 
 const FAILURES_MAX = 5
 const PAUSE_MS = 5_000
-/** Statuses that concern the service as a whole: rate limiting, or a proxy in front of a service that is down. */
+/** Statuses that count towards opening the circuit breaker: the service is rate limiting, overloaded or down. */
 const UNAVAILABLE: readonly number[] = [429, 502, 503, 504]
 
 interface HttpOptions extends RequestTemplate {
-  /** Applies when the service gives no decision. */
+  /** What to do with a client if the request fails or the response has no valid `result`. */
   readonly onFailure: 'deny' | 'ignore' | 'allow'
 }
 
@@ -117,7 +117,7 @@ export class HttpCredentials implements CredentialSource {
     }
   }
 
-  /** While the circuit breaker is open, one request after each pause probes the service. */
+  /** True if a request may be sent. While the circuit breaker is open, allows one probe request per `PAUSE_MS`. */
   #maySend(): boolean {
     if (this.#consecutiveFailures < FAILURES_MAX) return true
     const nowMs = this.#clock.now()

@@ -1,6 +1,6 @@
 /** Builds the request to the HTTP authentication service. Each value is escaped for its position, so a client cannot alter the request's structure. */
 
-/** Common servers reject a longer request line or header. A client must not be able to provoke failures of the service that way. */
+/** Maximum total length of values in the URL and headers, so that a client cannot exceed common server limits. */
 const HEAD_LENGTH_MAX = 8000
 
 export interface RequestTemplate {
@@ -20,7 +20,7 @@ export interface HttpRequest {
 /** Placeholder values by name; a missing value becomes the empty string. */
 type Values = Readonly<Record<string, string | undefined>>
 
-/** Returns a reason instead of a request if the values cannot be sent safely. */
+/** Fills the template's placeholders. Returns the reason as a string if the values cannot be sent safely. */
 export function fillRequest(template: RequestTemplate, values: Values): HttpRequest | string {
   let sentLength = 0
   const fillHead = (text: string, escape: (value: string) => string): string =>
@@ -35,7 +35,7 @@ export function fillRequest(template: RequestTemplate, values: Values): HttpRequ
     return [header.slice(0, equals), fillHead(header.slice(equals + 1), escapeHeader)] as const
   })
   if (sentLength > HEAD_LENGTH_MAX) return 'its credentials are too long for a URL or header'
-  // URL parsers resolve these segments even when they are percent-encoded.
+  // URL parsers resolve `.` and `..` segments even when they are percent-encoded, so escaping is not enough.
   if (dotSegments(url) > dotSegments(template.url))
     return 'its credentials would put . or .. into the URL path'
   const body = JSON.stringify(fillJson(JSON.parse(template.body), values))

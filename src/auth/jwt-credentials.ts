@@ -87,7 +87,7 @@ export class JwtCredentials implements CredentialSource {
     }
   }
 
-  /** The tolerance does not apply to `exp`, because the client would be disconnected at once. */
+  /** Checks `nbf` and `exp`. The tolerance applies only to `nbf`: an expired client would be disconnected at once. */
   #checkTimes({ nbf, exp }: JWTPayload): void {
     const nowMs = this.#clock.wallNow()
     if (exp !== undefined && exp * 1000 <= nowMs) throw new Error(`it expired at ${timeOf(exp)}`)
@@ -97,13 +97,13 @@ export class JwtCredentials implements CredentialSource {
       )
   }
 
-  /** Throws if the claim is not a valid user name: treating such clients as anonymous would merge their identities. */
+  /** Returns undefined for an absent or empty claim. Throws for an invalid one, which must not mean anonymous. */
   #usernameOf(payload: JWTPayload, claimedName: string | undefined): string | undefined {
     const name = this.#usernameClaim
     if (this.#claims.some(([claim, value]) => claim === name && value === '%u')) return claimedName
     const claim = payload[name] ?? ''
     const username = typeof claim === 'boolean' ? undefined : claimText(claim)
-    // Lone surrogates are refused, because they are all stored as the same character.
+    // Refuse lone surrogates: UTF-8 encodes them all as U+FFFD, so different names would collide.
     if (username === undefined || /\p{Cs}/u.test(username))
       throw new Error(`its claim ${name} is not a valid user name`)
     return username === '' ? undefined : username

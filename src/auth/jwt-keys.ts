@@ -101,7 +101,7 @@ async function verifyBySet(
     return (await jwtVerify(token, keys, options)).payload
   } catch (error) {
     if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error
-    // The token has no `kid`, so try each candidate key.
+    // Several keys match the token's header, for example because it has no `kid`, so try each of them.
     for await (const key of error) {
       try {
         return (await jwtVerify(token, key, options)).payload
@@ -115,12 +115,12 @@ async function verifyBySet(
 
 const MAX_AGE_MS = 300_000
 const PAUSE_MS = 10_000
-/** How long tokens wait for the refresh of an old key set, so that a withdrawn key is rejected unless the server is slow. */
+/** Maximum wait for the refresh of a stale key set. After it, tokens are verified against the cached keys. */
 const REFRESH_WAIT_MS = 250
 
 /**
- * Caches the key set of a JWKS URL. It is refreshed when old, and when no key verifies a token, to follow key rotation.
- * Forged tokens cause at most one request per `PAUSE_MS`. If a refresh fails, the cached keys stay in use.
+ * Caches the key set of a JWKS URL. To follow key rotation, it is fetched again after `MAX_AGE_MS` or when no key
+ * verifies a token, but at most once per `PAUSE_MS`. If a fetch fails, the cached keys stay in use.
  */
 class KeySetEndpoint {
   readonly #caller: HttpCaller

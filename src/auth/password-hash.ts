@@ -1,6 +1,6 @@
 /**
- * Password hashes as `mosquitto_passwd` writes them: `$7$` (PBKDF2-SHA512), `$6$` (SHA-512) and `$argon2id$`. The slow
- * ones are computed in the thread pool.
+ * Password hashes as `mosquitto_passwd` writes them: `$7$` (PBKDF2-SHA512), `$6$` (SHA-512) and `$argon2id$`. PBKDF2
+ * and Argon2 run in the thread pool.
  */
 import * as crypto from 'node:crypto'
 import { promisify } from 'node:util'

@@ -1,8 +1,8 @@
-/** yargs reads every value of a boolean flag other than `true` as false, so `--auth.anonymous=yes` would silently mean no. */
+/** Parses the values of boolean flags. yargs alone reads any value other than `true`, such as `yes`, as false. */
 import { BOOLEAN_FORMS, parseBoolean } from '../config/config-value.ts'
 import { UsageError } from './errors.ts'
 
-/** Rewrites `--auth.anonymous yes` as `--auth.anonymous=yes`. Only configuration keys contain a dot, and all of them take a value. */
+/** Rewrites `--auth.anonymous yes` as `--auth.anonymous=yes`. Applies only to dotted flags, which all take a value. */
 export function joinBooleanValues(args: readonly string[]): string[] {
   const joined: string[] = []
   for (const arg of args) {

@@ -7,7 +7,7 @@ export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
   return yargs
 }
 
-/** Also lists the keys in the help, by section after the command's own options; `presets` override the defaults shown. */
+/** Adds a flag for every configuration key and lists the keys in the help. `presets` override the defaults shown. */
 export function addConfigFlags<T>(yargs: Argv<T>, presets: Readonly<Record<string, unknown>> = {}): Argv<T> {
   return addHiddenConfigFlags(yargs).epilogue(configHelp(configKeys(), presets))
 }

@@ -3,14 +3,14 @@ import type { LineChart } from '../report.ts'
 import { shortNumber } from './number-text.ts'
 import { scaleOf, type Scale } from './scale.ts'
 
-/** Maximum points drawn per curve; `ROWS_MAX` limits its table. Longer curves are sampled evenly. */
+/** Maximum points drawn per curve. Longer curves are sampled evenly. */
 const POINTS_MAX = 600
 const ROWS_MAX = 40
 /** Number of distinct curve colours. Further curves reuse them with dash patterns. */
 const COLOURS = 8
 
 /**
- * Renders curves as inline SVG that scales with the page while its labels keep their size. Each curve has its own
+ * Renders curves as inline SVG that scales with the page while its labels keep their size. Curves are distinguished by
  * colour and dash pattern, and the data follows as a table.
  */
 export function linePlot({ title, x, y, series, spans = [] }: LineChart): string {

@@ -12,7 +12,7 @@ export function shortNumber(value: number): string {
   return significant(value)
 }
 
-/** Formats three significant digits without trailing zeros. */
+/** Formats a number with up to three significant digits, or as an integer from 100 up. */
 function significant(value: number): string {
   if (value === 0) return '0'
   if (Math.abs(value) >= 100) return String(Math.round(value))

@@ -9,13 +9,13 @@ export interface Scale {
 interface ScaleOptions {
   /** Approximate number of ticks. */
   readonly ticks: number
-  /** Start at zero (if logarithmic, below the minimum) so that every bar is visible, and end at a round value. */
+  /** Includes zero, so that every bar is visible. A logarithmic axis instead starts below the minimum value. */
   readonly hasZero?: boolean
 }
 
 /**
- * Returns an axis that covers all values. A linear axis starts at zero if required or if the minimum is near zero. A
- * logarithmic axis starts at the smallest positive value and places non-positive values at its origin.
+ * Returns an axis that covers all finite values. A linear axis includes zero if `hasZero` is set or the minimum is
+ * below half the maximum. A logarithmic axis spans whole decades and places non-positive values at its origin.
  */
 export function scaleOf(values: readonly number[], isLogarithmic: boolean, options: ScaleOptions): Scale {
   const finite = values.filter(Number.isFinite)
@@ -61,7 +61,7 @@ function logarithmic(values: readonly number[], { ticks, hasZero }: ScaleOptions
   const high = 10 ** Math.ceil(Math.log10(most === least ? least * 10 : most) - EPSILON)
   const at = (value: number): number => (Math.log(value / low) / Math.log(high / low)) * 100
   const decades = Math.round(Math.log10(high / low))
-  // With few decades, also label the 2 and 5 of each.
+  // If the axis spans few decades, add ticks at 2 and 5 times each power of ten.
   const steps = decades <= ticks / 3 ? [1, 2, 5] : [1]
   const every = Math.max(1, Math.ceil(decades / ticks))
   const marks: number[] = []

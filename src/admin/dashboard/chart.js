@@ -2,14 +2,14 @@
 import uPlot from './uPlot.esm.js'
 import { element } from './dom.js'
 
-/** A line chart of the last ten minutes. */
+/** A line chart of series sampled at a fixed interval up to the present. */
 export class Chart {
   #plot
 
   /**
    * @param {string} caption
    * @param {readonly string[]} names
-   * @param {boolean} hasGaps Marks each value, because a line does not show one between two gaps.
+   * @param {boolean} hasGaps Draws a point for each value, because a line omits a value that lies between two gaps.
    */
   constructor(caption, names, hasGaps = false) {
     const place = element('div', { 'aria-hidden': true })

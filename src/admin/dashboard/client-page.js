@@ -34,7 +34,7 @@ export function clientPage(main, clientId) {
   return { update: () => undefined }
 }
 
-/** Only the owner knows the connection, subscriptions and messages. @param {string} clientId @returns {Promise<SessionDetailsView>} */
+/** Asks the session's owner, which has the details. @param {string} clientId @returns {Promise<SessionDetailsView>} */
 async function fetchSession(clientId) {
   const path = `api/v1/session?${new URLSearchParams({ clientId })}`
   /** @type {SessionDetailsView} */

@@ -84,7 +84,7 @@ export function clientsPage(main) {
 }
 
 /**
- * Skips empty pages: a node limits how many sessions it scans for each.
+ * Fetches the next non-empty page, or the last one. A page can be empty because a node limits the sessions it scans.
  *
  * @param {string} node
  * @param {Record<string, string>} query

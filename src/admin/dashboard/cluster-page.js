@@ -122,7 +122,7 @@ function loopDelay(ms) {
   return element('span', { class: ms >= LOOP_DELAY_WARNING_MS && 'warn' }, `${amount(Math.round(ms))} ms`)
 }
 
-/** Replication is synchronous, so the lag is the time since the replica was last in sync. @param {NodeStatusView['cluster']['members'][number]} member */
+/** Shows the time since the replica was in sync. @param {NodeStatusView['cluster']['members'][number]} member */
 function replicaLag({ copy }) {
   if (copy === undefined) return '–'
   if (copy.behindSinceMs === null) return element('span', { class: 'good' }, 'in sync')

@@ -88,7 +88,7 @@ export function facts(rows) {
 }
 
 /**
- * Names the nodes whose data a view lacks. Returns an empty string if there are none.
+ * Renders a notice naming the nodes whose data is missing. Returns an empty string if there are none.
  *
  * @param {{ silent?: readonly string[], outdated?: readonly string[] }} coverage
  * @param {string} consequence
@@ -139,7 +139,7 @@ export function amount(value) {
   return new Intl.NumberFormat('en', { maximumFractionDigits: value < 10 ? 1 : 0 }).format(value)
 }
 
-/** @param {number} atMs Unix time */
+/** @param {number} atMs Milliseconds since the Unix epoch. */
 export function moment(atMs) {
   const at = new Date(atMs)
   return element('time', { datetime: at.toISOString(), title: at.toISOString() }, at.toLocaleString())

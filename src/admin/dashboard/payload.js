@@ -11,7 +11,7 @@ const INDENT_MAX = 20
 /** Control characters other than tabs and line breaks mark a payload as binary, even if it is valid UTF-8. */
 const CONTROL = /[^\P{Cc}\t\n\r]/u
 
-/** Shows a payload as text, JSON or hex. The format follows the payload until the user chooses one. */
+/** Shows a payload as text, JSON or hex. The format is detected from each payload until the user chooses one. */
 export class PayloadViewer {
   place = element('div', { class: 'payload' })
   #text = element('pre', { tabindex: 0, 'aria-label': 'Payload' })
@@ -91,7 +91,7 @@ function isBinary({ payload, encoding }) {
 
 /** @param {PayloadView} message */
 function bytesOf({ payload, encoding }) {
-  // Twice the bytes is enough for base64, and a multiple of four.
+  // In either encoding, this many characters hold `SHOWN_BYTES_MAX` bytes. As a multiple of four, it is valid base64.
   const start = (payload ?? '').slice(0, 2 * SHOWN_BYTES_MAX)
   const bytes =
     encoding === 'text' ? new TextEncoder().encode(start) : Uint8Array.from(atob(start), c => c.charCodeAt(0))
@@ -103,7 +103,7 @@ function hex(bytes) {
   return Array.from(bytes, byte => byte.toString(16).padStart(2, '0')).join(' ')
 }
 
-/** Eight bytes per line fit a phone. @param {Uint8Array} bytes */
+/** Formats eight bytes per line, so that the dump fits a phone screen. @param {Uint8Array} bytes */
 function hexDump(bytes) {
   return Array.from({ length: Math.ceil(bytes.length / 8) }, (_, line) => {
     const row = bytes.subarray(8 * line, 8 * line + 8)

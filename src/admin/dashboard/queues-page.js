@@ -70,7 +70,7 @@ export function queuesPage(main) {
   async function show({ name, filters, ordered, ackTopics, partitions, status }) {
     /** @type {QueueLookView} */
     const { messages } = await ask(`api/v1/queues/${name}/messages`)
-    // The response has only the queue's first messages, so dead letters further back go unnoticed.
+    // Only the first messages are fetched, so also assume dead letters if a dead-letter queue holds more than these.
     const hasDeadLetters =
       messages.some(({ deadLetter }) => deadLetter !== undefined) ||
       (deadLetterQueues.has(name) && (status?.messages ?? 0) > messages.length)

@@ -150,7 +150,7 @@ function traceLists(spans) {
   return [...byTrace.values()].reverse().slice(0, 30).map(traceList)
 }
 
-/** Renders one message's spans on a timeline that starts at the publish. @param {readonly TraceSpanView[]} spans */
+/** Renders one message's spans on a common timeline. @param {readonly TraceSpanView[]} spans */
 function traceList(spans) {
   const startMs = Math.min(...spans.map(span => span.startMs))
   const lastMs = Math.max(startMs + 1, ...spans.map(span => span.endMs))
@@ -203,7 +203,7 @@ function origin({ attributes }) {
   ]
 }
 
-/** `names` joins the first few client ids with commas. @param {TraceSpanView['events'][number]} delivery */
+/** Renders recipients. `names` lists only the first few. @param {TraceSpanView['events'][number]} delivery */
 function receivers({ attributes: { clients, names = '', group } }) {
   if (clients === 0) return element('span', { class: 'receivers faint' }, 'no subscriber on this node')
   const more = Number(clients) - String(names).split(', ').length

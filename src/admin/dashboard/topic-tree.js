@@ -5,14 +5,14 @@ import { preview } from './payload.js'
 
 /** @typedef {TopicsView['topics'][number]} Sample */
 
-/** A new branch is expanded automatically if it has at most this many children and is within `OPEN_DEPTH_MAX`. */
+/** A new branch starts expanded if it has at most this many children and its depth is below `OPEN_DEPTH_MAX`. */
 const OPEN_CHILDREN_MAX = 10
 const OPEN_DEPTH_MAX = 4
 const byName = new Intl.Collator('en', { numeric: true })
 
 /**
- * One level of the topic tree. It is updated in place, so that focus and clicks survive a refresh. Its children are
- * created only while it is open.
+ * A node of the topic tree. Its DOM is updated in place, so that focus and clicks survive a refresh. Its children exist
+ * only while it is expanded.
  */
 export class Branch {
   list = element('ul')

@@ -38,7 +38,7 @@ export function topicsPage(main) {
   let isPaused = false
   /** @type {string | undefined} */
   let selected
-  /** The message in `details`, as JSON. */
+  /** The sample currently shown in `details`, as JSON, to detect changes. */
   let shown = ''
   let requestCount = 0
 
@@ -64,7 +64,7 @@ export function topicsPage(main) {
   async function show(sample) {
     shown = JSON.stringify(sample)
     const { topic, count, payload, bytes } = sample
-    // The payload of a retained message may be on disk only, or on another node.
+    // A retained message's sample lacks the payload if it is only on disk or on another node, so fetch it.
     const isStored = count === 0 && payload === '' && bytes > 0
     /** @type {Sample | WholeRetainedView} */
     const whole = isStored ? await ask(`api/v1/retained/message?${new URLSearchParams({ topic })}`) : sample

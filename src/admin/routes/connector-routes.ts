@@ -85,7 +85,7 @@ export function addConnectorRoutes(
     },
   })
 
-  // Changing a connector's queue directly would contradict its definition, or take messages from its sender.
+  // Reject changes to a connector's backlog queue, which would contradict its definition or remove unsent messages.
   app.addHook<Partial<Named>>('preHandler', async ({ method, routeOptions: { url = '' }, params }, reply) => {
     if (method === 'GET' || method === 'HEAD' || !url.startsWith('/api/v1/queues/:name')) return
     if (find(params?.name ?? '') === undefined) return
@@ -187,7 +187,7 @@ export function addConnectorRoutes(
   )
 }
 
-/** Returns the body of an error response if the definition is invalid. It quotes no values, which could be misplaced secrets. */
+/** Returns the parsed definition, or an error body if it is invalid. Errors quote no values, which may be secrets. */
 function parseDefinition(
   name: string,
   given: Readonly<Record<string, unknown>>,

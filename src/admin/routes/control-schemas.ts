@@ -21,9 +21,9 @@ const PAGE_SESSIONS_DEFAULT = 100
 const RATE_MAX = 1_000_000
 const NODE_ID_LENGTH_MAX = 64
 const RATE_DEFAULT = 100
-/** The cursor of a node with workers contains one cursor per worker. */
+/** Maximum length of the `next` cursor, which joins one cursor per worker on a node with workers. */
 const NEXT_LENGTH_MAX = 4096
-/** Longer topics and filters in a session's contents are truncated. */
+/** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
 const TOPIC_LENGTH_MAX = 1024
 
 const timeSchema = z.number().describe('Unix time in milliseconds.')

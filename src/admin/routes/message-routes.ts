@@ -50,7 +50,7 @@ const REFUSALS: Readonly<
 
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
-/** Fits the largest possible payload in base64. This node's own limit is reported as TOO_LARGE. */
+/** Large enough for any payload in base64, so that exceeding `mqtt.packetBytesMax` is reported as TOO_LARGE. */
 const PUBLISH_BODY_BYTES_MAX = 2 * limits.packetBytesMax
 
 /** Adds the routes that publish messages and browse retained messages. */

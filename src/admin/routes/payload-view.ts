@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { Caller } from '../callers.ts'
 
-/** The fields of a message whose payload only operators may see. */
+/** The response fields that describe a message's payload. Only operators see its contents. */
 export const payloadShape = {
   bytes: z.number().describe('Size of the whole payload.'),
   payload: z.string().nullable().describe('The start of the payload; null unless the caller is an operator.'),
@@ -14,7 +14,7 @@ export type PayloadView = z.output<z.ZodObject<typeof payloadShape>>
 export function payloadView(head: Uint8Array, bytes: number, caller: Caller | undefined): PayloadView {
   if (caller?.role !== 'operator') return { bytes, payload: null, encoding: 'text' }
   try {
-    // `stream` drops a character that was cut in half, instead of failing.
+    // `stream` omits a multi-byte character that is truncated at the end of `head`, instead of throwing.
     const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
     return { bytes, payload: decoder.decode(head, { stream: head.length < bytes }), encoding: 'text' }
   } catch {

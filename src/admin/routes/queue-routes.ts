@@ -237,7 +237,7 @@ export function addQueueRoutes(
     )
     return new Map([...byName].map(([name, all]) => [name, sumOf(all, declared.get(name))]))
   }
-  /** Waits a bounded time for every node to route to the queue. */
+  /** Polls until every node routes to the queue or `ROUTED_TIMEOUT_MS` passes. Returns undefined if it is deleted. */
   const whenRouted = async (name: string, caller: Caller | undefined): Promise<QueueView | undefined> => {
     for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ;) {
       const declaration = queues.declared().find(queue => queue.name === name)
@@ -423,7 +423,7 @@ export function addQueueRoutes(
       const found = await statuses(caller)
       const status = found.get(name)
       if (status === undefined) return reply.code(404).send(UNKNOWN)
-      // A node acknowledges a message for a queue it does not hold, so an unavailable source would lose it.
+      // Redrive only to available queues: a node acknowledges and drops a message for a queue that it does not hold.
       const available = queues.declared().filter(queue => isComplete(queue, found.get(queue.name)))
       const sources = new Set(available.map(queue => queue.name))
       return { nodeId: nodeId(), ...(await queues.redrive(name, status.messages, sources)) }

@@ -4,18 +4,18 @@ import type { QueueDeclaration, QueueMessage, QueueStatus } from '../../core/por
 import { partsOf, sumCounters } from '../../core/queue-partitions.ts'
 import type { QueueLookView, QueuesHereView, QueueView } from './queue-routes.ts'
 
-/** Bytes of a payload that are included in a response. */
+/** Maximum payload bytes per message in a response. */
 const SHOWN_BYTES = 2000
 
 type Partition = QueuesHereView['queues'][number]
 type Consumer = Partition['consumers'][number]
 
-/** Returns the status of a queue as the sum of its partitions, including the counters of those that a resize has removed. */
+/** Returns a queue's status, summed over its partitions. Counters include partitions removed by a resize. */
 export function sumOf(
   reported: readonly Partition[],
   declaration: QueueDeclaration | undefined,
 ): NonNullable<QueueView['status']> {
-  // A partition may have been removed, and added to `retired`, after its owner reported it.
+  // Ignore partitions removed after their owner reported them: their counters are already in `retired`.
   const labels = declaration?.retired && new Set(partsOf(declaration).map(({ part }) => part?.label))
   const partitions = reported.filter(({ partition }) => labels?.has(partition) ?? true)
   const pauses = partitions.flatMap(({ paused }) => paused ?? [])
@@ -45,7 +45,7 @@ export function sumOf(
   }
 }
 
-/** Merges the partitions' consumer lists. Every partition lists each consumer, and a client may subscribe twice. */
+/** Merges two partitions' consumer lists. Entries pair up one to one, because a client may subscribe twice. */
 function joined(some: readonly Consumer[], others: readonly Consumer[]): readonly Consumer[] {
   const left = [...others]
   const both = some.map(one => {

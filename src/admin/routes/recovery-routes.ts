@@ -4,15 +4,15 @@ import { z } from 'zod'
 import { GrapevineError } from '../../core/errors.ts'
 import { errorBody, responseSchemas } from '../route-schemas.ts'
 
-/** Operator actions for disaster recovery. Both reject with COORDINATION_UNAVAILABLE. */
+/** Operator actions for disaster recovery. Both can reject with COORDINATION_UNAVAILABLE. */
 export interface Recovery {
-  /** Returns the backup file. The node holds a snapshot until the stream ends or is destroyed. Rejects with BACKUP_FAILED. */
+  /** Streams a backup, holding a snapshot until the stream ends or is destroyed. Can reject with BACKUP_FAILED. */
   backup(): Promise<Readable>
   /** Declares that the members' earlier incarnations have ended, and returns them (PROTOCOL 3.6). */
   fence(): Promise<FencedView['fenced']>
 }
 
-/** A caller that stops reading would otherwise hold the snapshot, and block other backups, indefinitely. */
+/** Idle timeout of a backup download, so that a stalled caller cannot hold the snapshot and block other backups. */
 const DOWNLOAD_IDLE_TIMEOUT_MS = 60_000
 
 const backupSchema = z.string().meta({

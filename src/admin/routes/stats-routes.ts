@@ -86,7 +86,7 @@ export function mergeStats(views: readonly StatsView[]): StatsView {
   return { ...own, nodes: [node], history: mergeHistories(views) }
 }
 
-/** Aligns the series at their newest value, so that the nodes' clocks and uptimes do not matter. */
+/** Merges the histories, aligned at their newest value so that the nodes' clocks and uptimes do not matter. */
 function mergeHistories(views: readonly StatsView[]): StatsView['history'] {
   const length = Math.max(0, ...views.map(({ history }) => history.received.length))
   const columns = (name: keyof StatsView['history']): number[][] =>

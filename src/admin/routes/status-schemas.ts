@@ -84,7 +84,7 @@ export const memberSchema = z.object({
     ),
 })
 
-/** Omitted from responses if no node is offline. */
+/** The optional `gone` field of a response, which lists offline nodes. */
 export const goneNodesSchema = z
   .array(goneSchema)
   .optional()

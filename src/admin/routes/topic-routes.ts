@@ -12,7 +12,7 @@ import { payloadShape, payloadView } from './payload-view.ts'
 
 const PREVIEW_BYTES = 80
 const TOPICS_MAX = 2000
-/** A response includes one stored retained message for this many sampled topics. */
+/** A response includes at most `limit / TOPICS_PER_RETAINED` stored retained messages, rounded up. */
 const TOPICS_PER_RETAINED = 4
 
 const querySchema = z.strictObject({

@@ -7,14 +7,14 @@
  * Unicode 3.2 are accepted, although RFC 4013 rejects them.
  */
 
-/** RFC 3454 table C.1.2. U+200B is in B.1 as well; it is a space here, as it is for PostgreSQL. */
+/** Non-ASCII spaces (RFC 3454 table C.1.2). U+200B is also in table B.1, but maps to a space, as in PostgreSQL. */
 const SPACES = /[\u00a0\u1680\u2000-\u200b\u202f\u205f\u3000]/gu
 /** Characters that SASLprep removes (RFC 3454 table B.1). */
 const NOTHING = /\u00ad|\u034f|\u1806|[\u180b-\u180d]|[\u200c\u200d]|\u2060|[\ufe00-\ufe0f]|\ufeff/gu
-/** RFC 3454 tables C.2 to C.9: categories Cc, Cf, Cn, Co and Cs, and the few in other categories. */
+/** Prohibited characters (RFC 3454 tables C.2 to C.9): Unicode category C, plus the listed code points. */
 const PROHIBITED = /[\p{C}\u2028\u2029\u2ff0-\u2ffb\ufffc\ufffd]/u
 
-/** Returns undefined if the result is empty or contains a prohibited character. */
+/** Returns the normalized text, or undefined if it is empty or contains a prohibited character. */
 export function saslPrepared(text: string): string | undefined {
   const prepared = text.replace(SPACES, ' ').replace(NOTHING, '').normalize('NFKC')
   return prepared === '' || PROHIBITED.test(prepared) ? undefined : prepared

@@ -4,7 +4,7 @@
  */
 import { fromBase64, SCRAM_KEY_BYTES } from './scram-verifier.ts'
 
-/** Bounds names, nonces and the state kept for an exchange. */
+/** Maximum size of a client message, which also bounds the state kept for an exchange. */
 export const SCRAM_MESSAGE_BYTES_MAX = 4096
 
 export interface ClientFirstMessage {
@@ -14,7 +14,7 @@ export interface ClientFirstMessage {
   readonly bare: string
   /** The user name, unescaped but not yet normalized by SASLprep. */
   readonly username: string
-  /** Unescaped; undefined unless the client sent an authorization identity. */
+  /** The unescaped authorization identity (`a=`); undefined if the client sent none. */
   readonly authorizationId: string | undefined
   readonly nonce: string
 }

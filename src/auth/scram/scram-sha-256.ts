@@ -18,13 +18,13 @@ export interface ScramOptions {
   readonly verifiers: ReadonlyMap<string, ScramVerifier>
   readonly random: Random
   /**
-   * At least 16 random bytes from which the challenges for unknown users are derived. A salt that differs between nodes
-   * or restarts reveals that a user is unknown; only a shared, permanent secret prevents that.
+   * A secret of at least 16 bytes from which unknown users' salts are derived. It must be the same on all nodes and
+   * across restarts, because a salt that changes reveals that the user is unknown.
    */
   readonly probeSecret: Uint8Array
 }
 
-/** The salt length that PostgreSQL uses. */
+/** Salt length of a decoy verifier if there are no users. PostgreSQL uses the same length. */
 const SALT_BYTES = 16
 const NONCE_BYTES = 18
 

@@ -11,7 +11,7 @@ export interface ScramVerifier {
   readonly serverKey: Uint8Array
 }
 
-/** The minimum is that of RFC 7677. Above `SCRAM_ITERATIONS_MAX`, each connect would cost a client seconds. */
+/** The minimum iteration count that RFC 7677 recommends. */
 export const SCRAM_ITERATIONS_MIN = 4096
 export const SCRAM_ITERATIONS_MAX = 1_000_000
 export const SCRAM_SALT_BYTES_MIN = 8

@@ -3,7 +3,7 @@ import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 
 const TIMEOUT_MS = 5000
 
-/** A Grapevine node responded, but does not have the route: it runs an older version. */
+/** Thrown if a Grapevine node responds with NOT_FOUND for a route, usually because it runs an older version. */
 export class UnknownRouteError extends GrapevineError {}
 
 /** A request to a node's admin API. */
@@ -42,8 +42,8 @@ export class AdminClient {
   }
 
   /**
-   * Returns the parsed JSON response. Throws ADMIN_UNREACHABLE if no Grapevine node responds or the token is rejected,
-   * TOPIC_INVALID for an invalid topic or filter, and ADMIN_REFUSED with the node's message for any other error.
+   * Returns the parsed JSON response. Throws ADMIN_UNREACHABLE if no node responds, the token is rejected or the route
+   * is unknown, TOPIC_INVALID for an invalid topic or filter, and ADMIN_REFUSED for any other API error.
    */
   async ask<T>({ path, method = 'GET', body, mark, timeoutMs = TIMEOUT_MS }: AdminRequest): Promise<T> {
     let response: Response
@@ -66,7 +66,7 @@ export class AdminClient {
     return this.#fail(response, answer)
   }
 
-  /** Sends a POST and returns the body of the response, which must have that media type. Throws like `ask`. */
+  /** Sends a POST and returns the response body, whose content type must be `type`. Throws like `ask`. */
   async download(path: string, type: string): Promise<AsyncIterable<Uint8Array>> {
     const request = { method: 'POST', headers: this.#authorization() }
     const response = await fetch(new URL(this.#prefix + path, this.url), request).catch((error: unknown) => {

@@ -41,7 +41,7 @@ export async function fetchMemberClients(client: AdminClient): Promise<AdminClie
     .map(({ self, adminUrl }) => (self ? client : client.at(adminUrl)))
 }
 
-/** Reloads every node. A node's own admin URL is its bound address, which on another machine can lead to a different node. */
+/** Reloads every node and checks each responder's id, since a loopback admin URL may reach the wrong node. */
 export async function reloadAll(client: AdminClient): Promise<PromiseSettledResult<ReloadedView>[]> {
   const { nodes } = await fetchNodes(client)
   const reload = async (member: NodesView['nodes'][number]): Promise<ReloadedView> => {
@@ -131,7 +131,7 @@ export function fetchExplanation(
   return client.ask({ path: `/api/v1/explain?${new URLSearchParams(question)}`, mark: 'waitsFor' })
 }
 
-/** Fetches a page of patterns, of all nodes if `node` is undefined. */
+/** Fetches a page of the wildcard and shared filters of `node`, or of all nodes if it is undefined. */
 export function fetchRoutes(
   client: AdminClient,
   node: string | undefined,

@@ -4,7 +4,7 @@ import { UsageError } from '../errors.ts'
 import { progressBar, type ProgressBar } from '../progress-bar.ts'
 import { table } from '../views/table.ts'
 
-/** Runs `grapevine bench fleet` and prints its table. Returns true if nothing was lost. `json` is a file, or `-` for stdout. */
+/** Runs `grapevine bench fleet`. Returns true if nothing was lost. `json` is an output file, or `-` for stdout. */
 export async function benchFleet(
   sessions: number,
   json: string | undefined,

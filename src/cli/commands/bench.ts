@@ -17,7 +17,7 @@ interface BenchCommandArguments {
   readonly sessions: string | undefined
 }
 
-/** Sessions per worker process in the target workload. */
+/** Default of `--sessions`: the number of sessions per worker process in the target workload. */
 const FLEET_SESSIONS = '125000'
 
 export const benchCommand: CommandModule<object, BenchCommandArguments> = {
@@ -25,7 +25,7 @@ export const benchCommand: CommandModule<object, BenchCommandArguments> = {
   describe: 'Benchmark this broker, and compare it with others on the same core',
   builder: yargs =>
     yargs
-      // yargs treats the scenario names as a repeated argument, of which the global setting keeps only the last.
+      // Allow repeated arguments: the default parser configuration would keep only the last scenario name.
       .parserConfiguration(WITH_REPEATED_FLAGS)
       .positional('scenarios', {
         type: 'string',

@@ -124,7 +124,7 @@ function effectiveValues({ config, origins }: ResolvedConfig): Record<string, Ef
   )
 }
 
-/** Renders a valid configuration file, with each value's origin as a comment. */
+/** Renders the values as a YAML configuration file, with each value's origin as a comment. */
 function asYaml(values: Record<string, EffectiveValue>): string {
   const lines: string[] = []
   let open: readonly string[] = []

@@ -9,8 +9,8 @@ import { ParentSockets } from '../../workers/parent-sockets.ts'
 import { runNode, type NodeEvents } from '../run-node.ts'
 
 /**
- * Internal command: runs a `dev` node or a worker as a child process. The parent sends its configuration; it exits with
- * the parent.
+ * Internal command: runs a `dev` node or a worker as a child process. The child receives its configuration from the
+ * parent over IPC, and exits when the parent does.
  */
 export const devNodeCommand: CommandModule = {
   command: 'dev-node',

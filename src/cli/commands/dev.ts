@@ -69,7 +69,7 @@ export const devCommand: CommandModule<object, DevArguments> = {
       throw new UsageError(
         '--regions needs a fixed --port, because each link names the ports of the other region',
       )
-    // The stored links name ports, which depend on both counts.
+    // The ports in stored cluster links depend on the region and node counts, so each layout has its own directory.
     const defaultDir = join('.grapevine', 'dev', regions === 1 ? store : `${store}-${regions}x${count}`)
     const dataDir = origins.get('node.dataDir') === 'default' ? defaultDir : config.node.dataDir
     const configs = planNodes(config, count * regions, dataDir)

@@ -9,7 +9,7 @@ export const promotedReplicaCommand: CommandModule = {
   describe: false,
   handler: async () => {
     if (!process.connected) return
-    // The host has crashed, and needs the replica's directory when it restarts. Exiting at once loses no data.
+    // If the host process crashes, exit at once so that it can reopen the replica on restart. This loses no data.
     process.on('disconnect', () => process.exit(1))
     const ordered = Promise.withResolvers<PromoteMessage>()
     const stopped = Promise.withResolvers<void>()

@@ -14,7 +14,7 @@ interface StartArguments {
 export const startCommand: CommandModule<object, StartArguments> = {
   command: 'start',
   describe: 'Run one node',
-  // yargs formats the help on every run, and the list of keys would delay the start by a third of a second.
+  // List the configuration keys only for --help: yargs formats help on every run, which would add about 0.3 s.
   builder: (yargs, isHelpWanted: boolean = false) =>
     (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', {
       alias: 'c',

@@ -13,7 +13,7 @@ export const devPresets: Readonly<Record<string, unknown>> = {
   'mesh.port': 0,
   'admin.host': '127.0.0.1',
   'auth.anonymous': true,
-  // The addresses go to stdout; a successful start has nothing else to report.
+  // Node addresses are printed to stdout, so a successful start needs no info logs.
   'log.level': 'warn',
   // All nodes stop together, so there is no node to drain to.
   'sessions.drainTimeoutMs': 0,
@@ -110,7 +110,7 @@ function dialAddress(listenHost: string): string {
   return listenHost.includes(':') ? `[${listenHost}]` : listenHost
 }
 
-/** Offsets a listener's port by the node's index. */
+/** Adds the node's index to a listener's port, unless the port is unset or 0. */
 function onPort<T extends { readonly port?: number | undefined }>(listener: T, index: number): T {
   const { port } = listener
   return port === undefined || port === 0 ? listener : { ...listener, port: port + index }

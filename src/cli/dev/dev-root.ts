@@ -7,14 +7,12 @@ import { lockDirectory, type DirectoryLock } from './directory-lock.ts'
 /** The data directory of a `dev` cluster, locked by this process. */
 export interface DevRoot {
   readonly path: string
-  /** Writes the marker file, after deleting the data of an earlier run if `fresh`. Throws DATA_DIR_FOREIGN. */
+  /** Marks the directory as `dev` data, emptying it first if `fresh`. Throws DATA_DIR_FOREIGN if it has other data. */
   claim(options: { readonly fresh: boolean }): Promise<void>
   release(): Promise<void>
 }
 
-/**
- * Throws DATA_DIR_LOCKED if another `dev` uses the directory, DATA_DIR_UNWRITABLE if it cannot be created or locked.
- */
+/** Creates and locks the directory. Throws DATA_DIR_LOCKED if another `dev` uses it, or DATA_DIR_UNWRITABLE. */
 export async function openDevRoot(dir: string, coordination: 'embedded' | 'etcd'): Promise<DevRoot> {
   const path = resolve(dir)
   let lock: DirectoryLock | undefined

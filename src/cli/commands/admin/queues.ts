@@ -12,7 +12,7 @@ import { say, UsageError } from '../../errors.ts'
 import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
 import { renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 
-/** The flags for queue options are read by `optionsOf`. */
+/** The typed arguments of `grapevine queues`. `optionsOf` reads the remaining flags, which set queue options. */
 interface QueuesArguments extends AdminArguments {
   readonly action?: string | undefined
   readonly name?: string | undefined
@@ -20,7 +20,7 @@ interface QueuesArguments extends AdminArguments {
 }
 
 const TEXT = { type: 'string', requiresArg: true } as const
-/** Long, because the node responds only after it has moved every message or the owners have applied a change. */
+/** Request timeout. It is long because a redrive or republish responds only after processing every message. */
 const ACTION_TIMEOUT_MS = 300_000
 
 export const queuesCommand: CommandModule<object, QueuesArguments> = {
@@ -128,13 +128,13 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
   },
 }
 
-/** Only `--filter` accumulates; of any other repeated flag the last one counts, as in the other commands. */
+/** Reduces each repeated flag except `--filter` to its last value, as the other commands do. */
 function keepLastValues(argv: Record<string, unknown>): void {
   for (const [name, value] of Object.entries(argv))
     if (Array.isArray(value) && name !== 'filter' && name !== '_' && name !== '--') argv[name] = value.at(-1)
 }
 
-/** `removed` is the value for a negated flag, such as `--no-dead-letters`, which yargs reports as false. */
+/** Converts flags to queue options. A negated flag, such as `--no-dead-letters`, gets the value `removed`. */
 function optionsOf(
   argv: Readonly<Record<string, unknown>>,
   removed: null | undefined,
