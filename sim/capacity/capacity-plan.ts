@@ -164,7 +164,7 @@ function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, strin
   }
 }
 
-/** Treats each worker as a member. A node-local message is then forwarded unless its subscriber is on the same worker. */
+/** Counts each worker as a node. A message between two workers of one node then counts as crossing nodes. */
 function ofMembers(asked: Workload): Workload {
   const { nodes, workers, crossNodeShare } = asked
   const apart = (1 - crossNodeShare) * (1 - 1 / workers)

@@ -8,7 +8,8 @@ export const noPhantoms: Checker = ({ history }) => {
     attempts.set(payloadOf(publisher, sequence), topic)
   for (const { will } of history.connections) if (will !== undefined) attempts.set(will.payload, will.topic)
   const filters = new Map<string, Set<string>>()
-  for (const { clientId, filter } of history.subscriptions) {
+  // A SUBSCRIBE takes effect even if its SUBACK was lost.
+  for (const { clientId, filter } of [...history.subscriptions, ...history.attempts]) {
     const known = filters.get(clientId) ?? new Set()
     filters.set(clientId, known.add(filter))
   }
@@ -22,8 +23,6 @@ export const noPhantoms: Checker = ({ history }) => {
       [...(filters.get(clientId) ?? [])].some(filter => filterMatches(filter, topic))
     )
       continue
-    // A SUBSCRIBE takes effect even if its SUBACK was lost.
-    if (published === topic && !filters.has(clientId)) continue
     violations.push({
       invariant: 2,
       atMs,
