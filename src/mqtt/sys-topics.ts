@@ -58,7 +58,7 @@ export class SysTopics {
     this.#updatedAtMs = nowMs
   }
 
-  /** Totals since the node started. `messages` counts packets of all types, `publish` PUBLISH packets and payloads. */
+  /** Totals since the node started. `messages/…` counts packets of all types, `publish/…` only PUBLISH packets. */
   #counters(): Values {
     const { stats } = this.#sources
     const dropped = stats.droppedSlowConsumer + stats.droppedQueueFull

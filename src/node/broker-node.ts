@@ -54,7 +54,7 @@ import { prepareRestart, type RestartOptions } from './drain/planned-restart.ts'
 import type { RoutingInspector } from './operator/routing-inspector.ts'
 import type { TopicSampler } from './operator/topic-sampler.ts'
 
-/** Interval at which the load is reported to the coordinator, which writes it less often. */
+/** Interval at which connection, session and subscription counts are passed to the coordinator. */
 const LOAD_INTERVAL_MS = 5000
 
 export class BrokerNode implements NodeStatusSource {
@@ -188,11 +188,11 @@ export class BrokerNode implements NodeStatusSource {
     )
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => this.#reportLoad())
-    // Shows at once how many sessions the promoted replica has to migrate.
+    // Report the load now, so that the number of sessions the promoted replica has to migrate is visible at once.
     if (standIn !== undefined) this.#reportLoad()
   }
 
-  /** See `MqttBroker.setAccess`. Also publishes the policy's digest to the other members. */
+  /** Applies a new access policy (see `MqttBroker.setAccess`) and publishes its digest to the other members. */
   setAccess(policy: AccessPolicy): number {
     if (policy.digest !== undefined) this.coordinator.setAccess(policy.digest)
     return this.mqtt.setAccess(policy)
@@ -288,7 +288,7 @@ export class BrokerNode implements NodeStatusSource {
     if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMigrated)
   }
 
-  /** Clears a node's data after its failover. A promoted replica throws instead, or it would retire the node empty. */
+  /** Discards local data that a failover has made obsolete. A promoted replica throws REPLICA_SUPERSEDED instead. */
   async #discardStaleData(): Promise<void> {
     const { nodeId, standIn } = this.#options
     if (standIn === undefined) return this.#ports.clearJournals()
@@ -315,7 +315,7 @@ export class BrokerNode implements NodeStatusSource {
         this.mqtt.sessions.setSuspended(true)
       },
       onResumed: (lost, wasAway) => {
-        // Subscriptions may have taken effect without this node, so distrust the known interest before routing resumes.
+        // Peers may have confirmed subscriptions without this node, so mark their interest stale before routing resumes.
         if (wasAway) this.interest.markStale()
         this.#events.add('resumed', nodeId, `${lost.length} sessions were taken over during the suspension`)
         this.mqtt.sessions.setSuspended(false)
@@ -384,7 +384,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'serving'
     void this.#ports.restartNotice?.withdraw()
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
-    // A promoted replica leaves the interest summary of the failed node as it is.
+    // A promoted replica must not change the failed node's interest summary for cluster links.
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
     this.mqtt.serve(this.#options.version)
     this.#nodeEvents.joined()

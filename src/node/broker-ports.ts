@@ -43,7 +43,7 @@ export interface BrokerPorts {
   /** Absent if the node neither has a replica nor hosts any. */
   readonly copying?: StoreReplication | undefined
   readonly standIns?: PromotedReplicas | undefined
-  /** Absent without replication. The caller announces the start; the broker withdraws the notice once it serves. */
+  /** Marks this node as restarting, which delays its failover. Withdrawn once the broker serves. Absent without replication. */
   readonly restartNotice?: RestartNotice | undefined
   readonly retainedJournal: RetainedJournal
   readonly outboxJournal: OutboxJournal

@@ -32,7 +32,7 @@ export async function readMarker(dir: string): Promise<Record<string, unknown> |
     if (systemErrorCode(error) === 'ENOENT') return undefined
     throw unusable(dir, error)
   }
-  // The disk was full when the marker was first written.
+  // An empty marker is left behind if the disk was full during its first write; treat it as missing.
   if (text === '') return undefined
   let content: unknown
   try {
@@ -104,7 +104,7 @@ export function assertMarkerMatches(
   }
 }
 
-/** Returns the names in the directory, except for the marker and `lost+found`. Throws DATA_DIR_UNWRITABLE. */
+/** Lists the directory's entries, except for the marker and `lost+found`. Throws DATA_DIR_UNWRITABLE. */
 export async function contentsOf(dir: string): Promise<string[]> {
   const names = await readdir(dir).catch((error: unknown) => {
     if (systemErrorCode(error) === 'ENOENT') return []
@@ -139,27 +139,27 @@ export async function lastJoinedName(dir: string, nodeId: NodeId): Promise<NodeI
   return (await readNote(dir, NAME_FILE)) ?? nodeId
 }
 
-/** Records the name that owns the data from now on. Call it after joining. Throws DATA_DIR_UNWRITABLE. */
+/** Records `name` as the node id under which the stored data is written. Call after joining. Throws DATA_DIR_UNWRITABLE. */
 export function saveJoinedName(dir: string, nodeId: NodeId, name: NodeId): Promise<void> {
   return writeNote(dir, NAME_FILE, name === nodeId ? undefined : name)
 }
 
 /**
- * True if the store was left open before the machine last booted, as after a power failure. Throws DATA_DIR_UNWRITABLE.
+ * True if the store was left open under a boot id other than `run`, as after a power failure. Throws DATA_DIR_UNWRITABLE.
  */
 export async function wasLeftOpen(dir: string, run: string | undefined): Promise<boolean> {
   return ((await readNote(dir, RUN_FILE)) ?? run) !== run
 }
 
 /**
- * Records that the store is open. `run` is the boot id, or undefined if a power failure cannot lose writes. Throws
- * DATA_DIR_UNWRITABLE.
+ * Records `run`, the boot id under which the store is open. Undefined deletes the record, for when a power failure
+ * cannot lose writes. Throws DATA_DIR_UNWRITABLE.
  */
 export function saveOpenBootId(dir: string, run: string | undefined): Promise<void> {
   return writeNote(dir, RUN_FILE, run)
 }
 
-/** Returns accessors for the webhooks' loss record. Both throw DATA_DIR_UNWRITABLE. */
+/** Returns accessors for the file that counts undelivered webhook events. Both throw DATA_DIR_UNWRITABLE. */
 export function webhookLossFile(dir: string): {
   read(): Promise<string | undefined>
   write(text: string | undefined): Promise<void>
@@ -179,7 +179,7 @@ async function readNote(dir: string, name: string): Promise<string | undefined> 
   }
 }
 
-/** Writes a file atomically and with fsync. Undefined deletes it. */
+/** Writes the file `name` atomically and with fsync, or deletes it if `text` is undefined. */
 async function writeNote(dir: string, name: string, text: string | undefined): Promise<void> {
   const file = join(dir, name)
   try {

@@ -22,8 +22,8 @@ export class FileReload {
   }
 
   /**
-   * Returns the number of clients disconnected because their credentials are no longer valid. Rejects, naming the file
-   * and line, if nothing was changed. Concurrent calls run in sequence.
+   * Returns the number of clients disconnected because their credentials are no longer valid. If a file is invalid,
+   * rejects and changes nothing. Concurrent calls run in sequence.
    */
   run(): Promise<number> {
     const run = this.#last.then(() => this.#run())

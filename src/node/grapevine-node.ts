@@ -21,9 +21,9 @@ export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSou
   readonly listeners: readonly string[]
   /** Base URL of the admin interface. */
   readonly adminUrl: string
-  /** True once every readiness check is ok. */
+  /** True while every readiness check passes. */
   readonly isReady: boolean
-  /** Resolves when `isReady` first becomes true; rejects when the node stopped before. */
+  /** Resolves when the node first serves clients; rejects if it stops before that. */
   whenReady(): Promise<void>
   /** Resolves when the node has stopped: with the fatal error, or with undefined after `stop`. */
   readonly stopped: Promise<Error | undefined>

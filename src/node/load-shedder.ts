@@ -1,6 +1,6 @@
 /**
- * Measures the event loop's delay and sheds load in two stages: background work pauses at once, and new CONNECTs are delayed if the
- * overload lasts. Both continue at a reduced rate, and both stages end with the first punctual sample.
+ * Measures the event loop's delay and sheds load in two stages: background work pauses at once, and new CONNECTs are delayed if the overload
+ * lasts. Both continue at a reduced rate. Shedding ends with the first sample whose delay is at most `DELAY_MS_MAX`.
  */
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { LoadShedding } from '../core/ports/load-shedding.ts'
@@ -13,7 +13,7 @@ const SAMPLE_INTERVAL_MS = 50
 const DELAY_MS_MAX = 100
 /** Consecutive late samples before CONNECTs are delayed. A single stall, such as a garbage collection, causes only one. */
 const LATE_SAMPLES_FOR_CONNECTS = 5
-/** Delayed CONNECTs admitted per sample, during the overload and after it. */
+/** Delayed CONNECTs admitted per sample during an overload. `CONNECTS_AFTERWARDS` applies once it has ended. */
 const CONNECTS_WHILE_SHEDDING = 25
 const CONNECTS_AFTERWARDS = 250
 const BACKGROUND_PAUSE_MS_MAX = 500
@@ -132,7 +132,7 @@ export class LoadShedder implements LoadShedding {
       this.#delayed.delete(client)
       this.#admitting = client
       client.continueReading()
-      // A client that has disconnected meanwhile does not ask again, and does not count.
+      // A client that has disconnected does not call `admitsConnect` again, and does not count toward `max`.
       if (this.#admitting !== client && ++admitted === max) break
     }
     this.#admitting = undefined

@@ -24,7 +24,7 @@ interface OfflineNodesContext {
   readonly logger: Logger
 }
 
-/** Delays the warning, because the node may be rejoining or a peer may still supply its interest. */
+/** Delay before warning that an offline node's subscriptions are unknown; it may rejoin, or a peer may supply them. */
 const REPORT_AFTER_MS = 10_000
 
 export class OfflineNodes {
@@ -74,7 +74,7 @@ export class OfflineNodes {
     this.#reported = new Set(unknown)
   }
 
-  /** Offline nodes whose interest is unknown here, so that every message is spooled for them. */
+  /** Offline nodes whose subscriptions are unknown here, so that every QoS ≥ 1 message is spooled for them. */
   get unknown(): readonly NodeId[] {
     const { peers, remoteIndex } = this.#context
     return peers.awayNodes.filter(nodeId => remoteIndex.nodes.get(nodeId)?.isKnown === false)

@@ -14,15 +14,15 @@ import type { Metric } from '../core/ports/operator/node-status.ts'
 import type { Resources, Capacity } from '../core/ports/capacity.ts'
 
 const INTERVAL_MS = 250
-/** Queries between two heap checks. With 64 KiB topics, that admits a few MB. */
+/** Reads of `isFull` or `isExhausted` between two heap checks. With 64 KiB topics, that admits a few MB. */
 const QUERIES_PER_CHECK = 64
 /** Fractions of the heap limit, after subtracting `HEAP_RESERVE_BYTES` for the young generation and the collector. */
 const HEAP_FULL = 0.85
 const HEAP_RECOVERED = 0.75
 const HEAP_EXHAUSTED = 0.95
-/** Above this fraction, the live size is measured while a promoted replica loads. */
+/** At or above this fraction of the heap, `canLoadReplica` forces a garbage collection to measure the live size. */
 const HEAP_PROMOTION_CHECK = 0.8
-/** Heap growth since the last forced collection that justifies another. */
+/** Heap growth since the last forced collection, as a fraction of the limit, that justifies another one. */
 const HEAP_COLLECTIBLE = 0.02
 const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
 /** The disk stops counting as full when this multiple of `freeBytesMin` is free. */
@@ -55,7 +55,7 @@ export class ResourceMonitor implements Capacity {
     this.#freeBytesMin = freeBytesMin
   }
 
-  /** Resolves after the first check. */
+  /** Starts the periodic checks. Resolves after the first check of heap and disk. */
   async start(): Promise<void> {
     this.#checkHeap()
     await this.#checkDisk()
@@ -79,7 +79,7 @@ export class ResourceMonitor implements Capacity {
     return this.#isExhausted
   }
 
-  /** True if a promoted replica may load more data and still leave memory for new messages, and for its host's clients if they share the heap. */
+  /** True if the heap has room for a promoted replica to load more data. May force a garbage collection. */
   canLoadReplica(): boolean {
     if (this.#heapShare() < HEAP_PROMOTION_CHECK) return true
     this.#components.resources.collectGarbage()

@@ -20,8 +20,8 @@ const LOOP_RESOLUTION_MS = 20
 const NANOSECONDS = 1e9
 
 /**
- * Node metrics get the prefix `grapevine_`; process metrics keep their standard names. Several nodes may run in one
- * process, each with its own registry.
+ * Creates a registry for one node; several may exist in one process. Node metrics get the prefix `grapevine_`, and
+ * process metrics keep their standard names.
  */
 export function createMetricsRegistry(source: Pick<NodeStatusSource, 'metrics'>): MetricsRegistry {
   const loopDelay = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS })

@@ -15,7 +15,7 @@ export interface OtlpOptions {
   readonly version: string
 }
 
-/** Time allowed for one batch, including retries. It is also the longest that `close` waits. */
+/** Time allowed for exporting one batch of spans, including retries. */
 const TIMEOUT_MS = 5000
 /** Spans beyond `maxQueueSize` are dropped. */
 const BATCHING = { maxQueueSize: 4096, maxExportBatchSize: 256, scheduledDelayMillis: 1000 }
@@ -96,7 +96,7 @@ function hrTime(ms: number): HrTime {
   return [Math.floor(ms / 1000), Math.round((ms % 1000) * 1e6)]
 }
 
-/** The exporter puts an HTTP status in `code`. A failure to connect to several addresses has a code but no message. */
+/** Describes an export error. A numeric `code` is an HTTP status; a connection error may have a code but no message. */
 function describe(error: Error & { readonly code?: unknown }): string {
   return typeof error.code === 'number' ? `HTTP ${error.code}` : errorMessage(error) || String(error.code)
 }

@@ -42,7 +42,7 @@ export class StatsHistory {
     this.#loopDelay.enable()
   }
 
-  /** Ends the current interval at this monotonic time. */
+  /** Ends the current interval at the monotonic time `nowMs` and appends its values to the series. */
   record(nowMs: number): void {
     const [last, now] = [this.#last, readCounters(this.#metrics)]
     const elapsedMs = nowMs - this.#lastMs
@@ -90,7 +90,7 @@ function readCounters(metrics: ReadonlyMap<string, readonly Metric[]>) {
   }
 }
 
-/** Returns the upper bound of the percentile's bucket, or the last bound for the overflow bucket. */
+/** Returns the upper bound of the 99th percentile's bucket (the last bound on overflow), or null if there are no samples. */
 function percentile99(counts: readonly number[], bounds: readonly number[]): number | null {
   let left = 0.99 * counts.reduce((sum, count) => sum + count, 0)
   if (left === 0) return null

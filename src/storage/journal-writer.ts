@@ -58,7 +58,7 @@ export class JournalWriter {
     return this.#append({ type: 'put', key, value, isNew: true })
   }
 
-  /** True if writes wait in memory, so that `putLazily` is worth its closure. */
+  /** True if the store is queuing writes in memory. Only then is `putLazily` worth allocating a closure. */
   get isBacklogged(): boolean {
     return this.#store.isBacklogged === true
   }
@@ -71,7 +71,7 @@ export class JournalWriter {
     return this.#store.appendLazily(() => [makeOperation()])
   }
 
-  /** Bytes of the values put one by one in the current `atomically` call, ignoring `write`; 0 outside such a call. */
+  /** Bytes of the values put in the current `atomically` call, except those passed to `write`; 0 outside such a call. */
   get atomicBytes(): number {
     return this.#gatheredBytes
   }

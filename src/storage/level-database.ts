@@ -12,7 +12,7 @@ const LEVEL_FILE = /^(MANIFEST-\d+|\d+\.(ldb|sst|log))$/
 /** Keys are UTF-8, values bytes. */
 export type LevelDatabase = Level<string, Uint8Array>
 
-/** True if other threads can open this thread's databases. LevelDB's lock then no longer refuses a second opening by this thread. */
+/** True if this thread opens databases in multithreading mode, in which LevelDB's lock allows a second open in this process. */
 export const isSharedWithThreads = isMainThread
 const opened = new Map<string, LevelDatabase>()
 
@@ -51,8 +51,8 @@ export async function openLevel(dir: string): Promise<LevelDatabase> {
 }
 
 /**
- * Identifies the last opening of the database in `dir` by any program, because LevelDB then replaces the file CURRENT and its manifest. A
- * copy of the directory yields another id. Undefined if there is no database.
+ * Returns an id that changes whenever any program opens the database in `dir`, because LevelDB then replaces the file
+ * CURRENT. A copy of the directory yields another id. Undefined if there is no database.
  */
 export async function lastOpening(dir: string): Promise<string | undefined> {
   const file = join(dir, 'CURRENT')
@@ -64,7 +64,7 @@ export async function lastOpening(dir: string): Promise<string | undefined> {
   }
 }
 
-/** Implements `Store.page`. It is also evaluated from its source in another thread, so it must not refer to anything else here. */
+/** Implements `Store.page`. Another thread evaluates this function's source text, so it must not refer to module scope. */
 export async function readPage(
   database: LevelDatabase,
   from: string,

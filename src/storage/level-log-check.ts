@@ -7,11 +7,9 @@ const LOG_FILE = /^\d+\.log$/
 
 /**
  * Checks the manifest and the logs that LevelDB would replay for corruption that it would skip silently, losing
- * batches. A torn write at the end of the last log is normal after a crash, so truncation at that point cannot be
- * detected.
+ * batches. A torn write at the end of the last log is normal after a crash and is not reported.
  *
- * `files` lists the directory, which is only read. Returns a description with file and offset, or undefined if all is
- * well.
+ * `files` lists the entries of `dir`. Returns a description of the damage, or undefined if there is none.
  */
 export async function findLogDamage(
   dir: string,
@@ -53,8 +51,8 @@ function numberOf(file: string): number {
 }
 
 /**
- * Returns undefined if the file is unreadable: LevelDB will report that, or the process that has the store open just
- * removed it.
+ * Parses a log file. Returns undefined if it is unreadable: LevelDB will report that, or the process that has the store
+ * open has just removed it.
  */
 async function readLog(dir: string, file: string): Promise<LogContent | undefined> {
   try {

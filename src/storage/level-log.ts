@@ -17,7 +17,7 @@ export interface LogContent {
   readonly writes: readonly (readonly Uint8Array[])[]
   /** Offset of the first invalid or incomplete write, if any. */
   readonly brokenAt: number | undefined
-  /** True if the break can be explained by a crash during the last write. */
+  /** True if the invalid data at `brokenAt` can be explained by a crash during the last write. */
   readonly isTorn: boolean
 }
 
@@ -70,7 +70,7 @@ function isTorn(log: Buffer, at: number, blockEnd: number): boolean {
   let zerosFrom = log.length
   while (zerosFrom > at && log[zerosFrom - 1] === 0) zerosFrom--
   if (zerosFrom === at) return true
-  if (at + HEADER_BYTES > blockEnd) return true // only at the end of the log: elsewhere it is padding
+  if (at + HEADER_BYTES > blockEnd) return true // A header cut short can occur only at the end of the log.
   const unwrittenFrom = Math.ceil(zerosFrom / SECTOR_BYTES) * SECTOR_BYTES
   if (unwrittenFrom < at + HEADER_BYTES) return true
   const end = at + HEADER_BYTES + log.readUInt16LE(at + 4)

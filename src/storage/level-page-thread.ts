@@ -51,7 +51,7 @@ export class LevelPageThread {
     this.#clock = clock
   }
 
-  /** Like `readPage`, for the next page of a scan. */
+  /** Reads the next page of a scan, in the worker thread if that is ready and otherwise with `readPage`. */
   async read(...request: Request): Promise<StorePage> {
     const packed = this.#thread?.isReady === true ? await ask(this.#thread, request) : undefined
     const page = packed === undefined ? await readPage(this.#database, ...request) : unpack(packed)
@@ -63,7 +63,7 @@ export class LevelPageThread {
     return page
   }
 
-  /** Must resolve before the database is closed, because the thread uses the database's block cache. */
+  /** Stops the thread. Await it before closing the database, because the thread uses the database's block cache. */
   async close(): Promise<void> {
     this.#isEnabled = false
     this.#idleTimer?.cancel()

@@ -140,13 +140,13 @@ export class LevelStore implements Store {
     if (this.#gathering !== undefined) return this.#gathering
     const group: Group = { operations: new Map(), upTo: this.#progress.appended }
     this.#gathering = group
-    // Later in the turn, so that everything this turn appends is one write.
+    // Deferred, so that all batches appended in this event-loop turn form one write.
     if (!this.#isWriting) this.#clock.defer(() => void this.#writeGroups())
     return group
   }
 
   /**
-   * Writes groups until none is left. A listener that throws is a broken invariant: the rejection stops the process.
+   * Writes pending groups until none is left or writes are paused. If a commit listener throws, the rejection stops the process.
    */
   async #writeGroups(): Promise<void> {
     if (this.#isWriting) return
@@ -302,7 +302,7 @@ export class LevelStore implements Store {
     return this.#progress.flush()
   }
 
-  /** Resolves even if the store has failed, since `onFailed` has already reported that. */
+  /** Flushes and closes the store. Resolves even if the store has failed, since `onFailed` has already reported that. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -336,7 +336,7 @@ function gatherOperation(operations: Map<string, StoreOperation>, next: StoreOpe
   if (next.type === 'del' && isNew) {
     operations.delete(key)
   } else if (next.type === 'put' && (next.isNew === true) !== isNew) {
-    // `isNew` describes the key's state before the group, so the first operation's value is kept.
+    // `isNew` describes the key's state before the group, so the first operation's flag is kept.
     operations.set(key, { ...next, isNew })
   } else {
     operations.set(key, next)

@@ -103,7 +103,7 @@ export class MemoryStore implements Store {
   }
 }
 
-/** Every key between `a` and `b` starts with this prefix, which makes a cheap first filter. */
+/** Returns the common prefix of `a` and `b`, which every key between them also has. */
 function commonPrefix(a: string, b: string): string {
   let length = 0
   while (length < a.length && a[length] === b[length]) length++

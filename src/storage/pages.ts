@@ -15,7 +15,7 @@ export async function* pagesOf(store: Pick<Store, 'page'>, prefix: string): Asyn
     const last = page.at(-1)
     if (last === undefined) return
     next = store.page(`${last[0]}\0`, end, PAGE_ROWS)
-    // Reported by the `await` above, unless the caller has stopped reading.
+    // Prevents an unhandled rejection if the caller stops reading; otherwise the next `await` reports the error.
     next.catch(() => undefined)
     yield page
   }

@@ -27,7 +27,7 @@ const ZEROS = '0'.repeat(POSITION_DIGITS)
 const KEY =
   /^session\/([^/]*)\/(~*)(?:(0)|1\/([^]+)|2\/([0-9]{16})|3\/([0-9]{1,5})|(4)|5\/([0-9]{1,16})-([0-9]{1,16}))$/
 
-/** The key marker of a slot: '' for the first, '~' for the second, '~~' for the third, and so on. */
+/** Separates the sessions stored under one client id: '' for the first, '~' for the second, '~~' for the third, and so on. */
 export type Slot = string
 
 /** A parsed key of the session journal. */
@@ -86,7 +86,7 @@ export function knownKey(prefix: string, { incarnation, number }: MessageId): st
   return `${prefix}5/${incarnation}-${number}`
 }
 
-/** Throws `GrapevineError` STORE_CORRUPT for a key that no journal wrote. */
+/** Parses a key of the session journal. Throws `GrapevineError` STORE_CORRUPT if it is malformed. */
 export function parseKey(key: string): SessionKey {
   const match = KEY.exec(key)
   if (match === null) throw corrupt(key, 'its key is malformed')

@@ -44,7 +44,7 @@ export class SessionLoader {
   /** The session that the last row belongs to. It is complete once there are no more rows. */
   last: LoadedSession | undefined
 
-  /** See `SessionJournal.load` for `queuedMax`. */
+  /** `queuedMax`: queued messages per session to load into memory; see `SessionJournal.load` for the exceptions. */
   constructor(queuedMax: number) {
     this.#queuedMax = queuedMax
   }
@@ -53,7 +53,7 @@ export class SessionLoader {
   *take(page: StorePage): Iterable<LoadedSession> {
     for (const { 0: key, 1: value } of page) {
       const { last } = this
-      // Most rows are subscriptions.
+      // Fast path that avoids `parseKey`: most rows are subscriptions.
       const filter = last && filterOfKey(last.rows.prefix, key)
       if (filter !== undefined) {
         last?.stored.subscriptions.push(decodeSubscription(key, filter, value))

@@ -25,14 +25,13 @@ import { allocate, bit, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from '.
  *   session              flags (1: bit 0 disconnected, 1 has marks), token epoch (8), token revision (8), expiry interval s
  *                        (4), disconnected at (8), marks: the user, migration state and a durable
  *                        queue's declaration (the rest, JSON)
- *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has a first position,
- *                        6 left),
- *                        identifier (4), that position (8) if it has one
+ *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
+ *                        6 `isLeft`), identifier (4), `fromPosition` (8) if present
  *   queued message       flags (1: bits 0–1 QoS of the delivery, 2 its retain, 3 came by a shared subscription), count of
  *                        subscription identifiers (4), each of them (4), [group (2 + n), filter (2 + n)],
  *                        publication (publication-codec.ts)
  *   released message     empty
- *   received identifier  empty, or the id it was routed under: incarnation (8), number (8), 1 if it came with the session
+ *   received identifier  empty, or the message id: incarnation (8), number (8), then 1 (1) if a previous owner received it
  *   will                 flags (1: bit 0 has message expiry), message expiry s (4), delay s (4), publication
  *
  * The client id, the filter, the position and the packet identifier are in the key (session-keys.ts). All decoders throw
@@ -89,7 +88,7 @@ export function decodeSession(
   return { session, staged, isOver: isOver === true }
 }
 
-/** No schema check is needed: the checksum shows that the journal wrote these bytes. */
+/** Parses the JSON fields. No schema check is needed: the checksum shows that the journal wrote these bytes. */
 function readMarks(key: string, bytes: Uint8Array): Marks {
   try {
     return JSON.parse(new TextDecoder().decode(bytes)) as Marks
@@ -191,7 +190,7 @@ export function encodeReceived(
   return seal(key, bytes)
 }
 
-/** Decodes the receipt of a QoS 2 PUBLISH. Its packet identifier comes from the key. */
+/** Decodes the record of an incoming QoS 2 PUBLISH that awaits PUBREL. Its packet identifier is in the key. */
 export function decodeReceived(key: string, record: Uint8Array): Omit<ReceivedRecord, 'packetId'> {
   const bytes = unseal(key, record, 'received identifier', 0)
   if (bodyEnd(bytes) === 2) return { id: undefined }

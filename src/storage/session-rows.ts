@@ -26,7 +26,7 @@ export class SessionRows {
   #filters: Set<string> | FilterSource | undefined
   positions: PositionSet | undefined
   received: Set<number> | undefined
-  /** Full keys of the `KnownRecord` rows. */
+  /** Keys of the rows that record delivered message ids, for deduplication. */
   known: Set<string> | undefined
   hasWill = false
 
@@ -42,7 +42,7 @@ export class SessionRows {
     return (this.#prefix ??= clientPrefix(this.#clientId, this.slot))
   }
 
-  /** The filters that have a row; may be modified. */
+  /** The filters that have a row, as a set that the caller may modify. */
   get filters(): Set<string> {
     const held = this.#filters
     if (held instanceof Set) return held
@@ -51,7 +51,7 @@ export class SessionRows {
     return (this.#filters = filters)
   }
 
-  /** Uses `source` as the filter list, unless it lacks rows, as when a departing session has left its groups. */
+  /** Saves memory by using `source` as the filter list, provided that it has as many filters as there are rows. */
   shareFilters(source: FilterSource): void {
     if (this.#filters?.size === source.size) this.#filters = source
     this.#prefix = undefined
@@ -61,7 +61,7 @@ export class SessionRows {
     if (this.#filters === source) this.#filters = this.filters
   }
 
-  /** Returns false if the position already has a row. */
+  /** Records a row at this queue position. Returns false if the position already has one. */
   addPosition(position: number): boolean {
     return (this.positions ??= new PositionSet()).add(position)
   }

@@ -6,7 +6,7 @@ import { allocate, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 const KEY = 'coordination/epoch'
 const BODY_FROM = 2
-/** Older releases wrote plain JSON without an envelope, so their first byte is this instead of a record version. */
+/** First byte of a record from an older release, which wrote plain JSON without the checksummed envelope. */
 const UNSEALED = '{'.charCodeAt(0)
 
 /**
@@ -55,8 +55,8 @@ export class StoreEpochMemory implements EpochMemory {
     try {
       this.#store.append([{ type: 'put', key: KEY, value: seal(KEY, bytes) }])
     } catch (error) {
-      // A failed store already stops acknowledgements, and an outdated mark only makes rollback detection less
-      // sensitive.
+      // Safe to ignore: a failed store already stops acknowledgements, and an outdated epoch record only makes rollback
+      // detection less sensitive.
       this.#logger.debug('could not store the coordination epoch', {
         event: 'coordination.epoch-save-failed',
         reason: errorMessage(error),

@@ -11,7 +11,7 @@ import { allocate, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 const OUTBOX_PREFIX = 'outbox/'
 const KEY = /^outbox\/([^/]+)\/([0-9]{16})$/
 const POSITION_DIGITS = 16
-/** A page's positions share all but the last three digits, so a prefix read skips the keys of earlier pages. */
+/** Positions per range read. They share all but the last three digits, so a prefix read skips earlier pages. */
 const PAGE_POSITIONS = 1000
 const PAGE_DIGITS = POSITION_DIGITS - 3
 const EXPIRY_BYTES = 8
@@ -19,7 +19,7 @@ const LENGTH_BYTES = 2
 const BODY_AT = 2
 const FIRST_WITH_PUBLISHER = 4
 
-/** The outboxes on the node's own store, one row per publication and peer. */
+/** Stores the outboxes (messages spooled for other nodes) in the local store, one row per publication and peer. */
 export class StoreOutboxJournal implements OutboxJournal {
   readonly #writer: JournalWriter
 

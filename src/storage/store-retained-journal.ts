@@ -18,7 +18,7 @@ const RETAINED_PREFIX = 'retained/'
 const STAMP_BYTES = 16
 const LENGTH_BYTES = 4
 
-/** An entry without a stamp is older than any stamped entry. */
+/** Stamp given to entries from older releases, which have none. It is older than any real stamp. */
 const NO_STAMP = { time: 1, origin: 1 }
 
 /** The retained messages on the node's own store, one row per topic. */

@@ -5,8 +5,8 @@ import type { JournalWriter } from './journal-writer.ts'
 import { allocate, bodyEnd, seal, unseal } from './record-seal.ts'
 
 /**
- * Ids form a ring buffer, keyed by this prefix and a hexadecimal index. Each overwrites the one `seenIdsKeptMax` before
- * it.
+ * Key prefix of the ring buffer of seen message ids, followed by a hexadecimal index. Each id overwrites the one
+ * `seenIdsKeptMax` before it.
  */
 const SEEN_PREFIX = 'seen/'
 

@@ -67,7 +67,7 @@ export class StoreSessionJournal implements SessionJournal {
   readonly #rows = new Map<ClientId, SessionRows>()
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
-  /** The slots that hold orphaned messages, by client id. */
+  /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages of ended sessions. */
   readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
   #lastOrphanSet: OrphanSetId = 0
 

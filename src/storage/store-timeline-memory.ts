@@ -2,7 +2,7 @@ import type { TimelineMark, TimelineMemory } from '../core/ports/storage/timelin
 import type { JournalWriter } from './journal-writer.ts'
 import { allocate, bodyEnd, seal, unseal } from './record-seal.ts'
 
-/** Earlier releases stored only the wall clock under this key, which keeps its name for compatibility. */
+/** Key of the timeline record. The name comes from earlier releases and is kept for compatibility. */
 const KEY = 'retained-alive'
 const BODY_FROM = 2
 const TIME_BYTES = 8

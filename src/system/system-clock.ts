@@ -18,7 +18,7 @@ export class SystemClock implements Clock {
     return Date.now()
   }
 
-  /** Derived from uptime, which on Linux includes time in suspend. 0 elsewhere, as uptime may follow the wall clock. */
+  /** Returns uptime minus monotonic time, a difference that grows during system suspend. Always 0 outside Linux. */
   suspendedMs(): number {
     if (process.platform !== 'linux') return 0
     for (;;) {

@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import { isLoss, type Loss, type WebhookTarget } from './webhook-target.ts'
 
-/** A small text that survives restarts. Writing undefined deletes it. */
+/** A short string that is persisted across restarts. Writing undefined deletes it. */
 export interface PersistentText {
   read(): Promise<string | undefined>
   write(text: string | undefined): Promise<void>

@@ -70,7 +70,7 @@ export class WebhookTarget {
   #inFlight: readonly Entry[] = []
   /** Events dropped because the queue was full. They are reported at the tail of the queue. */
   #overflow = 0
-  /** Events lost ahead of the queue: rejected by the receiver, or left by the previous process. */
+  /** Lost events to report before the next batch: rejected by the receiver, or left by the previous process. */
   #unreported = NO_LOSS
   #isOverflowLogged = false
   #loweredLimit = { bytes: 0, untilMs: -Infinity }
@@ -150,7 +150,7 @@ export class WebhookTarget {
     await this.#pause(BATCH_DELAY_MS)
     for (;;) {
       if (isLoss(this.#unreported)) {
-        // Sent alone: a receiver that rejects loss reports must not lose further events with them.
+        // The loss report is sent alone, so that a receiver that rejects it does not reject other events with it.
         const loss = this.#unreported
         this.#unreported = NO_LOSS
         if (!(await this.#send([this.#report(loss)]))) return

@@ -25,7 +25,7 @@ interface WebhooksPorts {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Holds the `LossRecord`. */
+  /** Persists the number of undelivered events across restarts; see `LossRecord`. */
   readonly lossFile: PersistentText
 }
 
@@ -101,7 +101,7 @@ export class Webhooks implements NodeEvents {
     this.#send(event, { member: nodeId })
   }
 
-  /** Flushes the queues for a few seconds, and records how many events are lost. */
+  /** Flushes the queues within a bounded time, then saves the number of undelivered events. */
   async close(): Promise<void> {
     await Promise.all(this.#targets.map(target => target.close()))
     await this.#lossRecord.close()

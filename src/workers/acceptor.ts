@@ -34,7 +34,7 @@ export interface AcceptorOptions {
   readonly isBehindProxy: boolean
 }
 
-/** A connection that sends this much without a client id is handed to any worker. */
+/** Once a connection has sent more than this many bytes without a client id, it is handed to any worker. */
 const READ_BYTES_MAX = 64 * 1024
 /** A connection with no client id after this long is handed to any worker, which applies its own CONNECT timeout. */
 const CLIENT_ID_TIMEOUT_MS = 2000
@@ -45,7 +45,7 @@ export class Acceptor {
   readonly #clock: Clock
   readonly #onArrival: (arrival: AcceptedConnection) => void
 
-  /** Rejects with the system error if the port cannot be bound. */
+  /** Starts listening. Rejects with the system error if the port cannot be bound. */
   static async open(
     options: AcceptorOptions,
     ports: AcceptorPorts,

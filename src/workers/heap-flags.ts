@@ -14,7 +14,7 @@ export function heapFlags(processes: number, given: readonly string[] = process.
   })
 }
 
-/** Returns the V8 flags for a child that may use the part of this process's heap limit that `usedBytes` leaves free. */
+/** Returns the V8 flags for a child whose heap limit is this process's limit minus `usedBytes`, subject to a minimum. */
 export function remainingHeapFlags(usedBytes: number, given: readonly string[] = process.execArgv): string[] {
   return heapFlags(1, given).map(flag => {
     const limit = Number(LIMIT.exec(flag)?.[1])

@@ -11,7 +11,7 @@ export interface HostedCoordination {
   close(): Promise<void>
 }
 
-/** Opens the store in `dir` and serves it from a runtime directory of its own. */
+/** Opens the embedded coordination store in `dir` and serves it on a Unix socket in a new private directory. */
 export async function hostCoordination(dir: string): Promise<HostedCoordination> {
   const shared = await openSharedCoordination(dir)
   const runtime = await createRuntimeDirectory(dirname(dir))

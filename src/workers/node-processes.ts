@@ -59,7 +59,7 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
           error: message.message,
         })
       } else {
-        // A failure on the first start needs the operator's attention; retrying would hide it.
+        // A failure before the node was ever ready needs the operator's attention; retrying would hide it.
         const text = `${nodeId}: ${message.message}`
         fail(message.code === undefined ? new Error(text) : new GrapevineError(message.code, text))
       }

@@ -29,13 +29,13 @@ export interface WorkersNode {
   readonly failed: Promise<never>
   /** Makes every worker reload users, ACLs and certificates. */
   reload(): void
-  /** Makes a stop in progress abandon draining. */
+  /** Sends SIGTERM to the workers. During `stop`, this second signal makes them abandon their drain. */
   abandonDrain(): void
   /** Drains and stops the workers. Idempotent. */
   stop(): Promise<void>
 }
 
-/** Rejects with a `GrapevineError` for errors that the operator can fix. Nothing is left open after a rejection. */
+/** Starts the workers. Rejects with a `GrapevineError` for errors that the operator can fix, leaving nothing open. */
 export async function startWorkers(
   config: NodeConfig,
   { clock, logger, coordinationSocket }: WorkersPorts,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { NodeConfig } from '../config/schema.ts'
 import type { NodeId } from '../core/ids.ts'
 
-/** Holds the workers' data directories, inside the node's. The first worker uses the node's directory itself. */
+/** Subdirectory of the node's data directory for the workers' data. The first worker uses the node's directory itself. */
 export const WORKERS_DIR = 'workers'
 
 /** Returns a worker's member id. The first worker uses the node's id. */

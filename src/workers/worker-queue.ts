@@ -8,7 +8,7 @@ import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
 import { handleOf, type SocketHandle } from '../listeners/socket-handle.ts'
 
-/** Limits on connections that wait for a restarting worker, which has their sessions. Any beyond them are closed. */
+/** Limits on the count and waiting time of connections queued for a worker that is not listening. Excess ones are closed. */
 const WAITING_MAX = 10_000
 const WAITING_MS_MAX = 15_000
 
@@ -55,7 +55,7 @@ export class WorkerQueue {
     this.#inTransit.push(handle)
     const message: HandedClient = { listener, read }
     worker.send(message, socket, {}, () => {
-      // Node sends a handle only after the worker has acknowledged the previous one.
+      // Earlier handles have arrived, because Node sends a handle only after the worker has acknowledged the previous one.
       this.#inTransit.splice(0, Math.max(0, this.#inTransit.indexOf(handle)))
     })
   }

@@ -58,7 +58,7 @@ export function acknowledgementBytes(version: ProtocolVersion, reasonCode: numbe
   return version === 5 && reasonCode !== 0 ? 5 : 4
 }
 
-/** Writes an acknowledgement of `type` at `at` and returns its end offset. Success omits the reason code byte. */
+/** Writes an acknowledgement at `at` and returns its end offset. Only a non-zero MQTT 5 reason code is written. */
 export function writeAcknowledgement(
   bytes: Uint8Array,
   at: number,

@@ -1,5 +1,5 @@
 /**
- * Decodes CONNECT in a single strict pass, because connections arrive in storms.
+ * Decodes CONNECT in a single strict pass, which keeps the cost low when many clients connect at once.
  *
  * Invariant: a returned packet was complete and well-formed, with no trailing bytes. It does not reference the input,
  * except that `password` is a view if the input is a Buffer.
@@ -27,7 +27,7 @@ export interface ConnectPacket {
   readonly version: ProtocolVersion
   /** True if the client set Mosquitto's bridge flag. MQTT 5 bridges use subscription options instead. */
   readonly isBridge: boolean
-  /** Empty if the server is to assign one. */
+  /** Empty if the client asks the server to assign a client id. */
   readonly clientId: string
   /** Called Clean Session in 3.1.1. */
   readonly cleanStart: boolean
@@ -40,7 +40,7 @@ export interface ConnectPacket {
   readonly wantsResponseInformation: boolean
   readonly authenticationMethod: string | undefined
   readonly authenticationData: Uint8Array | undefined
-  /** The value of `LINK_PROPERTY`, if the client is the link of another cluster. */
+  /** The value of the `LINK_PROPERTY` user property, which a cluster link sends when it connects. */
   readonly link?: string
   readonly username: string | undefined
   readonly password: Uint8Array | undefined
@@ -108,7 +108,7 @@ export function decodeConnect(
     will = decoded.will
   }
   let username: string | undefined
-  // For compatibility with older versions, MQTT 3.1 lets flagged credentials be missing at the end (its section 3.1).
+  // MQTT 3.1 (section 3.1) allows the packet to end before a user name or password whose flag is set.
   const mayEnd = version === 3
   if ((flags & USERNAME) !== 0 && !(mayEnd && at === end)) {
     const nameStart = at

@@ -51,7 +51,7 @@ export function encodeRefusal(
   )
 }
 
-/** Encodes the CONNACK for a fault in CONNECT. MQTT 3 gets one only for a size or memory limit [MQTT-3.1.4-1]. */
+/** Encodes the CONNACK for a faulty CONNECT. MQTT 3 gets none [MQTT-3.1.4-1], except for a size or memory limit. */
 export function encodeFaultConnack(
   version: ProtocolVersion,
   { reasonCode }: PacketFault,

@@ -23,7 +23,7 @@ const badLength: PacketFault = { reasonCode: reason.malformedPacket, detail: 're
 
 const HEADER_BYTES_MAX = 5
 
-/** Packets up to this size are allocated in full when they start. Accepted clients get the larger limit below. */
+/** Largest packet whose buffer is allocated in full up front. Accepted clients get the larger limit below. */
 const PREALLOCATE_BYTES_MAX = 64 * 1024
 const PREALLOCATE_ACCEPTED_BYTES_MAX = 1024 * 1024
 
@@ -33,7 +33,7 @@ const HEAD_BYTES = 32
 export class PacketFramer {
   /** Maximum packet size, including the fixed header. */
   packetBytesMax: number
-  /** True once the client has been accepted. */
+  /** True once the client's CONNECT has been accepted. */
   isAccepted: boolean
   #paused = false
   /** True once the sink has returned `closed`. */
@@ -61,12 +61,12 @@ export class PacketFramer {
     return this.#paused
   }
 
-  /** True if the latest chunk was copied in full, as happens with fragments of a packet. */
+  /** True if the sink got no view into the latest chunk, e.g. because the chunk held only a fragment of a packet. */
   get hasCopied(): boolean {
     return !this.#isShared
   }
 
-  /** The buffered bytes of an incomplete packet, or the start of an oversized one. */
+  /** The buffered bytes: an incomplete packet, the start of an oversized one, or the data held while paused. */
   get incomplete(): Uint8Array {
     return this.#kept?.subarray(0, this.#keptBytes) ?? NOTHING
   }
@@ -195,8 +195,8 @@ export class PacketFramer {
   }
 
   /**
-   * Returns the size to allocate. An ordinary packet is allocated in full, to avoid copying as it grows (the memory is
-   * untouched until the bytes arrive). The buffer of a larger packet grows by doubling.
+   * Returns the buffer size to allocate. A packet within the preallocation limit is allocated in full, to avoid copying
+   * as it grows (the memory is untouched until the bytes arrive). Otherwise the buffer doubles.
    */
   #allocationSize(bytes: Uint8Array, from: number, to: number): number {
     if (this.#keptBytes > 0)
@@ -204,7 +204,7 @@ export class PacketFramer {
     return this.#wholeBytes(bytes, from, to)
   }
 
-  /** Returns the length of the packet at `start`, or 0 if it is unknown or too large to preallocate. */
+  /** Returns the length of the packet at `start`; 0 if it is unknown or too large to preallocate, or while paused. */
   #wholeBytes(bytes: Uint8Array, start: number, to: number): number {
     if (this.#paused || this.#readHeader(bytes, start, to) !== 'complete') return 0
     const length = this.#end - start

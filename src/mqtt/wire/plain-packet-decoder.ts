@@ -1,4 +1,4 @@
-/** Decodes plain PUBLISH packets forwarded by a peer. It revalidates them, in case the peer forwarded a bad one. */
+/** Decodes and revalidates plain PUBLISH packets (QoS 0, no flags or properties) that a peer forwarded verbatim. */
 import type { PacketPublication, PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { packetType } from './packet-types.ts'

@@ -185,8 +185,8 @@ export function walkProperties(
 }
 
 /**
- * Copies the validated properties that are forwarded with the message, omitting per-hop ones. Returns undefined if
- * there are none.
+ * Returns a copy of the validated properties without Message Expiry Interval, Topic Alias and Will Delay Interval,
+ * which are not forwarded verbatim. Returns undefined if no property remains.
  */
 export function forwardedProperties(
   bytes: Uint8Array,

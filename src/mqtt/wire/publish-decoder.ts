@@ -1,5 +1,5 @@
 /**
- * Decodes PUBLISH (MQTT 5 section 3.3, 3.1.1 section 3.3) without allocating more than the topic string.
+ * Decodes PUBLISH (MQTT 5 section 3.3, 3.1.1 section 3.3) without copying the payload.
  *
  * All connections of a node share one decoder: its fields describe the last packet and are valid until the next
  * `decode`. It validates only the packet itself; the handler checks what the connection is allowed to do.
@@ -37,7 +37,7 @@ export class PublishDecoder {
   topicAlias: number | undefined = undefined
   /** True if the Payload Format Indicator declares the payload to be UTF-8. */
   isUtf8Payload = false
-  /** Size of the per-hop properties, which are not forwarded. */
+  /** Bytes taken by Message Expiry Interval and Topic Alias, the properties that are not forwarded verbatim. */
   #localPropertyBytes = 0
   readonly #topics: TopicTable
 

@@ -1,6 +1,6 @@
 /**
- * Encodes PUBLISH once per variant and reuses the bytes for every subscriber of that variant. At QoS 1 and 2, the first
- * subscriber's packet is written directly to its output, since most messages have only one subscriber.
+ * Encodes PUBLISH once per variant (protocol version, QoS and retain flag) and reuses the bytes. At QoS 1 and 2, the
+ * first subscriber's packet is written directly to its output, since most messages have only one subscriber.
  *
  * A publication is delivered to all its subscribers consecutively, so only the latest publication's variants are
  * cached. Deliveries of a variant differ only in the packet identifier, which the caller patches into its own copy.
@@ -54,7 +54,7 @@ export class PublishEncoder {
     return true
   }
 
-  /** `nowMs` is timeline time, used for the remaining Message Expiry Interval [MQTT-3.3.2-6]. */
+  /** Returns the variant's cached packet. `nowMs` (`Timeline` time) sets the Message Expiry Interval [MQTT-3.3.2-6]. */
   encode(
     publication: Publication,
     version: ProtocolVersion,

@@ -15,11 +15,11 @@ const FNV_OFFSET = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 
 export class TopicTable {
-  /** Why the topic that `get` last returned is invalid, if it is. An empty topic is allowed with a topic alias. */
+  /** Why the topic that `get` last returned is not a valid topic name; undefined if it is valid. */
   fault: TopicFault | undefined = undefined
   readonly #keys = new Uint8Array(SLOTS * KEY_BYTES)
   readonly #topics = new Array<string>(SLOTS).fill('')
-  /** Per slot, the hash of the latest topic that was looked up. */
+  /** Per slot, the hash of the latest topic that mapped to it, whether or not that topic was cached. */
   readonly #hashes = new Int32Array(SLOTS)
   /** The slot of the latest lookup, which is tried before hashing. */
   #latest = 0

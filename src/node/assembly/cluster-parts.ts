@@ -23,7 +23,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
     { ...ports, timeline, store: ports.coordinationStore },
     {
       ...options.coordination,
-      // A promoted replica keeps the long lease: it is busy by design, and a needless second failover would reload every session.
+      // A promoted replica gets the longer lease of an unreplicated node: it is busy, and a second failover would reload every session.
       isCopied: ports.copying?.isReplicated === true && options.standIn === undefined,
       cluster: options.cluster,
       nodeId,
@@ -41,7 +41,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
   return { eventLog, timeline, coordinator, nodeEvents }
 }
 
-/** Returns undefined if the node neither has a replica nor hosts any. */
+/** Creates the replica manager. Returns undefined if the node neither has a replica nor hosts any. */
 export function assembleReplication(
   { clock, logger, copying, standIns }: BrokerPorts,
   options: BrokerOptions,

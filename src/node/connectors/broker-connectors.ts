@@ -16,7 +16,7 @@ import { RunningConnector, type ConnectorPorts } from '../../mqtt/connectors/run
 import type { QueueDispatcher } from '../../mqtt/queues/queue-dispatcher.ts'
 import type { BrokerQueues } from '../queues/broker-queues.ts'
 
-/** A connection test must end before the admin client's own timeout. */
+/** Upper bound for a connection test, which must end before the admin client's own timeout. */
 const TEST_TIMEOUT_MS_MAX = 8000
 
 export const NO_CONNECTORS: ConnectorAdapters = {
@@ -27,7 +27,7 @@ export const NO_CONNECTORS: ConnectorAdapters = {
 export class BrokerConnectors implements ConnectorControl {
   readonly #queues: BrokerQueues
   readonly #ports: ConnectorPorts
-  /** By partition name. */
+  /** The connector partitions running on this node, by partition name. */
   readonly #running = new Map<string, RunningConnector>()
 
   constructor(queues: BrokerQueues, ports: ConnectorPorts) {
@@ -133,7 +133,7 @@ export class BrokerConnectors implements ConnectorControl {
   }
 }
 
-/** Returns `current` itself if it has this definition already. The number of partitions is left to a resize. */
+/** Returns `current` with the new definition (`current` itself if unchanged), or a refusal. Keeps the partition count. */
 function withDefinition(
   current: QueueDeclaration,
   definition: ConnectorDefinition,

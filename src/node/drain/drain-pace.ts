@@ -14,13 +14,13 @@ const WINDOW_STEP = 16
 const RUNS_PER_TARGET = 8
 
 export class DrainPace {
-  /** Offers that may be outstanding. */
+  /** Maximum number of session offers in flight. */
   window = WINDOW_STEP
-  /** A round gives each member one run of `#runLength` sessions. */
+  /** Number of consecutive sessions offered to one member. In each round, every member gets one such run. */
   #runLength = 0
   #offeredInRound = 0
 
-  /** Call at a fixed interval. `isBusy`: the event loop is delayed, or clients are waiting for their sessions. */
+  /** Halves the window if `isBusy` (event loop delay, or clients waiting for sessions), else grows it. Call periodically. */
   adjust(isBusy: boolean): void {
     this.window = isBusy
       ? Math.max(WINDOW_MIN, this.window >> 1)

@@ -39,7 +39,7 @@ export interface DrainableClients {
 
 /** The cluster membership operations that a drain uses. */
 export interface DrainableMember {
-  /** True if the node has joined and is not stopping. */
+  /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
   /** Reachable members that accept sessions. */
   targets(): readonly NodeId[]
@@ -54,7 +54,7 @@ export interface DrainableMember {
   stand(): void
 }
 
-/** Messages on their way to other nodes. */
+/** Counts of forwarded messages not yet accepted, for current members and for offline nodes. */
 export interface ForwardBacklog {
   readonly messagesForMembers: number
   readonly messagesForGone: number
@@ -106,9 +106,9 @@ export class Drain {
   #cursor: Iterator<HeldSession, unknown> | undefined
   #pace = new DrainPace()
   #lastTickMs = 0
-  /** A client asked another member for its session since the last tick. */
+  /** True if another member has requested, since the last tick, a session that this node was not offering. */
   #wasRequested = false
-  /** Monotonic time since which the drain has been stalled; see `STALLED_AFTER_MS`. */
+  /** Monotonic time since which the drain has had no ready target, or has waited only for offline nodes. */
   #stalledSinceMs: number | undefined
   /** Sessions not yet handed over, as counted in the current scan and in the previous one. */
   #staying = 0
@@ -272,7 +272,7 @@ export class Drain {
     if (clock.now() - this.#stalledSinceMs >= STALLED_AFTER_MS) this.#end()
   }
 
-  /** True if all sessions have been handed over and only offline nodes may still have messages for them. */
+  /** True if all remaining sessions have been handed over to new owners and a node is offline that may have messages for them. */
   get #awaitsOfflineNodes(): boolean {
     const { clients, member } = this.#ports
     const haveMigrated = this.#stayed === 0 && clients.sessionCount > 0 && !clients.expectsSessions
@@ -294,7 +294,7 @@ export class Drain {
     this.#notBeforeMs.set(clientId, this.#ports.clock.now() + RECONNECT_GRACE_MS)
   }
 
-  /** Offers offline sessions until the window is full, resuming the previous scan. */
+  /** Offers offline sessions until the in-flight window is full or the scan limit is reached. Resumes the previous scan. */
   #offerSome(targets: readonly NodeId[]): void {
     const { clients, clock } = this.#ports
     const nowMs = clock.now()

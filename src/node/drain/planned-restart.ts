@@ -1,7 +1,7 @@
 /**
  * Prepares a stop that leaves offline sessions on this node's disk (`sessions.onStop: keep`).
  *
- * That is only safe with an in-sync replica whose host honors the restart notice: if the node never returns, failover takes over.
+ * That is only safe with an in-sync replica whose host honors the restart notice, so that failover runs if the node never returns.
  */
 import type { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { pause } from '../../core/backoff.ts'

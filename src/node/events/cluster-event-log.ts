@@ -6,7 +6,7 @@ import type { ClusterEvent } from '../../core/ports/operator/node-status.ts'
 
 const EVENTS_MAX = 100
 
-/** Events logged at debug level: the transport logs them too, or they are routine. */
+/** Events logged only at debug level, because the transport also logs them or they are routine. */
 const quiet: ReadonlySet<ClusterEvent['event']> = new Set(['link-up', 'link-down', 'member-state'])
 
 const logEvents: Readonly<Record<ClusterEvent['event'], LogEvent>> = {

@@ -32,7 +32,7 @@ const EXPIRY_JITTER_MS = 1000
 export class NodeEventReporter {
   readonly #context: ReporterContext
   #members: readonly Member[] = []
-  /** Departures seen while suspended. */
+  /** Nodes whose departure has yet to be reported. They accumulate while this member is suspended. */
   readonly #deferred = new Set<NodeId>()
   readonly #delegated = new Map<NodeId, Delegation>()
   #hasJoined = false
@@ -41,7 +41,7 @@ export class NodeEventReporter {
     this.#context = context
   }
 
-  /** Called when this member starts to serve clients. */
+  /** Emits `node.joined` if this member represents a node. Called when it starts to serve clients. */
   joined(): void {
     const { nodeId, configuredId = nodeId, events } = this.#context
     this.#hasJoined = this.#members.some(member => member.nodeId === nodeId && isNode(member, this.#members))
@@ -70,7 +70,7 @@ export class NodeEventReporter {
       ({ nodeId, incarnation }) =>
         !members.some(member => member.nodeId === nodeId && member.incarnation === incarnation),
     )
-    // Members that fail together vanish within one renewal interval, so a reporter that vanishes so soon was already down.
+    // Members that fail together expire within one renewal interval. If the chosen reporter does, choose another reporter.
     for (const [nodeId, { reporter, atMs }] of this.#delegated) {
       const isRecent = clock.now() - atMs <= renewIntervalMs + EXPIRY_JITTER_MS
       const hasFailed = gone.some(member => member.nodeId === reporter && member.state !== 'draining')
@@ -94,13 +94,13 @@ export class NodeEventReporter {
     const reachable = this.#candidates(departed).filter(
       ({ nodeId }) => nodeId === self || this.#context.isLinked(nodeId),
     )
-    // A draining member may stop at any moment.
+    // Prefer a reporter that is not draining, since a draining member may stop at any moment.
     const reporter = (reachable.find(({ state }) => state !== 'draining') ?? reachable[0])?.nodeId
     if (reporter === self) events?.nodeChanged('node.left', departed)
     else if (reporter !== undefined) this.#delegated.set(departed, { reporter, atMs: clock.now() })
   }
 
-  /** Returns the members that can report on `subject`. A promoted replica has no webhooks. */
+  /** Returns the members that can report the departure of `subject`: not its own workers, and no promoted replicas. */
   #candidates(subject: NodeId): readonly Member[] {
     return this.#members.filter(member => member.standIn === undefined && machineOf(member) !== subject)
   }

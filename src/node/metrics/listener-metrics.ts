@@ -5,7 +5,7 @@ interface Port {
   readonly certificateEndsMs?: number
 }
 
-/** `listeners` is read on every scrape, so it may grow after this call. */
+/** Returns the certificate expiry gauge. `listeners` is read on every scrape, so it may grow after this call. */
 export function listenerMetrics(listeners: readonly Port[]): Metric[] {
   return [
     {

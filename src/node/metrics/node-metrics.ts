@@ -20,7 +20,7 @@ function gauge(name: string, help: string, read: () => number): Metric {
   return { name, type: 'gauge', help, read }
 }
 
-/** Returns the metrics of the broker's cores. Adapters add theirs through `BrokerPorts.portMetrics`. */
+/** Returns the MQTT, routing and coordination metrics. Adapters add theirs through `BrokerPorts.portMetrics`. */
 export function nodeMetrics(broker: BrokerNode): Metric[] {
   const {
     mqtt,

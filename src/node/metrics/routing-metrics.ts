@@ -67,7 +67,7 @@ export function routingMetrics(
   ]
 }
 
-/** One metric for every cause of message loss, labelled by cause. */
+/** Counters of dropped messages, labelled by cause. Durable queues and connectors have their own counters. */
 function dropMetrics({
   mqtt,
   forwarder,

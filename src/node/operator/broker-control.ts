@@ -61,9 +61,9 @@ export interface ControlContext {
     whenFlushed(heard: () => void): void
   }
   readonly interest: Pick<InterestExchange, 'recordedBytes' | 'whenApplied'>
-  /** True if the node has joined and is not stopping. */
+  /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
-  /** See `BrokerQueues.drainTarget`. */
+  /** Returns the member to offer a session to during a drain; see `BrokerQueues.drainTarget`. */
   drainTarget(clientId: string, preferred: NodeId, targets: readonly NodeId[]): NodeId
 }
 
@@ -259,7 +259,7 @@ export class BrokerControl implements NodeControl {
     }
   }
 
-  /** Only a node's first worker has an admin listener. */
+  /** Returns the admin URL for a member. Of a node's workers, only the first has an admin listener. */
   #adminUrlOf(member: Member): string | undefined {
     if (member.standIn !== undefined) return member.adminUrl
     return findConfigured(this.#context.coordinator.members, machineOf(member))?.adminUrl
@@ -270,7 +270,7 @@ export class BrokerControl implements NodeControl {
   }
 }
 
-/** `orphanedCount`: orphaned shared-subscription messages, which usually go to group members on other nodes. */
+/** Sums the unaccepted forwards. `orphanedCount` (shared-subscription messages of ended sessions) counts as bound for members. */
 function backlogOf(queues: readonly ForwardQueueStatus[], orphanedCount: number): ForwardBacklog {
   let messagesForMembers = orphanedCount
   let messagesForGone = 0

@@ -21,7 +21,7 @@ interface BrokerView {
   readonly othersCount: number
   /** Why the coordination store rejects this node's requests; undefined if it does not. */
   readonly storeRefusal: string | undefined
-  /** Undefined while the local store takes writes. */
+  /** Why the local store failed; undefined while it accepts writes. */
   readonly storeError: string | undefined
   /** The memory or disk shortage that stops this node from storing new data, if any. */
   readonly shortage: string | undefined
@@ -99,7 +99,7 @@ function replicaDetail({ at, behindSinceMs, isAwaited }: MemberReplica): string 
     : `${warning}, until the replica on ${at} has caught up`
 }
 
-/** Fails only if most other members find this node's clock ahead; otherwise their clocks are suspect (PROTOCOL 10). */
+/** Fails only if more than half of the other members report this node's clock as ahead (PROTOCOL 10). */
 function clockCheck(complaints: RetainedSync['clockComplaints'], othersCount: number): ReadinessCheck {
   const words = complaints.map(({ nodeId, aheadMs }) => `${aheadMs} ms ahead of ${nodeId}`).join(', ')
   const ok = complaints.length * 2 <= othersCount

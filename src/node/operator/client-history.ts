@@ -7,8 +7,8 @@ import type { Clock } from '../../core/ports/clock.ts'
 /**
  * Recent connection history of each client on this node, for finding out why a client disconnected.
  *
- * Events are limited per client and in total. They are kept in two generations: when the young one is full, the old one is dropped, along
- * with the clients that have had no event since. A flapping client therefore cannot evict others, and an event takes constant time.
+ * Events are limited per client and in total. They are kept in two generations: when the young one is full, the old one is dropped, along with
+ * the clients that have had no event since. The per-client limit keeps one flapping client from evicting the others.
  */
 export class ClientHistory implements ClientEvents, ClientHistorySource {
   readonly #clock: Pick<Clock, 'wallNow'>
@@ -24,7 +24,7 @@ export class ClientHistory implements ClientEvents, ClientHistorySource {
 
   record(event: ClientEvent): void {
     if ('filter' in event) return // subscriptions are not part of the history
-    // The disconnect event already covers this.
+    // A session that ends with its connection is already covered by the disconnect event.
     if (event.kind === 'session-ended' && event.why === 'connection') return
     const { clientId } = event
     const entry = { atMs: this.#clock.wallNow(), event }

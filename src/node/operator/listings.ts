@@ -18,7 +18,7 @@ type Items<Item> = Iterator<Item | undefined, unknown>
 
 interface Listing<Item> {
   readonly items: Items<Item>
-  /** Items per page. */
+  /** Maximum number of items per page. */
   readonly limit: number
 }
 
@@ -37,7 +37,7 @@ export class Listings<Item> {
     return this.#page({ items, limit })
   }
 
-  /** Returns undefined if the cursor is unknown, already used or evicted. */
+  /** Returns the page at the cursor `next`; undefined if the cursor is unknown, already used or evicted. */
   more(next: string): Page<Item> | undefined {
     const listing = this.#open.get(next)
     this.#open.delete(next)

@@ -57,14 +57,14 @@ function spooledNames({ coordinator, peers }: Cluster): readonly NodeId[] {
   return [...names].filter(name => !coordinator.knownNodes.retired.has(name))
 }
 
-/** Returns the node that a worker belongs to. A name that looks like a worker's but has no known parent is a node itself. */
+/** Returns the node id of a worker named `<node>.w<number>`. If no such node is known, the name is taken as a node id. */
 function nodeOfWorker(name: NodeId, cluster: Cluster): NodeId {
   const worker = withoutFailoverSuffix(name, cluster)
   const node = worker.replace(/\.w[1-9]\d{0,3}$/, '')
   return cluster.coordinator.knownNodes.incarnationOf(node) === undefined ? worker : node
 }
 
-/** `configuredIdOf` for an id without its own member record. A number at the end is a suffix only if the id before it was failed over. */
+/** Strips the `.<number>` suffix from a member id, but only if the id without that suffix has been failed over. */
 export function withoutFailoverSuffix(name: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>): NodeId {
   const configured = name.replace(/\.\d+$/, '')
   return coordinator.copies.records.wasFailedOver(configured) ? configured : name

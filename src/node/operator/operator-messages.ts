@@ -19,9 +19,9 @@ import type { OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 import { Listings } from './listings.ts'
 
-/** Time to wait for acceptance; by then messages for lagging peers have been spooled to their outboxes. */
+/** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000
-/** Maximum size of a PUBLISH apart from its topic and payload. */
+/** Allowance for a PUBLISH's fixed header, topic length and packet identifier. */
 const PACKET_OVERHEAD_BYTES = 9
 
 interface OperatorMessagesContext {

@@ -178,7 +178,7 @@ export class RoutingInspector implements RoutingControl {
     for (const { filter, groups } of patterns) {
       for (const { group, nodes: holders } of groups.values()) {
         for (const node of holders) {
-          if (isComplete && !reasons.has(node)) continue // that node receives the message only if its member is chosen
+          if (isComplete && !reasons.has(node)) continue // reported under `groups`, as it matches only by a shared subscription
           add(node, { kind: 'group', group, filter, members: node.membersOf(group, filter) })
         }
       }

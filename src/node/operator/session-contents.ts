@@ -8,7 +8,7 @@ import type { Session } from '../../mqtt/session/session.ts'
 /** No further messages are read from disk once their payloads have reached this size. */
 const READ_BYTES_MAX = 8 * 1024 * 1024
 
-/** Returns the first subscriptions and messages of a session, without changing what it holds in memory. */
+/** Returns a bounded number of a session's subscriptions and messages, without changing the session. */
 export async function readSessionContents(
   session: Session,
   journal: Pick<SessionJournal, 'readQueue'>,

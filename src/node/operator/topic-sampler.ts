@@ -18,7 +18,7 @@ import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 
 /** Sampling for a filter ends when it has not been read for this long. */
 const IDLE_SECONDS = 15
-/** Once a sample is half full, a branch gets no more topics than this, so that a huge branch cannot hide the others. */
+/** Once a sample is half full, each subtree at the filter's first wildcard is limited to this many topics. */
 const BRANCH_TOPICS_MAX = 25
 const NO_PAYLOAD = new Uint8Array(0)
 
@@ -72,7 +72,7 @@ export class TopicSampler implements TopicSampling {
     return { topics, hasMore: found !== undefined, hasSkipped: false }
   }
 
-  /** Discards all samples and leaves the publish path. */
+  /** Discards all samples and detaches the sampler from the publish path. */
   stop(): void {
     this.#samples.clear()
     this.#timer?.cancel()
@@ -147,7 +147,7 @@ class FilterSample {
     }
   }
 
-  /** Returns the rank of a new topic, or undefined if it does not match or does not fit. */
+  /** Admits a new topic and returns the number of earlier topics in its branch; undefined if it does not match or fit. */
   #admit(topic: string): number | undefined {
     const levels = topic.split('/')
     if (!levelsMatch(this.#levels, levels)) return undefined

@@ -119,7 +119,7 @@ export class BrokerQueues implements QueueControl {
     this.#onKnown.push(listener)
   }
 
-  /** Call after the node has joined. */
+  /** Loads the declarations, declares the configured queues and starts the periodic checks. Call after the node has joined. */
   start(
     mqtt: MqttBroker,
     services: Pick<MqttServices, 'ownership' | 'barrier'>,
@@ -201,7 +201,7 @@ export class BrokerQueues implements QueueControl {
     return this.#owned?.statusOf(partition)
   }
 
-  /** Returns where a drain sends a session: to `preferred`, unless that could not run the session's connector and another target can. */
+  /** Returns the drain target for a session: `preferred`, unless the session is a connector partition that only another target can run. */
   drainTarget(clientId: string, preferred: NodeId, targets: readonly NodeId[]): NodeId {
     const declaration = this.records.parts.get(queueNameOf(clientId) ?? '')
     if (declaration === undefined) return preferred
@@ -235,7 +235,7 @@ export class BrokerQueues implements QueueControl {
     )
   }
 
-  /** See `QueueRecords.update`. */
+  /** Applies `change` to the queue's stored declaration (see `QueueRecords.update`), then reconciles the local queues. */
   async change<Refusal extends { readonly refusal: string }>(
     name: string,
     change: (current: QueueDeclaration) => QueueDeclaration | Refusal,
@@ -260,7 +260,7 @@ export class BrokerQueues implements QueueControl {
     return ((this.#features.get(nodeId) ?? 0) & feature) > 0
   }
 
-  /** Returns the members that are not known to support the feature. */
+  /** Returns the other members that are not known to support the feature. */
   lacking(feature: number): readonly NodeId[] {
     const { nodeId, coordinator } = this.#ports
     const others = coordinator.members.filter(member => member.nodeId !== nodeId)
@@ -313,7 +313,7 @@ export class BrokerQueues implements QueueControl {
 
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {
     const groups = [...this.records.all()].filter(queue => isGroupName(queue.name))
-    // A consumer group on an older node would also take a message that is addressed to its base queue.
+    // On an older node, a consumer group would also receive a message redriven to its base queue, so skip those queues.
     const isMixed = this.lacking(peerFeatures.redrive).length > 0
     const ambiguous = new Set(isMixed ? groups.map(group => queueBase(group.name)) : [])
     const isReachable = (source: string): boolean => available.has(source) && !ambiguous.has(source)

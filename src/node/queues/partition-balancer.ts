@@ -13,7 +13,7 @@ export interface BalancerPorts {
   readonly queues: () => Iterable<QueueDeclaration>
   /** Members that can own queues, including this one. */
   readonly candidates: () => readonly NodeId[]
-  /** False for a member whose release is too old for the queue. */
+  /** False if the queue belongs to a connector and the member is not known to support connectors. */
   readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean
   readonly migrate: (partition: string, to: NodeId) => Promise<void>
 }
@@ -32,7 +32,7 @@ export class PartitionBalancer {
     this.#ports = ports
   }
 
-  /** Call periodically. */
+  /** Starts at most one partition migration, once membership is stable. Call periodically. */
   check(): void {
     const { clock, candidates, queues, canOwn, migrate } = this.#ports
     const members = candidates().toSorted()

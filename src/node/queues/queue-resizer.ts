@@ -19,14 +19,14 @@ export interface ResizerPorts {
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
   readonly forwarder: Pick<Forwarder, 'whenFlushed'>
-  /** Incarnations that may publish; undefined if some are unknown. */
+  /** Incarnations of the nodes that may publish; undefined if some are unknown. */
   readonly incarnations: () => readonly Incarnation[] | undefined
-  /** Persists the generation that this node has switched to, across restarts. */
+  /** Persists `growth`, the resize generation that this node has switched to, across restarts. */
   readonly memory: { readonly growth: number; noteGrowth(growth: number): void }
   readonly countersOf: (partition: string) => QueueCounters | undefined
 }
 
-/** Number of checks between two markers. */
+/** During a resize, the marker message is sent to the old partitions once per this many calls of `check`. */
 const CHECKS_PER_MARKER = 3
 
 export class QueueResizer {
@@ -47,7 +47,7 @@ export class QueueResizer {
     this.#mqtt = mqtt
   }
 
-  /** Call periodically. */
+  /** Advances the resizes: switches routing to new partitions, sends markers and closes old partitions. Call periodically. */
   check(): void {
     const resized = [...this.#records.all()]
       .filter(({ growth = 0 }) => growth > 0)
@@ -63,7 +63,7 @@ export class QueueResizer {
     }
   }
 
-  /** Switches in generation order, so that a single number identifies all resizes that this node has applied. */
+  /** Switches routing to the new partitions, in generation order, so that one number identifies all applied resizes. */
   #switchGeneration(resized: readonly QueueDeclaration[]): void {
     const { router, memory } = this.#ports
     for (const declaration of resized) {
@@ -81,7 +81,7 @@ export class QueueResizer {
   #isRouted(declaration: QueueDeclaration): boolean {
     const { local, remote } = this.#ports
     const { name, growth } = declaration
-    // A partition announces the marker filter last, once it is on disk, so this route implies all its others.
+    // A partition subscribes to the marker topic last, once it is on disk, so its other routes are known if this one is.
     const last = resizeMarkerTopic(name)
     const elsewhere = new Set(
       remote.matchParts(last).flatMap(({ group, filter }) => (filter === last ? [group] : [])),
@@ -99,7 +99,7 @@ export class QueueResizer {
     })
   }
 
-  /** Closes an old partition if it is on this node, empty, and every node has switched. */
+  /** Closes an old partition if it is on this node and empty, and every node has switched to the new partitions. */
   #close(declaration: QueueDeclaration): void {
     const { part, id } = declaration
     const session = this.#mqtt.sessions.sessions.get(queueClientId(declaration.name))

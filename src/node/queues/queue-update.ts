@@ -19,8 +19,8 @@ const APPLIED_BY_OLDER: readonly Option[] = ['maxBytes', 'maxAgeMs', 'answerMs',
 const DEFAULTS = { partitions: 1, ordered: false, ackTopics: false }
 
 /**
- * Returns the declaration with the changes applied, or `current` itself if they change nothing. `olderMembers` are the members that are not
- * known to support updates.
+ * Returns the declaration with the changes applied, `current` itself if they change nothing, or a refusal.
+ * `olderMembers` are the members that are not known to support updates.
  */
 export function updatedDeclaration(
   current: QueueDeclaration,

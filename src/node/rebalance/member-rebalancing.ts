@@ -31,7 +31,7 @@ export interface RebalancingPorts {
 
 export class MemberRebalancing implements Rebalancing {
   readonly #ports: RebalancingPorts
-  /** Offers can outlive their step, and a session must not be offered to two members at once. */
+  /** Sessions with an offer in flight. An offer can outlive its step, and a session must not be offered twice at once. */
   readonly #offered = new Set<ClientId>()
 
   constructor(ports: RebalancingPorts) {
@@ -97,7 +97,7 @@ export class MemberRebalancing implements Rebalancing {
     return migrated
   }
 
-  /** Yields client sessions, except departing ones: they stay listed here although their new owner counts them. */
+  /** Yields client sessions, except those that are migrating away, which their new owner counts. */
   *#sessions(): Generator<HeldSession, void> {
     const held = this.#ports.clients.held()
     for (let next = held.next(); next.done !== true; next = held.next()) {

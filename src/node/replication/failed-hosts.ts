@@ -2,7 +2,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import { machineOf } from '../../core/ports/membership.ts'
 import type { Placed } from './replica-placement.ts'
 
-/** A failed host is avoided for this long, if there is an alternative. */
+/** A machine on which replication stalled is not chosen as replica host for this long, if there is an alternative. */
 const AVOIDED_MS = 600_000
 
 /** Detects live members on which a replica makes no progress, for example because of a full disk or a broken link. */
@@ -26,7 +26,7 @@ export class FailedHosts {
     this.#stalledChecks = this.#rows = 0
   }
 
-  /** Records that the replica is lagging, and returns true if its host has failed. A comparison may take any time while it advances. */
+  /** Records a check that found the replica lagging. Returns true once `rowsCompared` has not grown for `stalledChecksMax` checks. */
   recordLag(host: Placed, rowsCompared: number): boolean {
     this.#stalledChecks = rowsCompared > this.#rows ? 0 : this.#stalledChecks + 1
     this.#rows = Math.max(this.#rows, rowsCompared)
@@ -36,7 +36,7 @@ export class FailedHosts {
     return true
   }
 
-  /** Filters out recently failed members. If all have failed, the fault may be this node's, so all are tried again. */
+  /** Filters out members on recently failed machines. If none remain, the fault may be this node's, so all are returned. */
   without<Member extends Placed>(members: readonly Member[]): readonly Member[] {
     const sinceMs = this.#clock.now() - AVOIDED_MS
     const others = members.filter(member => (this.#failedMs.get(machineOf(member)) ?? sinceMs) <= sinceMs)

@@ -23,8 +23,8 @@ export interface LostReplicasContext {
 }
 
 /**
- * Removes replicas that this node has lost from the records of offline nodes, so that the cluster does not wait for it to promote them. A
- * replica also counts as lost if a reboot of its machine changed its name. Rejects with COORDINATION_UNAVAILABLE.
+ * Removes this node from the replica records of offline nodes if it no longer has the recorded replica, so that the cluster does not wait for a
+ * promotion. A reboot that changed the replica's name also counts as a loss. Rejects with COORDINATION_UNAVAILABLE.
  */
 export async function removeLostReplicas(context: LostReplicasContext): Promise<void> {
   const { nodeId, random, logger, store, keys, coordinator, copying, standIns, places } = context

@@ -27,14 +27,14 @@ export function continuedTimeline(
   }
 }
 
-/** A promoted replica hosts no replicas. A node that still replicates to the failed node's id gets no response, and chooses another host. */
+/** Replica stores for a promoted replica, which hosts none. `open` never resolves, so the requesting node chooses another host. */
 export const noReplicaStores: ReplicaStores = {
   list: () => Promise.resolve([]),
   open: () => new Promise(() => undefined),
   delete: () => Promise.resolve(),
 }
 
-/** The rate has no effect, because a promoted replica has no connected clients. */
+/** Drain options for a promoted replica. The rate has no effect, because it has no connected clients. */
 const OPTIONS = { ratePerSecond: 1000, isForced: false, offlineSessions: 'yield' } as const
 /** Interval between progress log lines. */
 const PROGRESS_LOG_MS = 10_000

@@ -1,8 +1,8 @@
 /**
  * Deletes hosted replicas whose node is now replicated elsewhere or not at all, left the cluster empty, or was forgotten.
  *
- * Invariant: no record names a deleted replica, so it cannot be promoted; and the replica is released before the record is read, so it has
- * acknowledged nothing since. An offline node's replica may be the only copy of its sessions, and is kept.
+ * Invariant: no replica record names a deleted replica, so it cannot be promoted. The replica stops acknowledging before the record is read for
+ * the last time. An offline node's replica may be the only copy of its sessions, and is kept.
  */
 import { decodeReplicaRecord, encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { decodeIncarnation } from '../../../coordination/records/incarnation-record.ts'
@@ -67,7 +67,7 @@ export class ReplicaCleanup {
     this.#isChecking = false
   }
 
-  /** Judges by membership alone; the replica record is checked before deletion. */
+  /** True if `owner` is retired, or is running and does not report this node as its replica host. */
   #isUnneeded(owner: NodeId): boolean {
     const { nodeId, coordinator } = this.#context
     const member = coordinator.members.find(other => other.nodeId === owner)
@@ -91,8 +91,8 @@ export class ReplicaCleanup {
   }
 
   /**
-   * True if the node's replica record lists neither this replica nor its `disk`, or if the node is retired and this call
-   * has cleared the record's replicas. Rejects with COORDINATION_UNAVAILABLE.
+   * True if the node's replica record is missing or lists neither this replica nor its `disk`, or if the node is
+   * retired and this call has cleared the record's replicas. Rejects with COORDINATION_UNAVAILABLE.
    */
   async #isUnreferenced({ nodeId, name, disk }: HostedReplica): Promise<boolean> {
     const { store, keys, random } = this.#context

@@ -25,9 +25,9 @@ interface ReplicaManagerPorts {
   readonly coordinator: Coordinator
 }
 
-/** A host that is offline for longer than a restart takes is replaced; immediately, if acknowledgements require a replica. */
+/** An offline replica host is replaced after this long, or immediately if acknowledgements require a replica. */
 const HOST_OFFLINE_MS = 60_000
-/** A host that has been failed over is replaced after this delay, since a new replica would slow down that failover. */
+/** A replica host that has been failed over is replaced only after this delay, since a resync would slow that failover. */
 const FAILOVER_HEAD_START_MS = 2000
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
 const REQUIRED_HOST_STALL_MS = 15_000
@@ -66,7 +66,7 @@ export class ReplicaManager {
     this.#failed = new FailedHosts(ports.clock, patienceMs / CHECK_INTERVAL_MS)
   }
 
-  /** Call after the node has registered and before links come up. Rejects with COORDINATION_UNAVAILABLE. */
+  /** Starts replication and failover detection. Call after registering, before links come up. Rejects with COORDINATION_UNAVAILABLE. */
   async begin(incarnation: Incarnation): Promise<void> {
     const { clock, timeline, coordinator, copying, standIns } = this.#ports
     await copying.restore()
@@ -186,8 +186,8 @@ export class ReplicaManager {
     )
     const isMixed = !this.#members.every(supportsCurrentFailover)
     const candidates = this.#failed.without(this.#isPromoted && isMixed ? [] : able)
-    // Members of older releases always use placement turn 0. A promoted replica avoids the machine that its host would
-    // fail over to.
+    // Older releases always use `turn` 0. A promoted replica adds 1, to avoid the machine that holds the replica of its
+    // own host.
     const turn = isMixed ? 0 : workerNumberOf(this.#self) + Number(this.#isPromoted)
     const next = chooseReplicaHost(this.#self, candidates, turn)
     const present = candidates.find(({ nodeId }) => nodeId === this.#host)

@@ -6,7 +6,7 @@ import { machineOf, workerNumberOf, type Member } from '../../core/ports/members
 
 export type Placed = Pick<Member, 'nodeId' | 'machine' | 'zone'>
 
-/** `candidates`: members on other machines. Members that pass different values of `turn` get different machines where possible. */
+/** Picks the replica host from `candidates`, the members on other machines. Each `turn` selects a different machine where possible. */
 export function chooseReplicaHost(
   self: Placed,
   candidates: readonly Placed[],
@@ -17,15 +17,15 @@ export function chooseReplicaHost(
   return workers.find(worker => isCounterpart(worker, self)) ?? workers[workerNumberOf(self) % workers.length]
 }
 
-/** True if `next` is so much better than the present host that the replica should move immediately. */
+/** True if the replica should move at once: only `next` is outside the zone of `self`, or only `next` has its worker number. */
 export function isBetterHost(self: Placed, next: Placed, present: Placed): boolean {
   if (isSameZone(self, present) && !isSameZone(self, next)) return true
   return isCounterpart(next, self) && !isCounterpart(present, self)
 }
 
 /**
- * Machines form a ring sorted by zone. A step of at least the largest zone's size, in both directions, reaches another zone. For each
- * `turn`, the result is a permutation of the machines, unless one zone has more than half of them.
+ * Picks a machine from a ring sorted by zone. A step that is at least the largest zone's size in both directions reaches another zone. For a
+ * given `turn`, no two machines pick the same host, unless one zone has more than half of them.
  */
 function hostMachine(self: Placed, candidates: readonly Placed[], turn: number): Placed {
   const machines = new Map([self, ...candidates].map(member => [machineOf(member), member]))
@@ -41,7 +41,7 @@ function hostMachine(self: Placed, candidates: readonly Placed[], turn: number):
     const elsewhere = ring.filter(member => !isSameZone(self, member))
     return cyclic(elsewhere, at + turn)
   }
-  // Once every step length is taken, further turns rotate within the zone that was reached.
+  // Once `turn` has used every step length, higher values rotate among the machines of the chosen zone.
   const zone = zones.get(next.zone ?? next) ?? [next]
   return cyclic(zone, zone.indexOf(next) + Math.floor(turn / stepCount))
 }

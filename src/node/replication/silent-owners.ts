@@ -27,7 +27,7 @@ export function watchSilentOwners(context: SilentOwnersContext, onSuspected: () 
   let wasSilent = false
   return clock.repeat(CHECK_INTERVAL_MS, () => {
     const isAnySilent = context.held().some(isSilent)
-    // After a stall of this node, the first check runs before the waiting heartbeats are read.
+    // Require two consecutive checks: after a stall of this node, the first one runs before pending heartbeats are read.
     if (isAnySilent && wasSilent) onSuspected()
     wasSilent = isAnySilent
   })

@@ -82,7 +82,7 @@ async function openListeners(
   }
 }
 
-/** Returns the URL of the admin interface. */
+/** Opens the admin server and its backup service, and returns the server's URL. */
 async function openAdmin(
   { config, components: { worker, siblings }, ports: { clock, logger }, closers }: Startup,
   { disk }: NodeStorage,

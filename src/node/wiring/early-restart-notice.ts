@@ -8,7 +8,7 @@ import { encodeRestartNotice } from '../../../coordination/replication/restart-n
 import type { NodeConfig } from '../../config/schema.ts'
 import { lastJoinedName } from '../data-dir.ts'
 
-/** The notice lasts this many leases: loading the modules and recovering the store take several on a busy machine. */
+/** The early notice lasts at most this many lease TTLs; on a busy machine, startup takes several. */
 const LEASES = 5
 
 /**
@@ -27,6 +27,6 @@ export async function writeEarlyRestartNotice({ node, coordination, sessions }: 
       ttlMs: Math.min(sessions.restartGraceMs, LEASES * leaseTtlMs),
     })
   } catch {
-    // The start itself reports an unusable etcd or data directory, with the remedy.
+    // Ignore the error: startup reports an unusable etcd or data directory later, with the remedy.
   }
 }

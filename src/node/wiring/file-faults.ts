@@ -11,7 +11,7 @@ import { SystemRandom } from '../../system/system-random.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
 
-/** Returns one line per problem. Warnings, such as an expired certificate, go to `logger`. */
+/** Returns one message per problem, or only those for unreadable files if there are any. Warnings go to `logger`. */
 export async function fileFaults(config: NodeConfig, logger: Logger): Promise<string[]> {
   const values = [
     ...configKeys().map(({ path }) => [path, valueAt(config, path)] as const),

@@ -37,7 +37,7 @@ export async function joiningName(
     readonly lastName: NodeId
     readonly title: PrimaryDiskMark | undefined
     readonly isWorker: boolean
-    /** The machine went down while the store was open. */
+    /** True if the machine went down while the store was open, so that the disk may lack acknowledged writes. */
     readonly mayLackWrites: boolean
   },
 ): Promise<Pick<BrokerOptions, 'nodeId' | 'configuredId'>> {
@@ -60,7 +60,7 @@ export async function joiningName(
     )
   })
   if (name === node.id) return { nodeId: name }
-  // Older members address a node only by its member id, so they must see that as its name. A worker cannot have a name of its own.
+  // Older releases know a node only by its member id, so a mixed cluster shows the suffixed id. A new worker waits for its own id.
   const isMixed = await hasOlderMembers(store, keys)
   if (isMixed && isWorker && name !== past.lastName) {
     logger.warn(
@@ -84,7 +84,7 @@ async function hasOlderMembers(store: CoordinationStore, keys: CoordinationKeys)
   return entries.some(({ value }) => !supportsCurrentFailover(decodeMember('any', 1, value) ?? {}))
 }
 
-/** True if another node has promoted its replica of this disk under `name`. Rejects with COORDINATION_UNAVAILABLE. */
+/** True if the replica of member `name` was promoted and its record no longer lists this disk. Rejects with COORDINATION_UNAVAILABLE. */
 export async function isFailedOver(
   store: CoordinationStore,
   cluster: string,

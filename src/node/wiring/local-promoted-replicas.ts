@@ -27,7 +27,7 @@ type Retire = Parameters<PromotedReplicas['start']>[2]
 
 const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 15_000
-/** Retry delay if the replica did not fit in memory: each attempt fills a heap. */
+/** Retry delay if the replica did not fit in memory. It is long because each attempt fills a heap. */
 const TOO_LARGE_RETRY_MS = 60_000
 
 /** Supervises the promoted replicas on this machine: retries each until its sessions have migrated, then deletes its store. */
@@ -102,7 +102,7 @@ export class LocalPromotedReplicas implements PromotedReplicas {
       })
   }
 
-  /** Resolves with the incarnation that migrated the last session, or with undefined if there is no reason to try again. */
+  /** Retries the promotion and resolves with the incarnation that completed it; undefined if superseded, given up or closed. */
   async #evacuate(replica: HostedReplica, isGivenUp: () => boolean): Promise<Incarnation | undefined> {
     const { clock, random, logger } = this.#context
     const backoff = new Backoff(clock, random, RETRY_MS_MIN, RETRY_MS_MAX)

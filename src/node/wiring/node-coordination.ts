@@ -12,7 +12,7 @@ import { LevelStore } from '../../storage/level-store.ts'
 import { openSharedCoordination, type SharedCoordination } from './shared-coordination.ts'
 
 const PREFIX = 'coordination/'
-/** Part of the embedded store's first write, and copied last, so its presence marks a complete store. */
+/** This key is in the embedded store's first write and is copied last, so its presence marks a complete store. */
 const LAST_KEY = `${PREFIX}revision`
 const BATCH_MAX = 10_000
 

@@ -25,7 +25,7 @@ export function openCoordination(
     : connectEtcd(config, ports)
 }
 
-/** Imports the etcd client on demand, because it loads all of gRPC. */
+/** Connects to etcd. The client is imported on demand, because it loads all of gRPC. */
 export async function connectEtcd(
   { node: { cluster }, coordination: { etcd } }: NodeConfig,
   ports: Ports,

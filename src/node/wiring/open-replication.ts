@@ -25,7 +25,7 @@ export interface NodeReplication {
   readonly copying: StoreReplication
   readonly standIns: PromotedReplicas
   readonly metrics: readonly Metric[]
-  /** Call after this node has joined. */
+  /** Starts replica cleanup and, if promotions run in child processes, heartbeat monitoring. Call after this node has joined. */
   begin(coordinator: Coordinator): void
   close(): Promise<void>
 }

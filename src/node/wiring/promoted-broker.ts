@@ -32,7 +32,7 @@ export interface HostSettings {
 export interface Promotion {
   /** Sessions that have not migrated yet. */
   readonly sessionCount: number
-  /** Settles once the replica's store is closed: with the broker's incarnation if all sessions have migrated. */
+  /** Settles once the replica's store is closed. Resolves with the broker's incarnation if all sessions have migrated. */
   readonly ended: Promise<Incarnation>
   /** Aborts the attempt; `ended` rejects once the store is closed. */
   stop(): void
@@ -132,7 +132,7 @@ async function openBroker(
   return broker
 }
 
-/** Stops loading well before the heap is full, because a full node drops messages for offline clients. */
+/** Reports the heap as exhausted early, so that loading stops before a full node would drop messages for offline clients. */
 function withHeadroom(monitor: ResourceMonitor): Capacity {
   return {
     get isFull() {

@@ -27,7 +27,7 @@ export type FromPromotionProcess =
   | { readonly type: 'drained'; readonly incarnation: Incarnation }
   | { readonly type: 'failed'; readonly code: ErrorCode | undefined; readonly message: string }
 
-/** A child that was started in advance ends if no failover has needed it for this long. */
+/** A spare child, started in advance by `prepare`, is killed this long after the last call of `prepare`. */
 const SPARE_MS = 30_000
 const STOP_GRACE_MS = 5000
 const STDERR = 2
@@ -126,7 +126,7 @@ class PromotionProcess implements Promotion {
     return this.#child.pid
   }
 
-  /** Errors are ignored, because `ended` reports a child that has exited. */
+  /** Sends an IPC message to the child. Errors are ignored, because `ended` reports a child that has exited. */
   send(message: ToPromotionProcess): void {
     if (this.#child.connected) this.#child.send(message, () => undefined)
   }

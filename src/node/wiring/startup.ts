@@ -18,7 +18,7 @@ export interface Startup {
 
 /** Optional components that supplement or replace the configured ones. The caller remains responsible for closing them. */
 export interface NodeComponents {
-  /** Shared by several embedded nodes of one process. */
+  /** Replaces the configured coordination store, so that several nodes can share one. */
   readonly coordinationStore?: CoordinationStore
   readonly logger?: ApplicationLogger
   /** Authentication and authorization hooks, used in addition to the configured sources. */
@@ -33,7 +33,7 @@ export interface NodeComponents {
 
 /** The parts that a worker receives from its parent process. */
 interface WorkerParts {
-  /** All workers, including this one. The first has the node's id and its admin interface. */
+  /** Ids of all workers, including this one. The first worker has the node's id and serves its admin interface. */
   readonly workers: readonly NodeId[]
   readonly sockets: HandedSockets
 }

@@ -16,10 +16,10 @@ export interface ChangeLogOptions {
   readonly entriesMax: number
 }
 
-/** The difference between the store and an earlier state of it. */
+/** The keys that changed between an earlier state of the store and its current state. */
 export interface Changes {
   readonly keys: readonly string[]
-  /** Sequence of the last batch that this store has from the run that produced the earlier state. */
+  /** Sequence of the last logged batch from the run (opening of the store) that produced the earlier state. */
   readonly lastSequence: number
 }
 
@@ -66,7 +66,7 @@ export class ChangeLog {
     for (const { keys } of entries) this.#length += keys.length
   }
 
-  /** Keeps the stored entries only if they are intact, and the last one was written by the store's previous opening in this boot. */
+  /** Loads the log. It starts empty unless all entries are intact and the last is from the store's previous opening and this `machineRun`. */
   static async load(
     store: Pick<Store, 'page'>,
     { previous = '', current }: StoreOpenings,
@@ -136,7 +136,7 @@ function runOf(opening: string, machineRun: string): string {
   return createHash('sha256').update(`${opening} ${machineRun}`).digest('hex').slice(0, RUN_LENGTH)
 }
 
-/** The keys form a ring, so that a new entry usually overwrites the oldest instead of leaving a tombstone. */
+/** Returns an entry's key. Keys form a ring, so that a new entry usually overwrites the oldest and leaves no tombstone. */
 function keyOf({ index }: Entry, entriesMax: number): string {
   return PREFIX + String(index % entriesMax)
 }

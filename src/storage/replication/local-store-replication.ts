@@ -16,7 +16,7 @@ type LocalStoreReplicationContext = ReplicaHostContext &
     readonly store: ReplicatedStore | undefined
   }
 
-/** Dispatches frames on the `copies` channel to the replica host side or the owner side of replication. */
+/** Dispatches replication frames to `ReplicaHost` (other nodes' replicas) or `ReplicaSet` (this node's replicas). */
 export class LocalStoreReplication implements StoreReplication {
   readonly #context: LocalStoreReplicationContext
   readonly #options: Omit<ReplicaSetOptions, 'life'>

@@ -17,7 +17,7 @@ import {
   type IndexRow,
 } from './replication-frames.ts'
 
-/** A group encoded as frames, shared by all feeds of a store. */
+/** A group of writes encoded as replication frames, shared by the feeds of all replicas of a store. */
 export interface EncodedGroup {
   readonly number: number
   readonly frames: readonly Uint8Array[]
@@ -33,7 +33,7 @@ interface FeedContext {
   readonly isRequired?: boolean
   /** This node's incarnation. */
   readonly life: number
-  /** Maximum size of the groups kept until the replica confirms them. */
+  /** Maximum bytes of write groups that are kept until the replica confirms them. */
   readonly backlogBytesMax: number
   /** Called when the replica is complete and has every group up to `state.number`. */
   onConfirmed(nodeId: NodeId, state: ReplicaState): void
@@ -44,15 +44,15 @@ const INDEX_ROWS = 2000
 /** Values up to this size are kept until the replica has responded to their index frame. Larger ones are read again if needed. */
 const KEPT_BYTES_MAX = 512
 
-/** `value` may be outdated when it is sent, which is harmless: the replica prefers what a later group wrote. */
+/** A row read during a resync. `value` may be stale when sent; the replica then keeps the value from a later write group. */
 interface ScannedRow extends IndexRow {
   readonly value: Uint8Array | undefined
 }
 
 /**
- * The owner's side of one replica. Sends groups in order and, after a brief link loss, resumes from the replica's
- * position. After a restart it sends the rows that the change log names. If neither is possible, it compares the replica with
- * the whole store, row by row.
+ * Sends a node's write groups to one replica, in order, and resumes from the replica's position after a brief link
+ * loss. After a restart it sends the rows that the change log lists. If neither is possible, it compares the replica
+ * with the whole store, row by row.
  */
 export class ReplicaFeed {
   readonly nodeId: NodeId
@@ -69,7 +69,7 @@ export class ReplicaFeed {
   #nextFrame = 0
   /** The current resync is complete once the replica has the groups up to this number; undefined until known. */
   #syncedAt: number | undefined
-  /** The highest group that the replica can have. Undefined while it needs a resync and its state is untrusted. */
+  /** The highest group number that the replica can validly report. Undefined while it needs a resync. */
   #offered: number | undefined
   /** Incremented on every link change and resync, to cancel work that belongs to an earlier one. */
   #round = 0
@@ -110,7 +110,7 @@ export class ReplicaFeed {
     if (this.#phase !== 'down') this.#context.transport.send(this.nodeId, 'copies', frame)
   }
 
-  /** Called when the link can take frames again. */
+  /** Resumes sending; called when the link's send buffer has drained. */
   drained(): void {
     this.#pump()
     for (const wake of this.#onDrained.splice(0)) wake()
@@ -136,7 +136,7 @@ export class ReplicaFeed {
     this.#context.onConfirmed(this.nodeId, state)
   }
 
-  /** Called with the keys that the replica needs from the last index frame. */
+  /** Called with the keys from the replica's `need` frame: the rows that it wants resent. */
   onNeed(keys: readonly string[]): void {
     const heard = this.#onNeed
     this.#onNeed = undefined
@@ -226,7 +226,7 @@ export class ReplicaFeed {
       at: this.nodeId,
       rows,
     })
-    // Flush this turn's changes first: the resync reads them, so they must not be part of a later group.
+    // Close the current write group first: the resync reads its changes, so they must not be part of a later group.
     store.pass()
     this.#begin('comparing')
     const round = this.#round
@@ -283,7 +283,7 @@ export class ReplicaFeed {
     for (const frame of encodeOperations('rows', 0, operations)) await this.#send(round, frame)
   }
 
-  /** Sends a frame, waiting for a drain if necessary. Does nothing once the link or the resync has ended. */
+  /** Sends a frame, waiting for the link to drain if necessary. Does nothing if resync `round` has been cancelled. */
   async #send(round: number, frame: Uint8Array): Promise<void> {
     while (this.#round === round && !this.#context.transport.send(this.nodeId, 'copies', frame))
       await this.#drain()

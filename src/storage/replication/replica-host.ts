@@ -23,7 +23,7 @@ export interface ReplicaHostContext {
 
 /** Delay before retrying to open a replica; a full disk may have space again. */
 const OPEN_RETRY_MS = 30_000
-/** Pause between the pages of a scrub, which keeps it to a small share of the CPU. */
+/** Pause between pages of the background checksum verification, which keeps it to a small share of the CPU. */
 const SCRUB_PAUSE_MS = 50
 
 /** Hosts replicas of other nodes' stores. Each is opened at startup or when its owner first asks. */
@@ -86,18 +86,18 @@ export class ReplicaHost {
     }
     const replica = this.#open.get(owner.nodeId)
     if (replica !== undefined) return replica.take(owner.incarnation, frame)
-    // An owner sends nothing else until its `ask` is answered.
+    // Until its `ask` is answered, an owner sends only heartbeats.
     if (frame.type !== 'ask') return false
     void this.#openFor(owner)
     return true
   }
 
-  /** Stops hosting the replica and returns its store, or undefined if the hosted replica has another name. */
+  /** Stops hosting the replica and returns its store; undefined if no replica of that node is open under this name. */
   release({ nodeId, name }: HostedReplica): Store | undefined {
     const replica = this.#open.get(nodeId)
     if (replica === undefined || replica.name !== name) return undefined
     replica.unlinked()
-    // The caller may change the rows.
+    // The caller may change the rows, so a later resync must compare all of them.
     replica.distrust()
     this.#open.delete(nodeId)
     this.#replicas.delete(nodeId)
@@ -179,7 +179,7 @@ export class ReplicaHost {
     })
   }
 
-  /** Verifies the replica's checksums in the background, because a resumed resync does not repair corrupt rows. Never rejects. */
+  /** Verifies the replica's checksums in the background, because a resync of changed rows does not detect corruption. Never rejects. */
   async #scrub(nodeId: NodeId, replica: Replica): Promise<void> {
     if (this.#scrubbing.has(replica)) return
     const { clock, logger, transport, shedding } = this.#context

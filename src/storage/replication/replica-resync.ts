@@ -27,7 +27,7 @@ export class ReplicaResync {
     this.#pages = readReplicated(store)
   }
 
-  /** Size of the pending changes. */
+  /** Bytes of keys and values recorded since the last call of `changes`. */
   get bytes(): number {
     return this.#bytes
   }
@@ -54,7 +54,7 @@ export class ReplicaResync {
     if (!this.#isBegun) await this.#begin()
     const needed: string[] = []
     for (const row of rows) {
-      // Nearly all rows are on both sides, and cost no await.
+      // Fast path: nearly all keys exist on both sides and need no await.
       if (this.#page[this.#at]?.[0] !== row.key) await this.#deleteUpTo(row.key)
       const own = this.#page[this.#at]
       const isHere = own?.[0] === row.key
@@ -66,7 +66,7 @@ export class ReplicaResync {
     return needed
   }
 
-  /** Records the rows that `match` requested. */
+  /** Records the rows that the owner resent, except for keys that a write group has changed during the resync. */
   fill(operations: readonly StoreOperation[]): void {
     for (const operation of operations) if (!this.#touched.has(operation.key)) this.#change(operation)
   }

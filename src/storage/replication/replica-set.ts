@@ -15,7 +15,7 @@ export interface ReplicaSetContext {
   readonly logger: Logger
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
   readonly ledger: ReplicaLedger
-  /** This node's timeline. */
+  /** This node's persistent monotonic time, which heartbeats carry to the replica hosts. */
   readonly timeline: { now(): number }
 }
 
@@ -46,7 +46,7 @@ export class ReplicaSet implements ReplicationTarget {
   readonly #up = new Set<NodeId>()
   /** When the link to each replica host failed. The replica's lag counts from that time. */
   readonly #downSinceMs = new Map<NodeId, number>()
-  /** The last group confirmed by each replica, by name. Unlisted replicas have nothing from this incarnation. */
+  /** The last write group confirmed by each replica, by replica name. Unlisted replicas have confirmed nothing yet. */
   readonly #confirmed = new Map<string, number>()
   readonly #beats: Timer
   readonly #beganAt: number
@@ -56,7 +56,7 @@ export class ReplicaSet implements ReplicationTarget {
   #mark: number
   #markedAtMs = 0
   #hostId: NodeId | undefined
-  /** A replica that commits already wait for. It enters the ledger once it has confirmed the batches up to `from`. */
+  /** A replica that commits wait for but the ledger does not list yet. It is added once it confirms the batches up to `from`. */
   #joining: { readonly copy: NamedReplica; readonly from: number } | undefined
   #lagCheck: Timer | undefined
   /** True once the ledger has been asked to name no replica. */
@@ -95,7 +95,7 @@ export class ReplicaSet implements ReplicationTarget {
     return this.#feeds.get(this.#hostId ?? '')?.rowsCompared ?? 0
   }
 
-  /** Sets the replica host. */
+  /** Sets the node that is to host the replica (undefined: none), and starts replicating to it. */
   follow(nodeId: NodeId | undefined): void {
     if (nodeId === this.#hostId) return
     this.#hostId = nodeId

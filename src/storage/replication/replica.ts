@@ -19,7 +19,7 @@ const NAME_BYTES = 8
 const INCOMPLETE: ReplicaState = { name: '', life: 0, number: 0 }
 
 interface StoredState extends ReplicaState {
-  /** The owner's run that `number` refers to. Absent if the owner sent none, or if the rows may have been changed otherwise. */
+  /** The run of the owner's change log that `number` refers to. Absent if the owner sent none, or the rows may have been altered. */
   readonly run?: string | undefined
 }
 
@@ -45,9 +45,9 @@ export interface ReplicaOptions {
 /**
  * A replica of another node's store, kept in its own local store.
  *
- * Invariant: while it has a name, it equals the owner's store after some group, even if either process crashes, because
- * a resync is applied in one batch. If that would need too much memory, it drops its name and gets a new one when
- * complete.
+ * Invariant: while it has a name, it equals the owner's store after some write group, even if either process crashes,
+ * because a resync is applied in one batch. If that batch would be too large, the replica drops its name, which marks
+ * it incomplete, and gets a new one when the resync ends.
  */
 export class Replica {
   readonly store: Store
@@ -89,7 +89,7 @@ export class Replica {
     return new Replica(store, disk, state, options)
   }
 
-  /** The replica's name; empty while it is incomplete. */
+  /** The random name by which the replica record identifies this replica; empty while it is incomplete. */
   get name(): string {
     return this.#state.name
   }
@@ -118,7 +118,7 @@ export class Replica {
     const comparison = this.#resync
     switch (frame.type) {
       case 'ask':
-        this.#answer().catch(() => undefined) // a failed store is no longer a replica
+        this.#answer().catch(() => undefined) // A failed flush is reported through `onFailed`.
         return true
       case 'compare':
         this.#beginResync(false)

@@ -16,7 +16,7 @@ export interface ReplicationTarget {
   take(group: ChangeGroup): void
   /** Sequence up to which every in-sync replica has all changes; Infinity if there is nothing to wait for. */
   readonly confirmed: number
-  /** False while a group is in flight. Changes accumulate meanwhile, so overwritten values are never sent. */
+  /** False while a group awaits confirmation and is not overdue. Changes accumulate meanwhile, superseding earlier values. */
   readonly takesGroup: boolean
 }
 
@@ -61,7 +61,7 @@ export class ReplicatedStore implements Store {
     return this.#changeLog
   }
 
-  /** Starts replication; until then only the local disk is waited for. Call once. */
+  /** Starts replication to `target`; until then, commits wait only for the local disk. Call once. */
   replicateTo(target: ReplicationTarget): void {
     this.#target = target
   }

@@ -20,18 +20,18 @@ export interface ReplicaState {
   readonly number: number
 }
 
-/** The owner run that a replica was fed from. It lets a restarted owner resync only the changed rows. */
+/** Identifies the owner's change log that a replica followed, so that a restarted owner can resync only the changed rows. */
 export interface ReplicaOrigin {
   /** The run of the owner's change log that the replica's `number` refers to. */
   readonly run: string
-  /** The host can name the keys of every group above this number. */
+  /** The replica host knows the keys of every write group above this number. */
   readonly keysKnownAbove: number
 }
 
 export type ReplicationFrame =
   /** From the owner when the link comes up: requests the replica's state. */
   | { readonly type: 'ask' }
-  /** A group, or (with number 0) the rows requested by `need`. */
+  /** `group`: a group of writes. `rows` (with number 0): the rows requested by `need`. */
   | {
       readonly type: 'group' | 'rows'
       readonly number: number
