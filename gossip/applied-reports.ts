@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../src/core/ports/clock.ts'
 
 /**
- * Schedules the `applied` acknowledgements that this node sends to its peers: at the end of the turn, or batched for up
- * to `delayMs`, preferably so that they share a write with this node's next delta.
+ * Schedules the `applied` acknowledgements that this node sends to its peers: at the end of the event loop turn, or
+ * batched for up to `delayMs` so that they can share a socket write with this node's next delta.
  */
 export class AppliedReports {
   readonly #clock: Clock

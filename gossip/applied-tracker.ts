@@ -84,7 +84,7 @@ export class AppliedTracker {
     this.#advanceSoon()
   }
 
-  /** See `RouteBarrier`. An undefined `sequence` waits for the next batch. */
+  /** Implements `RouteBarrier.whenApplied` for `sequence`, or for the next batch if that is undefined. */
   wait(
     level: AppliedLevel,
     sequence: number | undefined,
@@ -108,7 +108,7 @@ export class AppliedTracker {
     return missing === undefined || missing.changedAtMs > timeMs
   }
 
-  /** Coalesces all acknowledgements of a turn into one `#advance`. */
+  /** Coalesces all acknowledgements of an event loop turn into one `#advance`. */
   #advanceSoon(): void {
     if (this.#isAdvanceDue) return
     this.#isAdvanceDue = true

@@ -1,7 +1,7 @@
 import type { TopicHasher } from '../src/core/interest-hash.ts'
 import { CountingBloom } from './counting-bloom.ts'
 
-/** Filters hashed per turn of the event loop: two or three milliseconds. */
+/** Topic filters hashed per event loop turn, which takes two or three milliseconds. */
 export const FILTERS_PER_TURN = 5_000
 
 interface Change {
@@ -13,7 +13,7 @@ interface Change {
 /**
  * Builds a Bloom filter of another size while the current one stays in use.
  *
- * It adds a snapshot of the filters in slices, then replays the changes made since the snapshot, in order.
+ * It adds a snapshot of the topic filters in slices, then replays the changes made since the snapshot, in order.
  */
 export class BloomRebuild {
   readonly bloom: CountingBloom
@@ -24,7 +24,7 @@ export class BloomRebuild {
   readonly #skipped: ReadonlySet<string>
   readonly #changes: Change[] = []
 
-  /** `skipped`: filters of the snapshot that are announced verbatim. */
+  /** `skipped` holds the snapshot's topic filters that are announced verbatim and so stay out of the Bloom filter. */
   constructor(bits: number, snapshot: Iterable<string>, skipped: ReadonlySet<string>, hasher: TopicHasher) {
     this.bloom = new CountingBloom(bits)
     this.#filters = snapshot[Symbol.iterator]()
@@ -37,7 +37,7 @@ export class BloomRebuild {
     this.#changes.push({ low, high, isAdd })
   }
 
-  /** Does one turn's work. Returns true when `bloom` is complete. */
+  /** Adds up to `FILTERS_PER_TURN` topic filters. Returns true when `bloom` is complete. */
   step(): boolean {
     for (let i = 0; i < FILTERS_PER_TURN; i++) {
       const next = this.#filters.next()

@@ -9,11 +9,11 @@ import { optimalFilterSize } from 'bloom-filters/dist/formulas.js'
 import { BLOOM_BITS_MAX, BLOOM_BITS_MIN } from '../src/core/interest-hash.ts'
 
 /**
- * Gives 15 to 30 positions per topic filter, up to 4,470,000 filters. False positives add up across nodes: with 80
- * processes, 100 messages cause about ten unnecessary forwards.
+ * Target false-positive rate. It gives 15 to 30 positions per topic filter, up to 4,470,000 filters. False positives
+ * add up across nodes: with 80 processes, 100 messages cause about ten unnecessary forwards.
  */
 const TARGET_ERROR_RATE = 1 / 1400
-/** A Bloom filter is shrunk when it is this many times too large. */
+/** A Bloom filter is shrunk when a smaller one would hold this many times the current number of topic filters. */
 const SHRINK_FACTOR = 8
 
 /** Filter count at which the sizing formula is evaluated; large enough to make its rounding negligible. */
@@ -26,7 +26,7 @@ export function bloomBitsFor(count: number): number {
   return Math.min(BLOOM_BITS_MAX, Math.max(BLOOM_BITS_MIN, Math.ceil(Math.log2(Math.max(1, positions)))))
 }
 
-/** Returns the k to resize to for `count` filters, or `bits` if the current size is adequate. */
+/** Returns log2 of the Bloom filter size to use for `count` topic filters: `bits` if the current size is adequate. */
 export function bloomBitsAfter(bits: number, count: number): number {
   const wanted = bloomBitsFor(count)
   return wanted > bits || bloomBitsFor(count * SHRINK_FACTOR) < bits ? wanted : bits

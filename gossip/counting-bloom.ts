@@ -22,7 +22,7 @@ export class CountingBloom {
   readonly bits: number
   readonly checksums: Uint32Array
   readonly #mask: number
-  /** Two counts per byte. */
+  /** Two 4-bit counters per byte. */
   readonly #counts: Uint8Array
   readonly #set: Uint32Array
   /** Scratch space for one filter's positions. */

@@ -16,7 +16,7 @@ import type { MemberInterest } from './member-interest.ts'
 
 /** Batch interval per peer while deltas are streamed. It caps the frames that a node sends per second. */
 const STREAM_MS_PER_PEER = 0.5
-/** A larger batch doubles the interval: thousands of sessions are migrating, and few of them wait for their routes. */
+/** A larger batch doubles the streaming interval: it indicates a mass migration, in which few clients are waiting. */
 const LARGE_BATCH_CHANGES = 100
 /** Time constant of the moving counts of deltas and changes. */
 const RATE_WINDOW_MS = 1000
@@ -28,8 +28,8 @@ export const CHURN_CHANGES_PER_SECOND = 300
  */
 const COUNTED_CHANGES_MAX = 200
 /**
- * Under churn, the batch interval grows by 1 ms for this many changes per second, up to a limit per peer and an overall
- * one. `quietCluster` is high enough that a single client waiting for each SUBACK does not lengthen it.
+ * Under churn, the batch interval is 1 ms per this many changes per second, capped by the two constants below.
+ * `quietCluster` is high enough that a single client waiting for each SUBACK does not lengthen the interval.
  */
 const CHURN_RATE_PER_MS = { quietCluster: 20, busyCluster: 5 }
 const CHURN_MS_PER_PEER = 5

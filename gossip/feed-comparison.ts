@@ -1,10 +1,10 @@
 /**
- * Compares one peer's interest as delivered by the trial feed with what the remote index received from the active feed.
+ * During a mode switch, compares a peer's interest from the new (trial) feed with that in the remote index.
  *
  * The trial image is loaded from the peer's records and then follows the trial feed's deltas. Checksums of both sides
- * are kept by sequence and compared at common sequences, so churn does not matter. The index is never modified.
- * Invariant: the verdict is `same` only if both agree up to the sequence that the index had reached after the
- * observation period; `different` is final.
+ * are compared at equal sequence numbers, so churn does not matter. The index is never modified. Invariant: the verdict
+ * is `same` only if both agree at or after the sequence that the index had reached after the observation period;
+ * `different` is final.
  */
 import type { TopicHasher } from '../src/core/interest-hash.ts'
 import type { Clock, Timer } from '../src/core/ports/clock.ts'
@@ -29,7 +29,7 @@ export interface FeedComparisonComponents {
 const OBSERVED_MS = 1000
 /** Delay before reloading an image that is incomplete or has a gap. */
 const RELOAD_MS = 250
-/** An image without a verdict is reloaded after this time, since a gossip message may have been lost. */
+/** The trial image is reloaded after this long without a verdict, since a gossip message may have been lost. */
 const STALE_MS = 3000
 const REMEMBERED_MAX = 1024
 

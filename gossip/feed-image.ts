@@ -24,7 +24,7 @@ import { decodeInterestFrame } from './wire/interest-frame-codec.ts'
 import { PatternTable } from './pattern-table.ts'
 import { SEGMENT_WORDS } from './counting-bloom.ts'
 
-/** Counts and checksums of an interest at one sequence. */
+/** Counts and checksums of a node's interest at one sequence number. */
 export interface FeedState {
   readonly sequence: number
   readonly generation: number
@@ -53,7 +53,7 @@ export class FeedImage {
     this.#patterns = new PatternTable(hasher)
   }
 
-  /** Builds the image from all records of an incarnation. Returns undefined if they are incomplete because the node is writing them. */
+  /** Builds the image from an incarnation's records. Returns undefined if they are malformed or still incomplete. */
   static load(records: readonly InterestRecord[], hasher: TopicHasher): FeedImage | undefined {
     const values = new Map(joinRecords(records).map(({ name, value }) => [name, value]))
     const found = values.get(BASE_NAME)

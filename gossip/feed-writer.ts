@@ -34,7 +34,7 @@ export interface FeedWriterComponents {
   readonly records: Pick<InterestRecords, 'clear' | 'write'>
   readonly clock: Clock
   readonly local: Pick<LocalInterest, 'repairFor' | 'checksums'>
-  /** Called when `isWritten` changes or the coordination store is full. */
+  /** Called when the stored records become complete or are lost, and with `full` when the store has no space. */
   readonly onChanged: (fault: 'full' | undefined) => void
 }
 
@@ -74,7 +74,7 @@ interface PatternRecords<R> {
 interface Snapshot {
   readonly writes: (readonly InterestRecordChange[])[]
   readonly written: Written
-  /** Names of the records that the snapshot writes, except the base. */
+  /** Names of the segment and pattern records that the snapshot writes. */
   readonly names: readonly string[]
   /** Log values that the snapshot covers and therefore deletes. */
   readonly superseded: ReadonlySet<Logged>
@@ -82,7 +82,7 @@ interface Snapshot {
 
 /** Minimum time between the starts of two log writes. */
 const WRITE_INTERVAL_MS = 50
-/** An idle writer writes at this interval to check that its records still exist. */
+/** An idle writer makes an empty write at this interval to check that its records still exist. */
 const PROBE_INTERVAL_MS = 5000
 const LOG_BYTES_MIN = 64 * 1024
 const PATTERN_BYTES = 256
@@ -152,7 +152,7 @@ export class FeedWriter {
     this.#last = this.#last.then(() => this.#components.records.clear())
   }
 
-  /** Queues the messages of one batch, in order. They must not be modified afterwards. */
+  /** Queues the encoded deltas of one batch for the log, in order. The caller must not modify them afterwards. */
   add(messages: readonly Uint8Array[]): void {
     if (this.#run === undefined) return
     for (const message of messages) {
@@ -166,7 +166,7 @@ export class FeedWriter {
     this.#wake()
   }
 
-  /** Called after a Bloom filter rebuild: readers need a new snapshot to follow the log. */
+  /** Schedules a new snapshot, which readers need after a Bloom filter rebuild in order to follow the log. */
   renew(): void {
     this.#restartSnapshot()
     this.#wake()
@@ -252,7 +252,7 @@ export class FeedWriter {
     this.#components.onChanged(undefined)
   }
 
-  /** Returns false if the writer was stopped, or if the write failed and the writer has started over. */
+  /** Returns false if the writer was stopped or the write failed. After a failure it clears all its records. */
   async #write(run: object, changes: readonly InterestRecordChange[]): Promise<boolean> {
     const { records, onChanged } = this.#components
     const outcome = await records.write(changes)

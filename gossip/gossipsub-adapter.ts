@@ -33,7 +33,7 @@ export function gossipTopic(cluster: string): string {
   return `grapevine/${cluster}/interest`
 }
 
-/** Returns the libp2p service factory whose product is passed to `GossipsubGossip`. */
+/** Returns the libp2p factory for the gossipsub service that `GossipsubGossip` wraps. */
 export function gossipsubService(cluster: string): (components: GossipSubComponents) => GossipSub {
   return gossipsub({
     // The connection authenticates only the relaying neighbour; the signature authenticates the origin.

@@ -1,14 +1,14 @@
 import { bloomBitsFor } from './bloom-sizing.ts'
 import { CountingBloom } from './counting-bloom.ts'
 
-/** Hashes are grouped by these bits of their Bloom filter position, so that each group touches a part that fits the CPU cache. */
+/** Hashes are grouped by bits 16–23, so that adding one group touches a Bloom filter region that fits the CPU cache. */
 const GROUP_SHIFT = 16
 const GROUPS = 256
 
 /** Collects the hashes of the filters that a starting node restores, because the size of its Bloom filter depends on their number. */
 export class InitialHashes {
   count = 0
-  /** The two lanes of each hash, one after the other. */
+  /** Per group: `lanes` holds the low and the high 32-bit word of each hash in turn; `length` counts the words used. */
   readonly #groups: ({ lanes: Int32Array; length: number } | undefined)[] = []
 
   add(low: number, high: number): void {

@@ -40,8 +40,8 @@ export interface InterestExchangeComponents {
   /** Persists the last interest of offline nodes. If undefined, it is kept in memory only. */
   readonly store?: OfflineInterestStore
   /**
-   * Identifies this node's current uninterrupted registration as a member; undefined while it may have lapsed. Without it,
-   * an offline node matches every topic as soon as its successor starts.
+   * Identifies this node's current uninterrupted registration as a member; undefined while it may have lapsed. If this
+   * function is omitted, an offline node matches every topic as soon as its next incarnation starts.
    */
   readonly registration?: () => number | undefined
   /** The filters of this node's clients. */
@@ -58,7 +58,7 @@ export interface InterestExchangeOptions {
   readonly batchIntervalMs: number
   /** Time between digests to each peer. Lost gossip is repaired within about two intervals. */
   readonly digestIntervalMs: number
-  /** Overrides `limits.verbatimWildcardsPerShapeMax`, so that small simulations exercise summaries. */
+  /** Overrides `limits.verbatimWildcardsPerShapeMax`, so that small simulations exercise wildcard summaries. */
   readonly verbatimWildcardsPerShapeMax?: number
 }
 
@@ -75,7 +75,7 @@ const DIGEST_SLOTS = 8
  */
 export class InterestExchange implements InterestListener, RouteBarrier {
   readonly stats: Readonly<InterestStats>
-  /** Selects how changes travel. The default is gossip. */
+  /** Selects whether interest changes travel by gossip (the default), through the coordination store, or both. */
   readonly feeds: InterestFeeds
   /** The last interest of offline nodes that may return. */
   readonly gone: OfflineInterest
@@ -98,7 +98,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #digestTimer: Timer | undefined
   #digestSlot = 0
   #membersMade = 0
-  /** The time by which churn has lengthened the latest batch interval. */
+  /** The ms by which a high rate of subscription changes has lengthened the latest batch interval. */
   #churnDelayMs = 0
 
   constructor(components: InterestExchangeComponents, options: InterestExchangeOptions) {
@@ -228,7 +228,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#changed()
   }
 
-  /** Sets the number of incarnations that lost the membership view and may use stale routes. Barriers count them as members that apply nothing. */
+  /** Sets how many non-member incarnations may still be routing. Barriers count them as applying no changes. */
   setUnseen(count: number): void {
     this.#tracker.setUnseen(count)
   }
@@ -258,7 +258,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return this.#members.get(nodeId)?.hasConfirmed === true
   }
 
-  /** Called whenever `missing` or `unheard` may have changed. */
+  /** Adds a listener that is called whenever `missing` or `unheard` may have changed. */
   onSynchronizedChanged(listener: () => void): void {
     this.#listeners.push(listener)
   }

@@ -2,9 +2,9 @@
  * Controls which of the two interest feeds, gossip and records in the coordination store, this node writes, reads and
  * compares.
  *
- * It executes the plan that it is given and reports progress; the caller runs the phases of a mode switch. Both feeds
- * carry the same deltas and duplicates are dropped, so reading both is harmless. Invariant: a delta that arrives only
- * on the trial feed never reaches the index.
+ * It executes the `FeedPlan` that it is given and reports progress; the caller runs the phases of a mode switch. Both
+ * feeds carry the same deltas and duplicates are dropped, so reading both is harmless. Invariant: a delta that arrives
+ * only on a feed that is compared but not read never reaches the remote index.
  */
 import type { NodeId } from '../src/core/ids.ts'
 import type { TopicHasher } from '../src/core/interest-hash.ts'
@@ -104,7 +104,7 @@ export class InterestFeeds implements InterestFeedSwitch {
     return this.#plan.writes.includes('gossip')
   }
 
-  /** Writes one batch of this node's deltas to the records. The messages must not be modified afterwards. */
+  /** Queues encoded deltas for the coordination store, if that feed is written. Do not modify them afterwards. */
   spread(messages: readonly Uint8Array[]): void {
     this.#writer?.add(messages)
   }

@@ -32,7 +32,7 @@ export interface InterestStats {
   rejected: number
   /** Messages and frames dropped because a member exceeded a rate limit, which closes its link. */
   flooded: number
-  /** Messages and frames from non-members, from other incarnations, or from this node itself. */
+  /** Messages and frames from non-members, other incarnations or this node itself, and frames before `start`. */
   ignored: number
   barriersReached: number
   barriersTimedOut: number

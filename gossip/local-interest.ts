@@ -34,7 +34,7 @@ export interface InterestRepair {
 export interface LocalInterestComponents {
   readonly local: Pick<LocalIndex, 'filters'>
   readonly clock: Clock
-  /** Sends one batch. `changedAtMs` is the time of its first change. */
+  /** Sends one batch of encoded deltas to the peers. `changedAtMs` is the time of the batch's first change. */
   readonly publish: (messages: readonly Uint8Array[], lastSequence: number, changedAtMs: number) => void
   /** Called after a Bloom filter rebuild, which peers must be notified of. */
   readonly onNewGeneration: () => void
@@ -47,9 +47,9 @@ export class LocalInterest {
   readonly #hasher: TopicHasher
   readonly #patterns: PatternTable
   readonly #summaries: WildcardSummaries
-  /** Ordinary wildcard filters that are announced verbatim, or will be. All other ordinary filters are hashed. */
+  /** Non-shared wildcard filters that are announced verbatim, or will be. All other non-shared filters are hashed. */
   readonly #verbatim = new Set<string>()
-  /** Takes the filters that are added before `load`. */
+  /** Collects the hashes of the filters added before `load` or `start`; undefined afterwards. */
   #initial: InitialHashes | undefined = new InitialHashes()
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   /** Unannounced changes of hashed filters: true if added, false if removed. */
@@ -133,7 +133,7 @@ export class LocalInterest {
     this.#exactCount = initial.count
   }
 
-  /** Must be called at exactly the 0 → 1 (`isAdd`) and 1 → 0 transitions of an ordinary filter, also before `start`. */
+  /** Call exactly when a non-shared filter gets its first subscriber or loses its last, also before `start`. */
   change(filter: string, isAdd: boolean): void {
     if (this.#isStopped) return
     const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)
@@ -153,7 +153,7 @@ export class LocalInterest {
     return 'verbatim'
   }
 
-  /** Returns how a removed filter was announced. */
+  /** Removes a filter from the wildcard bookkeeping and returns how it was announced. */
   #declassify(filter: string): 'hashed' | 'verbatim' {
     if (!hasWildcard(filter)) return 'hashed'
     const wasVerbatim = this.#verbatim.delete(filter)
@@ -244,7 +244,7 @@ export class LocalInterest {
   #applyPending(): { readonly exact: ExactChanges; readonly patterns: readonly Pattern[] } {
     const exact = new ExactChanges()
     for (const [filter, isAdd] of this.#pendingExact) this.#applyExact(filter, isAdd, exact)
-    // Removals go last: a batch may be split into several deltas, and a summary must not be withdrawn before its wider successor arrives.
+    // Removals go last: a batch may span several deltas, and a wider wildcard summary must arrive before the old goes.
     const patterns = [...this.#pendingPatterns.values()].sort(
       (a, b) => Number(a.members === 0) - Number(b.members === 0),
     )

@@ -43,7 +43,7 @@ export class MemberInterest {
     return this.#hasConfirmed
   }
 
-  /** `sequence` is the number of changes that this node has announced. */
+  /** Called when the link to the member comes up. `sequence` is the number of changes that this node has announced. */
   linkUp(sequence: number): void {
     this.#isLinkUp = true
     this.#linkSequence = sequence

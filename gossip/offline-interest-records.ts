@@ -21,7 +21,7 @@ export class OfflineInterestRecords {
   readonly #logger: Logger
   /** Number of stored frames per node. */
   readonly #counts = new Map<NodeId, number>()
-  /** Frames that were loaded and not yet taken. */
+  /** Frames that `load` read from the store and `take` has not yet returned. */
   readonly #loaded = new Map<NodeId, Uint8Array[]>()
 
   constructor(store: OfflineInterestStore | undefined, logger: Logger) {
@@ -53,7 +53,7 @@ export class OfflineInterestRecords {
     return frames
   }
 
-  /** Replaces a node's stored frames. An interest above `limits.offlineInterestBytesMax` is not stored. */
+  /** Replaces a node's stored frames. If the new ones exceed `limits.offlineInterestBytesMax`, none are stored. */
   write(nodeId: NodeId, frames: Iterable<Uint8Array>): void {
     if (this.#store === undefined) return
     const operations: StoreOperation[] = []

@@ -1,11 +1,11 @@
 /**
  * The last known interest of offline nodes that may return (PROTOCOL 7, WIRE.md).
  *
- * It is persisted so that it survives a restart of this node, served to peers that lack it, and pulled from peers that
- * have a later sequence. Invariant: an offline node is known in the index only with the complete, verified interest of the
- * last incarnation that can have served clients; otherwise it matches every topic.
+ * It is persisted, served to peers that lack it, and pulled from peers that have a later sequence. Invariant: an
+ * offline node is known in the index only with the complete, verified interest of the last incarnation that can have
+ * served clients; otherwise it matches every topic.
  *
- * That is the node's last incarnation, or an earlier one that this node saw leave. A successor serves only after every
+ * That is the node's last incarnation, or an earlier one that this node saw leave: a later one serves only after every
  * member has confirmed its interest, so none can have served while this node has stayed registered.
  */
 import type { Incarnation, NodeId } from '../src/core/ids.ts'
@@ -49,7 +49,7 @@ interface Departure {
   readonly registration: number
 }
 
-/** A transfer from a peer that is in progress. */
+/** An offline node's interest that is being pulled from the peer `from`. */
 interface Transfer {
   readonly from: NodeId
   readonly nodeId: NodeId
@@ -131,7 +131,7 @@ export class OfflineInterest {
     return areRoutesValid
   }
 
-  /** Stops storing and serving a node's interest. */
+  /** Stops storing, pulling and serving an offline node's interest. The remote index is not changed. */
   #forget(nodeId: NodeId): void {
     this.#held.delete(nodeId)
     this.#records.delete(nodeId)
@@ -279,7 +279,7 @@ export class OfflineInterest {
     )
   }
 
-  /** Segments are read from the index as they are encoded, so the result is valid only while `summary` is held. */
+  /** Returns an offline node's full repair. It reads the index lazily, so is valid only while `summary` is held. */
   #repairOf(nodeId: NodeId, summary: InterestSummary): InterestRepair {
     const node = this.#components.index.node(nodeId)
     const segments: Segment[] = Array.from({ length: node.checksums.length }, (_, index) => ({

@@ -38,7 +38,7 @@ export class PatternTable {
   }
 }
 
-/** The key is unique because a group name contains no slash. */
+/** Returns the map key of a pattern. It is unambiguous because a group name contains no slash. */
 export function patternKey(group: string, filter: string): string {
   return `${group}/${filter}`
 }

@@ -67,11 +67,11 @@ export class RemoteInterest {
   readonly #held = new HeldDeltas()
   #isKnown = false
   #sequence = 0
-  /** Generation of the Bloom filter in the index, which an interrupted repair may have left incomplete; 0 while there is none. */
+  /** Generation of the peer's Bloom filter in the index, possibly incomplete during a repair; 0 if there is none. */
   #generation = 0
   #exactCount = 0
   #patternCount = 0
-  /** Patterns that are not subscriptions: offline member counts and wildcard summaries. */
+  /** Number of patterns that are not subscriptions: offline member counts and wildcard summaries. */
   #markers = 0
   #patternChecksum = 0
   #gapTimer: Timer | undefined
@@ -127,7 +127,7 @@ export class RemoteInterest {
     }
   }
 
-  /** The same as `state`, in the form of a digest. */
+  /** `state` plus the incarnation and Bloom filter size, as in a digest; undefined while the interest is unknown. */
   get summary(): InterestSummary | undefined {
     const { state } = this
     if (state === undefined) return undefined
@@ -205,7 +205,7 @@ export class RemoteInterest {
     return undefined
   }
 
-  /** A digest counts as agreeing if the changes that are missing here are not yet overdue. */
+  /** Counts the digest in `stats` by comparison result. It counts as agreeing if no missing change is overdue yet. */
   #countDigest(digest: InterestSummary, due: number, isAhead: boolean): void {
     const { stats } = this.#components
     const isSame = this.#sequence === digest.sequence && digest.generation === this.#generation

@@ -18,9 +18,9 @@ interface Transfer {
 }
 
 /**
- * Streams repairs to the peers that pulled them, as fast as their links allow.
+ * Streams repairs (the parts of an interest that a peer lacks) to peers, as fast as their links allow.
  *
- * A repair is an immutable snapshot: later changes travel as deltas with higher sequences.
+ * A repair is a snapshot at one sequence: later changes travel as deltas with higher sequences.
  */
 export class RepairSender {
   readonly #transport: PeerTransport
@@ -78,7 +78,7 @@ export class RepairSender {
   }
 }
 
-/** Returns a key for a peer and a repair's subject. It is unambiguous because a node id has no `/`. */
+/** Returns the key of a repair to `to` about this node or the offline node `gone`. Node ids contain no `/`. */
 function keyOf(to: NodeId, gone = ''): string {
   return `${to}/${gone}`
 }

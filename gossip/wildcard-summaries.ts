@@ -9,7 +9,7 @@ import { shapeOf, summaryGroup } from '../src/core/filter-shape.ts'
 import { limits } from '../src/core/limits.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
 
-/** Filters of one shape. */
+/** Counts of the wildcard filters that have one shape (see `shapeOf`), by how they are announced. */
 interface Family {
   readonly shape: string
   verbatim: number
@@ -54,7 +54,7 @@ export class WildcardSummaries {
     return true
   }
 
-  /** `wasHashed` is what `add` returned for this filter. */
+  /** Unregisters a wildcard filter. `wasHashed` is what `add` returned for it. */
   remove(filter: string, wasHashed: boolean): void {
     const key = familyKey(shapeOf(filter), filter)
     const family = this.#families.get(key)

@@ -28,8 +28,8 @@ interface NodeLeaseContext {
 }
 
 /**
- * Caps the lease TTL at `ttlMs`, and the renewal interval and margin in proportion, for faster failure detection. A node whose event loop
- * stalls still keeps its lease for the original TTL.
+ * Caps the lease TTL at `ttlMs`, and the renewal interval and margin at a fifth and a sixth of the TTL, for faster
+ * failure detection. `standbyMs` lets a node whose event loop stalls keep its lease for the original TTL.
  */
 export function shortened(options: NodeLeaseOptions, ttlMs: number): NodeLeaseOptions {
   const leaseTtlMs = Math.min(options.leaseTtlMs, ttlMs)
@@ -161,7 +161,7 @@ export class NodeLease {
     // Do not shorten the deadline: the standby thread may have sent a later renewal.
     if (sentMs + reliableMs < this.#deadline.atMs) return
     this.#deadline.set(sentMs, sentWallMs, reliableMs)
-    // Only the event loop extends the standby's cover, so the standby stops renewing if the loop hangs.
+    // Only the event loop extends the standby thread's renewal period, so the lease still expires if the loop hangs.
     const firstInMs = sentMs + 2 * intervalMs - this.#clock.now()
     this.#standby?.cover({ leaseId, firstInMs, intervalMs, forMs: standbyMs })
   }

@@ -24,8 +24,8 @@ import { withRetries } from '../store/store-calls.ts'
 export interface PresenceListener {
   onSuspended(reason: string): void
   /**
-   * `lostClientIds` are the sessions taken meanwhile. `wasAway` is true if this node was not a member for a while, so
-   * other nodes did not wait for it to receive updates.
+   * Called when the node resumes. `lostClientIds` are the sessions that other nodes took meanwhile. `wasAway` is true
+   * if the node had to re-register, so other nodes may not have waited for it to receive updates.
    */
   onResumed(lostClientIds: readonly ClientId[], wasAway: boolean): void
   /** Called when this incarnation is permanently fenced. */
@@ -51,7 +51,7 @@ interface PresenceContext {
 
 type Phase = 'outside' | 'active' | 'recovering' | 'failed' | 'left'
 
-/** Interval for checking whether peer leases are needed. They are once half the store lease has passed unrenewed. */
+/** Interval for checking whether to request peer leases: when under half of the store lease's usable time is left. */
 const PEER_LEASE_CHECK_MS = 250
 /** How long a joining node retries an unresponsive coordination store. */
 const JOIN_TIMEOUT_MS = 10_000
@@ -135,8 +135,8 @@ export class Presence {
   }
 
   /**
-   * Allocates an incarnation and registers it. `longestMs` is the longest lease an earlier incarnation may hold. Throws
-   * NODE_ID_TAKEN, COORDINATION_UNAVAILABLE, or COORDINATION_CLOSED if the node leaves meanwhile.
+   * Allocates an incarnation and registers it. `longestMs` is the longest lease TTL an earlier incarnation may have.
+   * Throws NODE_ID_TAKEN, COORDINATION_UNAVAILABLE, or COORDINATION_CLOSED if the node leaves meanwhile.
    */
   async join(description: MemberDescription, epoch: number, longestMs: number): Promise<void> {
     this.#registration.describe(description)
@@ -172,7 +172,7 @@ export class Presence {
   /** Called when the store was replaced. This node owns nothing until it has reclaimed its sessions. */
   onStoreReplaced(reason: string): void {
     if (this.#phase !== 'active' && this.#phase !== 'recovering') return
-    // The replacement itself causes a suspension shortly before it is detected; only a longer one counts.
+    // A store replacement itself suspends the node shortly before it is detected, so ignore a brief suspension.
     const suspendedMs = this.#context.clock.now() - this.#suspendedAtMs
     if (this.#isSuspended && suspendedMs > this.#options.leaseMarginMs) this.#mayHaveLost = true
     this.#peerLeases.drop()

@@ -111,7 +111,7 @@ export class QueueRecords {
     for (const part of partsOf(declaration)) this.#parts.set(part.name, part)
   }
 
-  /** Caches a record that this node wrote, unless the watch has already delivered a later change. */
+  /** Caches a declaration that this node wrote, unless a later version of the same queue is already cached. */
   #wrote(declaration: QueueDeclaration): void {
     if (!this.#isStale(declaration)) this.#know(declaration)
   }
@@ -161,8 +161,8 @@ export class QueueRecords {
   }
 
   /**
-   * Replaces a queue's partitions; the old ones are kept until `closed`. The change gets a number that is unique across
-   * all queues, because publications carry it.
+   * Changes a queue's partition count; the old partitions are kept until `closed` reports them finished. Each resize
+   * gets a number (`growth`) that is unique across all queues, because forwarded publications carry it.
    */
   async resize(name: string, partitions: number): Promise<'resized' | 'unknown' | 'same' | 'busy'> {
     const { store, keys } = this.#context
@@ -218,7 +218,7 @@ export class QueueRecords {
     }
   }
 
-  /** Returns the deletion of the oldest tombstone if there are too many. */
+  /** Returns an operation that deletes the oldest tombstone once there are `limits.queuesMax` of them. */
   #forgotten(): readonly CoordinationOperation[] {
     if (this.#tombstones.size < limits.queuesMax) return []
     const [oldest] = [...this.#tombstones.values()].sort((a, b) => a.atRevision - b.atRevision)
@@ -250,7 +250,7 @@ export class QueueRecords {
     return resultOf(await store.transact({ compare, success: [put, ...others], failure: [] })).succeeded
   }
 
-  /** Rewrites declarations that the store lacks, unless another node does first. Call periodically, since it may fail. */
+  /** Rewrites declarations that are missing or stale in the store. Call periodically to retry failed writes. */
   repair(): void {
     for (const [name, atRevision] of this.#toRepair) {
       const declaration = this.#queues.get(name)

@@ -62,7 +62,7 @@ export class Registration {
   #claimRevision = 0
   /** First of this node's consecutive incarnations on this data directory. */
   #sameDirSince: Incarnation = 0
-  /** Earlier incarnations up to this one left no state. */
+  /** Incarnations of this node up to and including this number left no state behind. */
   #overUpTo: Incarnation = 0
   #description: MemberDescription | undefined
   /** Mod revision of the member key as last written by us, 0 when there is none. */
@@ -175,7 +175,7 @@ export class Registration {
     this.#writtenDescription = description
   }
 
-  /** Updates the member description in the background, retrying on the lease that `leaseId()` then returns. */
+  /** Updates the member description in the background. Each attempt uses the current result of `leaseId()`. */
   change(change: Partial<MemberDescription>, leaseId: () => string | undefined): void {
     if (this.#description === undefined)
       throw new Error('cannot update the member description before joining')
@@ -255,7 +255,7 @@ export class Registration {
     }
   }
 
-  /** Removes member keys left on this data directory, and returns those of this node's other incarnations. */
+  /** Revokes this node id's registrations made from this data directory, and returns the remaining member keys. */
   async #othersRegistered(): Promise<string[]> {
     const { store, keys, nodeId, dataDirId, logger } = this.#context
     const { entries } = await store.range(keys.membersOf(nodeId))

@@ -136,7 +136,7 @@ export class RouteRecords implements InterestRecords {
     this.#isClosed = true
   }
 
-  /** Deletes one page of records. Returns true if none were left. */
+  /** Tries to delete up to `DELETIONS_MAX` records. Returns true if there were none to delete. */
   async #deleteSome(): Promise<boolean> {
     const { store, keys, nodeId, incarnation } = this.#context
     const { entries } = await store.range(keys.routesOf(nodeId, incarnation()))

@@ -23,9 +23,7 @@ interface UnseenIncarnationsContext {
   /** Maximum peer lease duration. */
   readonly promiseMs: number
   members(): readonly IncarnationRef[]
-  /**
-   * True if sessions and wills may be taken from this unregistered incarnation. False on the first call, so ask again.
-   */
+  /** True if sessions and wills may be taken from this unregistered incarnation. Poll again after false. */
   mayTakeFrom(nodeId: NodeId, incarnation: number): boolean
 }
 
@@ -120,7 +118,7 @@ export class UnseenIncarnations {
     this.#pauseMs = Math.min(POLL_MAX_MS, this.#pauseMs * 2)
   }
 
-  /** True if `ref` may hold peer leases. `witnesses` is undefined if its list is unreadable: any node may be one. */
+  /** True if `ref` may be serving on peer leases. `witnesses` is undefined if its witness list is unreadable. */
   #mayBeHeld(ref: IncarnationRef, witnesses: readonly IncarnationRef[] | undefined): boolean {
     const { clock, nodeId, promiseMs } = this.#context
     const key = incarnationName(ref)

@@ -37,7 +37,7 @@ const IDLE_MS = 250
 export class ModeDriver {
   readonly #context: DriverContext
   #term: LeaderTerm | undefined
-  /** The epoch whose acknowledgements are awaited, and since when. */
+  /** The mode record's epoch whose acknowledgements are awaited, and when (monotonic ms) the wait began. */
   #waitingFor: { readonly epoch: number; readonly sinceMs: number } | undefined
 
   constructor(context: DriverContext) {

@@ -99,7 +99,7 @@ export class ModeFollower {
     })
   }
 
-  /** Sets the feeds, which start following the mode immediately. Call after `start`. */
+  /** Sets the interest feeds and applies the current mode record to them. Call after `start`. */
   serve(feeds: InterestFeedSwitch): void {
     this.#feeds = feeds
     this.#follow()

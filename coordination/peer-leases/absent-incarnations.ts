@@ -1,10 +1,10 @@
 /**
  * Decides whether sessions and wills may be taken from an unregistered incarnation (PROTOCOL 3.6).
  *
- * It reads the incarnation's witnesses and has one of them (this node if possible) refuse it further peer leases. That
- * is asynchronous, so the first call returns false and callers retry. Invariant: true is returned only if the
- * incarnation was just seen unregistered and cannot hold peer leases: it has no witnesses, a witness now refuses it, or
- * a witness is dead and the longest peer lease it can have granted has expired.
+ * It reads the incarnation's witnesses and has one (this node if possible) refuse it further peer leases. That is
+ * asynchronous, so callers of `mayTakeFrom` retry. Invariant: true is returned only if the incarnation is proven dead,
+ * or was just seen unregistered and cannot hold peer leases: it has no witnesses, a witness now refuses it, or a
+ * witness is dead and the longest peer lease it can have granted has expired.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -30,7 +30,7 @@ interface AbsentIncarnationsContext {
 }
 
 interface Observation {
-  /** `Clock.now` time until which this observation is valid. */
+  /** Monotonic ms until which this observation of an unregistered incarnation is valid. */
   untilMs: number
   /** Store revision of the observation. */
   readonly revision: number
@@ -64,13 +64,13 @@ export class AbsentIncarnations {
     return false
   }
 
-  /** Called when a witness has refused `absent`. Counts only for the observation made at `revision`. */
+  /** Called when a witness has refused `absent` peer leases. Ignored unless `revision` is the current observation's. */
   onRefused(absent: IncarnationRef, revision: number): void {
     const observation = this.#observations.get(incarnationName(absent))
     if (observation?.revision === revision) observation.mayTake = true
   }
 
-  /** Tries to refuse `absent` further peer leases on behalf of `witness`: this or an earlier incarnation of this node. */
+  /** True if `witness`, this or an earlier incarnation of this node, now grants `absent` no peer lease. */
   refuse(witness: IncarnationRef, absent: IncarnationRef, revision: number): boolean {
     const { clock, grantor, peerLeaseMs } = this.#context
     const self = this.#context.self()
@@ -80,7 +80,7 @@ export class AbsentIncarnations {
     return this.#context.isProvenDead(witness) && isOver
   }
 
-  /** Warns once if `life` is an earlier incarnation of this node and no witness has refused it peer leases in time. */
+  /** Warns once if `life`, an earlier incarnation of this node, is unfenced `2 * peerLeaseMs` after startup. */
   #warnIfUnfenced(life: IncarnationRef, previous: Observation | undefined): void {
     const { clock, logger, peerLeaseMs } = this.#context
     const isOwn = life.nodeId === this.#context.self().nodeId

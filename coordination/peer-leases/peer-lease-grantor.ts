@@ -15,7 +15,7 @@ export class PeerLeaseGrantor {
   readonly #clock: Clock
   readonly #peerLeaseMs: number
   readonly #onLapsed: () => void
-  /** Expiry of each incarnation's peer lease, by `Clock.now`. */
+  /** Expiry of each incarnation's peer lease, in monotonic ms. */
   readonly #granted = new Map<string, number>()
   /** Store revision at which each refused incarnation was seen unregistered. */
   readonly #refused = new Map<string, number>()
@@ -43,8 +43,8 @@ export class PeerLeaseGrantor {
   }
 
   /**
-   * Refuses further peer leases to an incarnation seen unregistered at `revision`. Returns false and changes nothing
-   * while it holds one, since it may be alive, or if the table of refusals is full.
+   * Refuses further peer leases to an incarnation seen unregistered at `revision`. Returns false and changes nothing if
+   * the incarnation holds a peer lease (it may be alive) or the table of refusals is full.
    */
   refuse(holder: IncarnationRef, revision: number): boolean {
     if (this.isGranted(holder)) return false

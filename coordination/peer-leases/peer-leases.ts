@@ -58,7 +58,7 @@ export interface PeerLeasesListener {
   onLapsed(): void
 }
 
-/** Counts of peer lease requests and responses in both directions. */
+/** Counts of the peer lease requests this node sent, and of the responses it received and sent. */
 export interface PeerLeaseStats {
   /** Requests this node sent while it could not renew its store lease, including retries. */
   asked: number
@@ -178,8 +178,8 @@ export class PeerLeases {
   }
 
   /**
-   * True if sessions and wills may be taken from an unregistered incarnation; false on the first call (see
-   * `AbsentIncarnations`). Once true it stays true if the node has a later incarnation, which prevents this one from
+   * True if sessions and wills may be taken from an unregistered incarnation. The check is asynchronous, so retry after
+   * false. A true result remains valid if the node has a later incarnation, which prevents this one from
    * re-registering.
    */
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean {

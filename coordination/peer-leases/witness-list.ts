@@ -48,7 +48,7 @@ export class WitnessList {
     this.want(this.#wanted)
   }
 
-  /** Sets the witnesses to the other currently registered members. The key is written in the background. */
+  /** Sets the desired witnesses: the other registered members. The witness list key is written in the background. */
   want(witnesses: readonly IncarnationRef[]): void {
     this.#wanted = witnesses.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
     if (this.#self !== undefined && !this.#isWriting) void this.#write(this.#self)

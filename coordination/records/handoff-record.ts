@@ -3,8 +3,8 @@ import { parseRecord } from './member-record.ts'
 import { isCount } from '../transfer/session-channel.ts'
 
 /**
- * Request that a claimant writes to `handoff/<owner>/…` when it has no link to a session's owner: about 200 B of JSON
- * on the claimant's lease. The owner overwrites it with the answer.
+ * Request that a node claiming a session writes to `handoff/<owner>/…` when it has no link to the session's owner:
+ * about 200 B of JSON on the claimant's lease. The owner overwrites it with the answer.
  */
 export interface HandoffRequest {
   readonly clientId: ClientId

@@ -8,14 +8,14 @@ export interface IncarnationRecord {
   readonly nonce: string
   /** Store epoch in which the incarnation was assigned. With the key's mod revision it determines the incarnation. */
   readonly epoch?: number | undefined
-  /** Set when the key was rewritten for an existing incarnation; overrides the mod revision. */
+  /** Set when the key was rewritten for an existing incarnation; used instead of deriving it from the mod revision. */
   readonly incarnation?: Incarnation | undefined
   readonly dataDirId?: string | undefined
   /** First of the consecutive incarnations that ran on this data directory. Defaults to this incarnation. */
   readonly sameDirSince?: Incarnation | undefined
   /** Incarnations up to this one have ended and left no state. */
   readonly overUpTo?: Incarnation | undefined
-  /** True if nothing need be kept for the node until it rejoins; see `known-nodes.ts`. */
+  /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
   readonly isRetired?: boolean | undefined
   /** True if the node left after migrating all its sessions; only down nodes may still hold messages for it. */
   readonly hasMoved?: boolean | undefined
@@ -48,7 +48,7 @@ export function decodeIncarnation(
       overUpTo: Incarnation
       isRetired: boolean
       hasMoved: boolean
-      /** True if the incarnation replicates its writes or delists its replicas. False for release b931cbb. */
+      /** True if the incarnation replicates its writes or unlists its replicas. False if written by release b931cbb. */
       mindsCopies: boolean
     }
   | undefined {

@@ -26,7 +26,7 @@ export class CoordinationKeys {
   readonly sessions: string
   /** The subscription mode and any switch in progress; see `mode-record.ts`. */
   readonly mode: string
-  /** Prefix of the nodes' acknowledgements of switch phases. `mode` is a prefix of this key too. */
+  /** Prefix of the nodes' acknowledgements of mode switch phases. It starts with `mode`, so one watch covers both. */
   readonly modeAcks: string
   /** Rewritten on every registration; its mod revision is the membership generation. */
   readonly generation: string
@@ -72,7 +72,7 @@ export class CoordinationKeys {
     return parseIncarnationRef(this.members, key)
   }
 
-  /** That incarnation's acknowledgement of a mode switch phase; attached to its lease. */
+  /** Key of an incarnation's acknowledgement of a mode switch phase; attached to its lease. */
   modeAck(nodeId: NodeId, incarnation: Incarnation): string {
     return `${this.modeAcks}${nodeId}/${incarnation}`
   }
@@ -82,7 +82,7 @@ export class CoordinationKeys {
     return `${this.#root}routes/${nodeId}/${incarnation}/`
   }
 
-  /** Rewritten each time the node starts; its mod revision determines the new incarnation. */
+  /** Key of a node's incarnation record. It is rewritten at each start; its mod revision gives the new incarnation. */
   incarnation(nodeId: NodeId): string {
     return this.incarnations + nodeId
   }
@@ -97,7 +97,7 @@ export class CoordinationKeys {
     return this.copies + nodeId
   }
 
-  /** Present while the node asks for failover to be postponed; see `restart-notice.ts`. */
+  /** Key that exists while the node asks for failover to be postponed; see `restart-notice.ts`. */
   restarting(nodeId: NodeId): string {
     return `${this.#root}restarting/${nodeId}`
   }
@@ -111,7 +111,7 @@ export class CoordinationKeys {
     return `${this.sessions}${String(bucket).padStart(4, '0')}/`
   }
 
-  /** Marks a session as taken from a dead incarnation, or expired by the leader. Written in the same transaction. */
+  /** Key that marks a session as taken from a dead incarnation, or as expired by the leader. */
   lost(nodeId: NodeId, incarnation: Incarnation, clientId: ClientId): string {
     return this.lostOf(nodeId, incarnation) + clientId
   }
@@ -140,7 +140,7 @@ export class CoordinationKeys {
     return isNodeId(claimant) ? claimant : undefined
   }
 
-  /** Lists the witnesses whose peer leases that incarnation relies on (see `witness-list.ts`). Not leased. */
+  /** Key of the list of witnesses whose peer leases an incarnation relies on (see `witness-list.ts`). Not leased. */
   relies(nodeId: NodeId, incarnation: Incarnation): string {
     return this.witnessListsOf(nodeId) + String(incarnation)
   }
@@ -170,7 +170,7 @@ export class CoordinationKeys {
     return `${this.wills}${nodeId}/${incarnation}/`
   }
 
-  /** Death record: exists when the incarnation is known to be dead, or left with nothing on its disk. */
+  /** Key of the death record, which exists once the incarnation is known to be dead or left no stored state. */
   dead(nodeId: NodeId, incarnation: Incarnation): string {
     return `${this.deathRecords}${nodeId}/${incarnation}`
   }
@@ -180,7 +180,7 @@ export class CoordinationKeys {
     return parseIncarnationRef(this.deathRecords, key)
   }
 
-  /** A will being published, keyed by the incarnation and number of its message id. */
+  /** Key of a will that the leader is publishing. `incarnation` and `number` form the will's message id. */
   firing(incarnation: Incarnation, number: number): string {
     return `${this.firings}${incarnation}/${number}`
   }

@@ -1,4 +1,4 @@
-/** Type bytes of serialized session parts, and flags of tail marks. WIRE.md has the layout. */
+/** Type byte of each serialized session part. WIRE.md has the layout. */
 export const partKind = {
   subscription: 1,
   message: 2,

@@ -1,7 +1,7 @@
 /**
  * Decodes the output of a `PartWriter`. WIRE.md has the layout.
  *
- * Pure. Malformed input yields undefined, and results never reference the input buffer.
+ * Pure. `readAll` returns undefined for malformed input, and results never reference the input buffer.
  */
 import { isNodeId, type NodeId } from '../../src/core/ids.ts'
 import type { PendingForward } from '../../src/core/ports/routing.ts'
@@ -99,7 +99,7 @@ export class PartReader {
     return Buffer.from(this.#bytes.subarray(start, start + length))
   }
 
-  /** Reads a session without its token, which the caller adds. */
+  /** Reads a session record without its fencing token, which the caller adds. */
   session(): Omit<SessionRecord, 'token' | 'departure'> & Omit<DepartureMark, 'to'> {
     const clientId = this.text()
     const expiryIntervalSeconds = this.uint32()

@@ -21,7 +21,7 @@ export class PartWriter {
   #bytes = Buffer.allocUnsafe(4096)
   #length = 0
 
-  /** `nowMs` is on the node's timeline, like the times in the values written. */
+  /** `nowMs` is the current time on the clock that the written timestamps use; they are encoded relative to it. */
   constructor(nowMs: number) {
     this.#nowMs = nowMs
   }
@@ -115,7 +115,7 @@ export class PartWriter {
     this.ids(hadWills)
   }
 
-  /** Writes at most 65,535 ids. */
+  /** Writes a count and the message ids. Throws if there are more than 65,535. */
   ids(ids: readonly MessageId[]): void {
     this.uint16(ids.length)
     for (const { incarnation, number } of ids) {

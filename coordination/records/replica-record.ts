@@ -10,7 +10,7 @@ export interface ReplicaRecord {
   readonly nonce: string
   /** Store epoch of the write. In a later epoch the listed replicas are not eligible. */
   readonly epoch: number
-  /** Incremented when a replica is promoted, and when the node starts afresh after that. */
+  /** Incremented whenever the node's other disks become stale, for example when a replica is promoted. */
   readonly generation: number
   /** Data directories used in this generation, newest last. After generation 1, data on any other disk is stale. */
   readonly disks: readonly string[]

@@ -54,8 +54,8 @@ export function encodeOwnership(record: OwnershipRecord): Uint8Array {
 }
 
 /**
- * Returns the operation that writes a session record. With expiry 0 the session cannot outlive its owner's process, so
- * the record is volatile, unless `hasWill`: the will's publisher needs the record to see that the session has ended.
+ * Returns the operation that writes an ownership record. With expiry 0 the session cannot outlive its owner's process,
+ * so the record is volatile, unless `hasWill`: the will's publisher needs it to see that the session has ended.
  */
 export function putOwnership(key: string, record: OwnershipRecord, hasWill: boolean): CoordinationOperation {
   const isVolatile = record.expiry === 0 && !hasWill

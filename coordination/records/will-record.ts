@@ -21,7 +21,7 @@ export interface StoredWill {
   readonly dueAtMs: number | undefined
 }
 
-/** Maximum size of one stored will. 10 million typical wills (100–200 B) take 1–2 GB; at this size, 41 GB. */
+/** Maximum encoded size of a will stored in full. 10 million wills of this size take 41 GB; at 100–200 B, 1–2 GB. */
 export const WILL_BYTES_MAX = 4096
 
 const VERSION = 1

@@ -60,7 +60,7 @@ export class DiskAuthority {
     return this.#isCleared
   }
 
-  /** Returns the replica record writes for a start. Throws NODE_ID_TAKEN while a replica is, or may be, promoted. */
+  /** Returns the replica record part of a start transaction. Throws NODE_ID_TAKEN if a failover prevents it. */
   async begin(epoch: number): Promise<StartWrites> {
     const { store, random, keys, nodeId, disk, isRenamed } = this.#context
     const key = keys.replicaRecord(nodeId)
@@ -112,7 +112,7 @@ export class DiskAuthority {
     return isRenamed || (record !== undefined && record.generation > 1)
   }
 
-  /** True if the last incarnation ran a release without replication, so the listed replicas are stale. */
+  /** True if replicas are listed but stale, because the last incarnation ran a release without replication. */
   async #isOutdated({ copies }: ReplicaRecord): Promise<boolean> {
     return copies.length > 0 && (await this.#lastIncarnation())?.mindsCopies === false
   }

@@ -47,7 +47,7 @@ export async function requestFailover(
   )
 }
 
-/** Returns the replica host that has yet to fail over, if any. The next call retries a failed write. */
+/** Records the failover request and returns the replica host, or undefined if no failover is pending or possible. */
 async function askReplicaHost(
   { store, random, keys }: FailoverRequestContext,
   nodeId: NodeId,

@@ -38,9 +38,8 @@ export interface FailoverContext {
   isThere: PromotedReplicas['isOwnerRunning']
 }
 
-/** Interval between failure checks. */
 const FAILURE_CHECK_INTERVAL_MS = 100
-/** Time allowed for a node that migrated all its sessions. Failover would block its restart until down nodes return. */
+/** Failover delay for a node that migrated all sessions; failover would block its restart until down nodes return. */
 const MIGRATED_RETURN_GRACE_MS = 600_000
 
 export class Failover {
@@ -52,7 +51,7 @@ export class Failover {
   readonly #incarnations = new Map<NodeId, { readonly revision: number; readonly begunMs: number }>()
   #checkTimer: Timer | undefined
 
-  /** `onSucceeded` is called for a newly or previously promoted replica, and must remove it from `held`. */
+  /** `onSucceeded` is called for a newly or previously promoted replica; `held` must then no longer return it. */
   constructor(
     context: FailoverContext,
     held: () => readonly HostedReplica[],
@@ -131,7 +130,7 @@ export class Failover {
     return this.#write(copy, { entry, record }, { entry: last, life }, notice?.modRevision ?? 0)
   }
 
-  /** True if a new incarnation started recently: a restarting node needs a moment to register. */
+  /** True if the incarnation key changed within `standInAfterMs`: the node is restarting and has yet to register. */
   #isRestarting(nodeId: NodeId, revision: number): boolean {
     const { clock, standInAfterMs } = this.#context
     const seen = this.#incarnations.get(nodeId)

@@ -33,7 +33,7 @@ interface Subject {
 
 interface AvailableName {
   readonly name: NodeId
-  /** True if this disk holds that node's current data, so there is nothing to wait for. */
+  /** True if this disk holds the current data of node `name`, so there is no failover to wait for. */
   readonly isOnDisk: boolean
 }
 
@@ -42,9 +42,9 @@ const STORE_RETRY_MS = 10_000
 
 /**
  * Returns the node id under which this process may join: the id whose current data is on this disk; else the configured
- * id, unless a failover for it is pending or in progress; else `<node>.<number>`, which avoids a deadlock with nodes
- * waiting for replicas hosted here. Rejects with COORDINATION_UNAVAILABLE, or with NODE_ID_TAKEN if the node is running
- * elsewhere.
+ * id, if no failover for it is pending after `patienceMs`; else `<node>.<number>`, which avoids a deadlock with nodes
+ * waiting for replicas hosted here. Rejects with COORDINATION_UNAVAILABLE, or with NODE_ID_TAKEN if the wait ends while
+ * the node is running elsewhere.
  */
 export async function resolveNodeId(
   context: NodeNameContext,

@@ -22,7 +22,7 @@ interface RestartNoticeContext {
   readonly keys: CoordinationKeys
 }
 
-/** After this many starts that never reached serving, the notice is ignored. */
+/** The notice is ignored once it counts more than this many starts that never reached serving. */
 const STARTS_MAX = 3
 const RENEWALS_PER_GRACE = 5
 
@@ -51,7 +51,7 @@ export class RestartNotice {
     await this.#attempt(() => this.#put(nodeId, 0))
   }
 
-  /** Writes the notice; call early at startup. It is renewed while the result of `progress` keeps changing. */
+  /** Writes the notice at startup if this disk is current and has a replica. Renews it while `progress()` changes. */
   async announceStart(nodeId: NodeId, dataDirId: string, progress: () => number): Promise<void> {
     const { store, keys, clock } = this.#context
     await this.#attempt(async () => {
@@ -85,7 +85,7 @@ export class RestartNotice {
     if (leaseId !== undefined) await this.#attempt(() => this.#context.store.revokeLease(leaseId))
   }
 
-  /** Leaves the notice to expire, so that the next start finds its count of starts. */
+  /** Stops renewing the notice without deleting it, so that a start before it expires continues its count of starts. */
   stopRenewing(): void {
     this.#written?.renewals.cancel()
     this.#written = undefined

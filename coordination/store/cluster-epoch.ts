@@ -80,7 +80,7 @@ export class ClusterEpoch {
     return this.#claimed
   }
 
-  /** True after a store replacement, until this node has reclaimed its sessions and others have had `ms` to do so. */
+  /** True after a store replacement, until this node has reclaimed its sessions and adopted the new epoch `ms` ago. */
   isSettling(ms: number): boolean {
     const isBehind = this.#isAnnounced || this.#claimed < this.#current
     return isBehind || this.#context.clock.now() < this.#replacedMs + ms
@@ -119,7 +119,7 @@ export class ClusterEpoch {
     if (this.#current > 0) this.#save()
   }
 
-  /** Persists the awaited owners after they have changed. */
+  /** Persists the set of nodes that may own sessions (`AwaitedOwners`). Call after it has changed. */
   noteOwners(): void {
     if (this.#current > 0) this.#save()
   }
@@ -129,7 +129,7 @@ export class ClusterEpoch {
     return this.#context.owners.in(this.#current)
   }
 
-  /** `Clock.now` time at which this node adopted a replaced store's epoch; -Infinity if it never has. */
+  /** Monotonic ms at which this node last adopted a replaced store's epoch; -Infinity if it never has. */
   get replacedMs(): number {
     return this.#replacedMs
   }
@@ -275,7 +275,7 @@ export class ClusterEpoch {
   }
 }
 
-/** Serializes a mark without its revision, for comparison. */
+/** Serializes the persisted epoch state without its revision, for comparison. */
 function contentOf({ epoch, claimedEpoch = epoch, owners = [], title, growth = 0 }: EpochMark): string {
   return JSON.stringify([epoch, claimedEpoch, owners, title?.epoch, title?.generation, growth])
 }

@@ -27,7 +27,7 @@ export class ObservedStore implements CoordinationStore {
     this.#store = store
   }
 
-  /** Sets the only listener. */
+  /** Sets the only listener for revision regressions. */
   onRegressed(listener: () => void): void {
     this.#onRegressed = listener
   }

@@ -39,7 +39,7 @@ export class PersistentRefusal {
     return this.#reason
   }
 
-  /** Reports a refusal that does not depend on the request. */
+  /** Records a store refusal that applies to other requests too. The first one is logged and starts the probing. */
   met(reason: string): void {
     const isNew = this.#reason === undefined
     this.#reason = reason

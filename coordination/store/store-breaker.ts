@@ -15,8 +15,8 @@ export type BreakerState = 'closed' | 'open' | 'half-open'
  * Circuit breaker for the coordination store: calls to a failing store fail fast instead of piling up until their
  * deadlines.
  *
- * Invariant: unless it is closed, at most one call that it admitted is in flight. Any successful call closes it;
- * `reached` ends the pause, so that the next call is admitted.
+ * Once open, it admits a single probe call after each pause. `succeeded` closes it; `reached` ends the pause, so that
+ * the next call is admitted.
  */
 export class StoreBreaker {
   readonly #clock: Clock
@@ -39,7 +39,7 @@ export class StoreBreaker {
     return this.#state
   }
 
-  /** Returns why a call is rejected, or undefined if it may proceed. The caller must then report its outcome. */
+  /** Returns why a call is rejected, or undefined if it may proceed. An admitted call must report its outcome. */
   refusal(): string | undefined {
     if (this.#state === 'closed') return undefined
     if (this.#state === 'open' && this.#clock.now() >= this.#retryAtMs) {
@@ -85,7 +85,7 @@ export class StoreBreaker {
     this.#retryAtMs = this.#clock.now() + this.#backoff.next()
   }
 
-  /** Reports the success of a call that bypasses the breaker. */
+  /** Reports that a call that bypasses the breaker got a response. Resets the failure count, or ends an open pause. */
   reached(): void {
     if (this.#state === 'closed') this.#failures = 0
     else this.#retryAtMs = this.#clock.now()

@@ -27,7 +27,7 @@ export async function withRetries<T>(
   }
 }
 
-/** Returns the result of a transaction that is safe to retry. Throws COORDINATION_UNAVAILABLE if there is none. */
+/** Returns the result of a `done` outcome, else throws COORDINATION_UNAVAILABLE. Use only where a retry is safe. */
 export function resultOf(outcome: CoordinationOutcome): CoordinationTransactionResult {
   if (outcome.outcome === 'done') return outcome.result
   throw new GrapevineError(
@@ -44,7 +44,7 @@ export function isPresent(key: string): CoordinationCompare {
   return { key, target: 'createRevision', is: 'greater', revision: 0 }
 }
 
-/** A `modRevision` of 0 means that the key is absent. */
+/** Returns a comparison that holds if `key` has this mod revision; 0 means that the key is absent. */
 export function isAtRevision(key: string, modRevision: number): CoordinationCompare {
   return { key, target: 'modRevision', is: 'equal', revision: modRevision }
 }

@@ -160,7 +160,7 @@ export class StoreGuard implements CoordinationStore {
   #isFailure(call: StoreCall, error: unknown): boolean {
     if (error instanceof GrapevineError && error.code === 'COORDINATION_CLOSED') return false
     const isRefusal = error instanceof StoreRefusal
-    // A user that may not compact can still do everything that clients need.
+    // A denied compaction is not a persistent refusal: an etcd user without that permission can still serve clients.
     if (isRefusal && error.isStanding && call !== 'compact') this.refusal.met(error.message)
     this.stats.failures[isRefusal ? 'refused' : 'unavailable']++
     return !isRefusal

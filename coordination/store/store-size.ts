@@ -6,8 +6,8 @@ import type { Random } from '../../src/core/ports/random.ts'
 
 const INTERVAL_MS = 30_000
 /**
- * Thresholds as fractions of the quota: one for the bytes in use, and one for the database file, which reuses free
- * pages before it grows.
+ * The store counts as full at these fractions of its quota: `IN_USE_MAX` for the bytes in use, and `FILE_MAX` for the
+ * database file, which reuses free pages before it grows.
  */
 export const IN_USE_MAX = 0.8
 const FILE_MAX = 0.95

@@ -32,7 +32,7 @@ interface OwnerContext extends HandoffContext {
   readonly logger: Logger
 }
 
-/** Nodes to which a session is offered before the request is refused. */
+/** Maximum number of relay nodes to which a session is offered before the handoff request is refused. */
 const OFFERS_MAX = 2
 
 export class HandoffOwner {
@@ -102,7 +102,7 @@ export class HandoffOwner {
     claimant: NodeId,
   ): Promise<HandoffAnswer> {
     if (!this.#owned.mayRelease(clientId, token)) return 'retry'
-    // The record may already make this node the owner of the staged state; its next claim would find that out.
+    // The session's state is staged here, and the record may already name this node as owner; its next claim finds out.
     if (!cleanStart && this.#transfer.isStaged(clientId)) return 'retry'
     const expirySeconds = this.#held.expiryOf(clientId) ?? 0
     if (cleanStart || expirySeconds === 0) return this.#transfer.consentClean(clientId, token, claimant)
@@ -113,7 +113,7 @@ export class HandoffOwner {
     return 'refused'
   }
 
-  /** Returns the nodes that can relay the session, rotated by client id to spread the load. */
+  /** Returns up to `OFFERS_MAX` ready nodes linked to both sides, rotated by client id to spread the load. */
   #between(clientId: ClientId, reaches: readonly NodeId[], claimant: NodeId): NodeId[] {
     const { transport } = this.#context
     const nodeIds = this.#context

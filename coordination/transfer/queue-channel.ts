@@ -12,7 +12,7 @@ import type { SessionChannel } from './session-channel.ts'
 
 const QUEUE_BYTE = 0x51
 const LENGTH_BYTES = 4
-/** A frame is closed once it reaches this size; a single message may exceed it. */
+/** No more messages are added to a frame once it reaches this size; the last one added may take it beyond. */
 const FRAME_BYTES = 256 * 1024
 /** Retry delay when the link's send queue is full. */
 const RETRY_MS = 10

@@ -27,7 +27,7 @@ export type SessionFrameHandler = (from: PeerAddress, fields: Readonly<Record<st
  */
 export type SessionBytesHandler = (from: PeerAddress, bytes: Uint8Array) => boolean | 'asked'
 
-/** Rate limits of one incarnation, kept across reconnects. */
+/** Rate limiters for the frames received from one incarnation, kept across reconnects. */
 interface Allowance {
   readonly incarnation: Incarnation
   readonly frames: RateLimit
@@ -76,7 +76,7 @@ export class SessionChannel {
     return this.#transport.send(nodeId, 'session', bytes)
   }
 
-  /** Sends a bulk frame; `bytes` includes the leading byte. */
+  /** Sends a bulk frame; `bytes` includes the leading type byte. Returns false when `PeerTransport.send` does. */
   sendBytes(nodeId: NodeId, bytes: Uint8Array): boolean {
     return this.#transport.send(nodeId, 'session', bytes)
   }

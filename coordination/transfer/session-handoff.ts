@@ -3,9 +3,9 @@
  * (PROTOCOL 5.6). This is the claimant's side; `handoff-owner.ts` is the owner's.
  *
  * Only request and answer go through the store, at `handoff/<owner>/<incarnation>/<claimant>/<incarnation>/<number>`.
- * State is relayed by a third node in two ordinary migrations. Invariant: `consent` is returned only if the owner wrote
- * it for this request; every request settles exactly once in bounded time, and its key is deleted or on this
- * incarnation's lease. A link that is just coming up is waited for, since it needs only one migration.
+ * State is relayed by a third node in two ordinary migrations, so the store is used only after `LINK_WAIT_MS` without a
+ * link. Invariant: `consent` is returned only if the owner wrote it for this request; every request settles exactly
+ * once in bounded time, and its key is deleted or on this incarnation's lease.
  */
 import type { FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -82,7 +82,7 @@ export class SessionHandoff {
     })
   }
 
-  /** Like `SessionTransfer.ask`, but goes through the store if there is no link to the owner. Never rejects. */
+  /** Like `SessionTransfer.ask`, but uses the store after `LINK_WAIT_MS` without a link. Never rejects. */
   async ask(...request: Parameters<Ask>): Promise<ConsentAnswer> {
     const [owner] = request
     const answer = await this.#transfer.ask(...request)

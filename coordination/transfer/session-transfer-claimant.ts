@@ -83,7 +83,7 @@ export class TransferClaimant {
     return this.#staged.has(clientId)
   }
 
-  /** Called when the claim succeeded with the staged state: notifies the old owner. */
+  /** Sends `moved` to the old owner. Call once the claim has succeeded with the staged session state. */
   taken(clientId: ClientId): void {
     const from = this.#staged.get(clientId)
     if (from === undefined) return
@@ -97,7 +97,7 @@ export class TransferClaimant {
     if (this.#staged.delete(clientId)) this.#arrivals.discard(clientId)
   }
 
-  /** Fails the pending requests to one node (its link is down), or with undefined to all (this node is leaving). */
+  /** Fails the pending requests to `nodeId`, whose link is down, or all pending requests if it is undefined. */
   settleAll(nodeId: NodeId | undefined): void {
     for (const [id, pending] of [...this.#requests]) {
       if (nodeId === undefined || pending.nodeId === nodeId) this.#settle(id, 'unreachable')

@@ -1,10 +1,10 @@
 /**
  * The old owner's side of a migration (PROTOCOL 5): answers claimants, sends the snapshot and determines the outcome.
  *
- * Each session has one migration at a time: freezing → sending → offered (the claimant has everything and may swap) →
- * either kept, after the record was rewritten, or the tail (session-transfer-tail.ts). A migration that the session
- * holder no longer knows is dropped. Invariant: a session is thawed only after its record is rewritten, and its state
- * is deleted only when the new owner has it on disk or nobody can need it.
+ * Each session has one migration at a time: freezing → sending → offered (the claimant may now swap the ownership
+ * record). The session then either stays here or has moved, and its tail starts (session-transfer-tail.ts). A migration
+ * that the session holder no longer knows is dropped. Invariant: a session is thawed only after its record is
+ * rewritten, and its state is deleted only when the new owner has it on disk or no node can need it.
  */
 import type { ClientId, FencingToken, NodeId } from '../../src/core/ids.ts'
 import { compareTokens } from '../../src/core/ids.ts'
@@ -45,7 +45,7 @@ interface Migration {
 
 /** Freeze timeout. Freezing waits until members, which may be unreachable, have accepted the client's publications. */
 const FREEZE_MS = 3000
-/** How long to wait for `moved` after the last frame: longer than a claim contest. A later swap fails safely. */
+/** Wait for `moved` after the last frame, longer than a claim takes, before settling the outcome in the store. */
 const OUTCOME_MS = 4000
 const RETRY_MS = 1000
 /** Frames sent per event loop turn. */
@@ -125,7 +125,7 @@ export class TransferOwner {
     else this.#surrender(from.nodeId, id, clientId)
   }
 
-  /** False if the session is committed to or owned by another claimant; this one must reread the record. */
+  /** False if the session is promised to another claimant or `token` is stale; `to` must then reread the record. */
   #mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
     return this.#departures.mayBeGiven(clientId, token, to) && this.#owned.mayRelease(clientId, token)
   }
@@ -141,7 +141,7 @@ export class TransferOwner {
     return 'consent'
   }
 
-  /** Called when a link goes down: resolves the migrations to that node from their records. */
+  /** Called when a link goes down: settles each migration to that node from the session's ownership record. */
   onPeerDown(nodeId: NodeId): void {
     for (const move of [...this.#migrations.values()]) {
       if (move.to === nodeId && move.phase !== 'resolving') this.#resolve(move)
@@ -222,7 +222,7 @@ export class TransferOwner {
     writer.byte(0)
   }
 
-  /** Sends frames until the queue is full, the limit per turn is reached, or the snapshot is complete. */
+  /** Sends snapshot frames until the link's send queue is full, `FRAMES_PER_TURN` are sent, or the snapshot ends. */
   #send(move: Migration): void {
     for (let sent = 0; sent < FRAMES_PER_TURN; sent++) {
       if (this.#migrations.get(move.clientId) !== move || move.phase !== 'sending') return
@@ -243,7 +243,7 @@ export class TransferOwner {
     this.#clock.defer(() => this.#send(move))
   }
 
-  /** Returns true if this is the last frame. */
+  /** Appends session parts to the current snapshot frame. Returns true if no parts remain. */
   #fillFrame(move: Migration): boolean {
     while (move.parts !== undefined && move.writer.length < limits.transferFrameBytes) {
       const next = move.parts.next()
@@ -291,7 +291,7 @@ export class TransferOwner {
     tail.run()
   }
 
-  /** Determines the migration's outcome from the record and acts on it. */
+  /** Settles the outcome in the ownership record, then starts the tail, thaws or forgets the session, or retries. */
   #resolve(move: Migration): void {
     if (move.phase === 'freezing') this.#answer(move.to, move.requestId, 'retry')
     this.#wait(move, 'resolving', RETRY_MS * 10)

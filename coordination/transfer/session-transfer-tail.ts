@@ -33,9 +33,9 @@ export interface TailPorts {
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
   readonly outcomes: SessionOutcomes
-  /** Limits concurrent long tails; shared by all tails of this node. */
+  /** Limits how many tails that need several frames send at once; shared by all tails of this node. */
   readonly turns: TailTurns
-  /** Nodes that send `routed` unprompted once their routes are applied everywhere. They are polled only as a fallback. */
+  /** Nodes that send `routed` unprompted once their routes are applied everywhere. Polling them is only a fallback. */
   readonly routedSenders: ReadonlySet<NodeId>
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
@@ -51,12 +51,12 @@ interface TailSubject {
 
 /** Kept small, so that reading one frame does not block the event loop for long, even before the JIT has warmed up. */
 const MESSAGES_PER_FRAME = 256
-/** Frames after which a tail yields its turn, so that an endless one cannot starve the others. */
+/** Frames after which a tail gives up its `TailTurns` slot, so that an endless tail cannot starve the others. */
 const FRAMES_PER_TURN = 64
 const ANSWER_MS = 1000
 const POLL_FIRST_MS = 10
 const POLL_LAST_MS = 500
-/** After this many unanswered frames, the record is read to see whether the session has migrated again. */
+/** After this many unanswered frames, the ownership record is read in case the session has migrated again. */
 const UNANSWERED_MAX = 3
 
 export class TransferTail implements WaitingTail {
@@ -68,7 +68,7 @@ export class TransferTail implements WaitingTail {
   /** `caught-up`: only down nodes may still send messages. `ending`: nothing more will arrive. */
   #phase: 'following' | 'flushing' | 'caught-up' | 'ending' = 'following'
   #floors: readonly MessageId[] = []
-  /** Down nodes that may still hold messages for this node; undefined while live nodes may too. */
+  /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
   #owing: readonly NodeId[] | undefined
   /** The value of `#owing` last sent to the new owner, and the value it has confirmed. */
   #owingSent: readonly NodeId[] | undefined
@@ -94,7 +94,7 @@ export class TransferTail implements WaitingTail {
     this.#isPolling = ports.routedSenders.has(to) // do not ask yet: the new owner will send `routed` unprompted
   }
 
-  /** Sends pending messages, or polls the new owner's progress. If `waitsForTurn`, a long tail waits for its turn. */
+  /** Sends the next frame or polls the new owner. With `waitsForTurn`, a long tail waits for a `TailTurns` slot. */
   run(waitsForTurn = true): void {
     const { clientId, token } = this.#subject
     if (this.#isClosed) return
@@ -161,7 +161,7 @@ export class TransferTail implements WaitingTail {
     this.#resume()
   }
 
-  /** Returns false if the frame is malformed. */
+  /** Handles the new owner's answer to a tail frame. Returns false if the answer is malformed. */
   onAnswer(from: PeerAddress, fields: Readonly<Record<string, unknown>>): boolean {
     const { epoch, revision, position, state, isRouted, end, lastJoin } = fields
     if (!isCount(epoch) || !isCount(revision) || !isJoin(lastJoin)) return false
@@ -222,7 +222,7 @@ export class TransferTail implements WaitingTail {
   /** Starts flushing. The new routes are applied, so anything still to arrive by the old ones has already been sent. */
   #flush(): void {
     this.#phase = 'flushing'
-    // Persist this before the tail completes, or after a restart the session would still get shared messages here.
+    // Persist leaving the groups before the tail ends, or after a restart shared messages would still arrive here.
     this.#departures.leaveGroups(this.#subject.clientId, () => {
       this.#isUnsharedKept = true
       this.#resume()
@@ -239,7 +239,7 @@ export class TransferTail implements WaitingTail {
     if (this.#advance()) this.run()
   }
 
-  /** Advances the phase. Returns true if the next frame has a new state to report. Traffic may continue meanwhile. */
+  /** Advances the phase if possible. Returns true if the new owner must be sent a changed phase or `#owing`. */
   #advance(): boolean {
     if (this.#owing?.length === 0 && this.#isUnsharedKept && this.#phase !== 'ending') {
       this.#phase = 'ending'
@@ -312,7 +312,7 @@ export function isJoin(value: unknown): value is FencingToken | undefined {
   return isCount(epoch) && isCount(revision)
 }
 
-/** Returns how many of the messages fit into one frame. */
+/** Returns how many messages go into one frame. The last of them may take it beyond `limits.tailFrameBytes`. */
 function fittingCount(messages: readonly QueuedRecord[]): number {
   let bytesLeft: number = limits.tailFrameBytes
   let count = 0

@@ -2,7 +2,7 @@
  * Migrates sessions, with all their state, between two live members (PROTOCOL 5).
  *
  * It composes the claimant's and the owner's sides and handles requests, offers and incoming tails. It never decides
- * ownership; the claim contest does that by swapping the record. WIRE.md describes the frames.
+ * ownership; the claimant's compare-and-swap of the ownership record does. WIRE.md describes the frames.
  */
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -42,7 +42,7 @@ export interface TransferContext {
   readonly isSettling?: () => boolean
 }
 
-/** A session that was staged before this process started. */
+/** An incoming session whose state an earlier incarnation received and stored but did not activate. */
 export interface StagedSession {
   readonly clientId: ClientId
   readonly from: StagedOrigin
@@ -132,12 +132,12 @@ export class SessionTransfer {
     return this.#claimant.isStaged(clientId)
   }
 
-  /** Called when the claim succeeded with the staged state: notifies the old owner. */
+  /** Sends `moved` to the old owner. Call once the claim has succeeded with the staged session state. */
   taken(clientId: ClientId): void {
     this.#claimant.taken(clientId)
   }
 
-  /** Call when the claim was refused and none of its writes can still be applied. */
+  /** Discards the staged session state. Call when the claim was refused and none of its writes can still be applied. */
   discardStaged(clientId: ClientId): void {
     this.#claimant.discard(clientId)
   }

@@ -8,7 +8,7 @@
  */
 import type { NodeId } from '../../src/core/ids.ts'
 
-/** A tail with more than one frame to send. */
+/** A migration tail (`TransferTail`) that has more than one frame to send. */
 export interface WaitingTail {
   /** Called when a turn is granted. */
   onTurn(): void
@@ -19,13 +19,13 @@ interface TurnQueue {
   readonly waiting: Set<WaitingTail>
 }
 
-/** Concurrent tails per node, one frame each: while one is sent, another is read and a third committed. */
+/** Maximum concurrent tails per destination: while one tail's frame is sent, a second is read and a third stored. */
 const ACTIVE_MAX = 3
 
 export class TailTurns {
   readonly #queues = new Map<NodeId, TurnQueue>()
 
-  /** Returns true if the tail may send now; otherwise `onTurn` is called when it may. */
+  /** Requests a sending slot to `to`. Returns true if the tail has one; otherwise `onTurn` is called when it does. */
   take(to: NodeId, tail: WaitingTail): boolean {
     const queue = this.#queues.get(to) ?? { active: new Set(), waiting: new Set() }
     this.#queues.set(to, queue)
@@ -38,7 +38,7 @@ export class TailTurns {
     return true
   }
 
-  /** Returns a turn, which passes to the next in line, or cancels the wait for one. */
+  /** Releases the tail's sending slot to the longest-waiting tail, or cancels the tail's wait for a slot. */
   release(to: NodeId, tail: WaitingTail): void {
     const queue = this.#queues.get(to)
     if (queue === undefined) return

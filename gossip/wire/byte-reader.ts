@@ -36,7 +36,7 @@ export class ByteReader {
     return this.#take(4) ? this.#view.getUint32(this.#at - 4) : 0
   }
 
-  /** Fails for values above `Number.MAX_SAFE_INTEGER`. */
+  /** Sets `failed` for values above `Number.MAX_SAFE_INTEGER`. */
   uint64(): number {
     if (!this.#take(8)) return 0
     const value = this.#view.getUint32(this.#at - 8) * 2 ** 32 + this.#view.getUint32(this.#at - 4)

@@ -4,7 +4,7 @@ const UTF8_BYTES_PER_UNIT = 3
 
 const encoder = new TextEncoder()
 
-/** Big-endian fields and length-prefixed strings in a buffer that grows as needed. */
+/** Writes big-endian integers and length-prefixed strings to a buffer that grows as needed. */
 export class ByteWriter {
   #bytes = new Uint8Array(FIRST_BYTES)
   #view = new DataView(this.#bytes.buffer)

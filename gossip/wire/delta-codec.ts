@@ -9,7 +9,7 @@ import type { Pattern } from './pattern-codec.ts'
 export const INTEREST_WIRE_VERSION = 2
 
 const DELTA_TYPE = 1
-/** Marks a removal in the first byte of an exact change. The lower seven bits say which counters fell to zero. */
+/** Marks a removal in the first byte of a hashed filter's change. The other bits say which counters fell to zero. */
 const REMOVAL = 0x80
 export const EXACT_CHANGE_BYTES = 9
 
@@ -40,13 +40,13 @@ export class ExactChanges {
   }
 }
 
-/** Receives decoded exact changes; see `RemoteNodeInterest`. */
+/** Receives decoded additions and removals of hashed filters; see `RemoteNodeInterest`. */
 export interface ExactChangeTarget {
   addExact(low: number, high: number): void
   removeExact(low: number, high: number, fallen: number): void
 }
 
-/** Applies encoded exact changes in order. Returns the net change in the number of filters. */
+/** Applies encoded changes of hashed filters in order. Returns the net change in the number of filters. */
 export function applyExactChanges(bytes: Uint8Array, target: ExactChangeTarget): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   let difference = 0
@@ -65,7 +65,7 @@ export function applyExactChanges(bytes: Uint8Array, target: ExactChangeTarget):
   return difference
 }
 
-/** Consecutive changes of one node's interest, exact ones first. */
+/** Consecutive changes of one node's interest: those of hashed filters (`exact`) first, then those of patterns. */
 export interface InterestDelta {
   readonly nodeId: NodeId
   readonly incarnation: Incarnation
@@ -73,7 +73,7 @@ export interface InterestDelta {
   readonly lastSequence: number
   /** Generation of the Bloom filter that the removals refer to. */
   readonly generation: number
-  /** A view into the message, for `applyExactChanges`. */
+  /** The encoded changes of hashed filters, for `applyExactChanges`. It is a view into the message. */
   readonly exact: Uint8Array
   readonly patterns: readonly Pattern[]
 }

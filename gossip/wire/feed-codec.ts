@@ -39,7 +39,7 @@ export function patternsName(set: number, value: number): string {
   return `${PATTERN_PREFIX}${set}/${String(value).padStart(6, '0')}`
 }
 
-/** Splits a value into as many records as its length requires. */
+/** Splits a value into records of at most `limits.routeValueBytesMax` bytes. Throws if more than 255 are needed. */
 export function splitValue(name: string, value: Uint8Array): InterestRecord[] {
   const room = limits.routeValueBytesMax - PART_HEADER_BYTES
   const count = Math.max(1, Math.ceil(value.length / room))

@@ -14,7 +14,7 @@ import type { Pattern } from './pattern-codec.ts'
 import { decodeSegments, encodeSegment } from './segment-codec.ts'
 import type { Segment } from './segment-codec.ts'
 
-/** Approximate size of one repair frame, unless a single pattern is larger. */
+/** Target size of a repair frame. A patterns frame may exceed it by up to one pattern. */
 const PART_BYTES_MAX = 60 * 1024
 const SEGMENT_BYTES_MAX = 5 + SEGMENT_POSITIONS / 8
 
@@ -132,7 +132,7 @@ export function encodeRepairEnd(): Uint8Array {
   return begin('repair-end').bytes()
 }
 
-/** Encodes as many segments from index `from` as fit in one frame. `next` is the first one left. */
+/** Encodes as many segments from index `from` as fit in one frame. `next` is the index of the first one not encoded. */
 export function encodeSegments(
   segments: readonly Segment[],
   from: number,
@@ -148,7 +148,7 @@ export function encodeSegments(
   return { frame: writer.bytes(), next }
 }
 
-/** Like `encodeSegments`, for patterns. */
+/** Encodes patterns from index `from` until the frame is full. `next` is the index of the first one not encoded. */
 export function encodePatterns(
   patterns: readonly Pattern[],
   from: number,
@@ -177,7 +177,7 @@ export function encodeStreamedDelta(message: Uint8Array): Uint8Array {
   return writer.bytes()
 }
 
-/** Wraps a frame so that it concerns the offline node `nodeId`. */
+/** Wraps a repair frame in an `about` frame, which says that it concerns the offline node `nodeId`. */
 export function encodeAbout(nodeId: NodeId, frame: Uint8Array): Uint8Array {
   const writer = begin('about')
   writer.shortText(nodeId)

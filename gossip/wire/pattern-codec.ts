@@ -8,7 +8,7 @@ export interface Pattern {
   /** The shared subscription's group name; empty for an ordinary filter. */
   readonly group: string
   readonly filter: string
-  /** Number of subscribers; 0 means that the pattern is removed. At most 1 for an ordinary filter. */
+  /** Announced number of group members, or 1 for a non-shared filter; 0 means that the pattern is removed. */
   readonly members: number
 }
 

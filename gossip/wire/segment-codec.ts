@@ -16,7 +16,7 @@ export interface Segment {
   readonly words: Uint32Array
 }
 
-/** Uses the shorter of the two encodings. */
+/** Writes a segment as a list of set positions or as a bitmap, whichever is shorter. */
 export function encodeSegment(writer: ByteWriter, { index, words }: Segment): void {
   writer.uint32(index)
   const positions: number[] = []

@@ -13,7 +13,7 @@ import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import { encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 
-/** Each peer adds this to the interval between FLUSH broadcasts, since thousands of migration tails may request one. */
+/** Each peer adds this to the interval between FLUSH broadcasts, since thousands of migrations may request one. */
 export const FLUSH_MS_PER_PEER = 4
 
 interface Wait {
@@ -84,7 +84,7 @@ export class FlushRounds {
     flush.token = 0
   }
 
-  /** Handles FLUSHED. Returns false if the token was never sent. */
+  /** Handles FLUSHED. Returns false if the token is 0 or above the latest round requested from that peer. */
   onFlushed(nodeId: NodeId, peer: ForwardPeer, token: number): boolean {
     const { flush } = peer
     if (token === 0 || token > flush.asked) return false
@@ -94,7 +94,7 @@ export class FlushRounds {
     return true
   }
 
-  /** Handles FLUSH. Returns false if the token is invalid. */
+  /** Handles FLUSH: sends FLUSHED once the peer's current messages have left its queue. Returns false for token 0. */
   onFlush(nodeId: NodeId, peer: ForwardPeer, token: number): boolean {
     if (token === 0) return false
     peer.flush.token = token

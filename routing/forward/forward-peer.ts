@@ -29,10 +29,10 @@ export class ForwardPeer {
   isHeldBack = false
   /** Forwards held for slow subscribers on the peer. Created on first use. */
   held: HeldForwards | undefined
-  /** Created once, so that reading the outbox allocates no closures. */
+  /** Callback for when more of the outbox has been read. It is created once, so that reads allocate no closures. */
   readonly onRefilled: () => void
   readonly #onRoom: () => void
-  /** Runs while publications are queued only in memory. */
+  /** Detects that the peer is lagging; runs while publications are queued only in memory. */
   #lagTimer: Timer | undefined
 
   /** `updateFull` calls `onRoom` when the queue stops being full. */
@@ -58,7 +58,7 @@ export class ForwardPeer {
     if (!isFull) this.#onRoom()
   }
 
-  /** Marks the node as a member; false if it was one. A new incarnation is sent what the old one did not accept. */
+  /** Marks the node as a member; returns false if it already was. A new incarnation inherits the queue. */
   joined(incarnation: Incarnation): boolean {
     if (this.incarnation !== incarnation) {
       this.incarnation = incarnation
@@ -93,7 +93,7 @@ export class ForwardPeer {
     this.isLeaving = true
   }
 
-  /** Called on RESUME: everything not yet accepted is sent again. */
+  /** Called on RESUME: allows sending, and rewinds the queue so that unaccepted publications are sent again. */
   resumed(): void {
     this.queue.rewind()
     this.isResumed = true
@@ -104,7 +104,7 @@ export class ForwardPeer {
     this.held?.releaseAll()
   }
 
-  /** Calls `onLagging` if a publication waits longer than the accept timeout. */
+  /** Starts a timer that calls `onLagging` if a memory-only publication waits longer than the accept timeout. */
   watchLag(clock: Clock, onLagging: (peer: ForwardPeer) => void): void {
     if (this.#lagTimer !== undefined) return
     const { msUntilLagging } = this.queue

@@ -101,7 +101,7 @@ export class ForwardPeers {
     for (const [nodeId, outbox] of outboxes) this.#setOffline(nodeId, this.#add(nodeId, 0, outbox))
   }
 
-  /** Replaces the members. Messages for a departed member are spooled to disk, unless it sent FORGET. */
+  /** Replaces the members. A departed one is spooled for, unless it sent FORGET and its queue is all in memory. */
   setMembers(members: readonly PeerAddress[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
     this.#members = [...now]
@@ -165,7 +165,7 @@ export class ForwardPeers {
   #onGone(nodeId: NodeId, peer: ForwardPeer): void {
     // Discarding an unread outbox would lose shared-subscription messages. The node refuses them when it returns.
     if (peer.isLeaving && peer.queue.isInMemory) {
-      // The node has accepted every message that it delivered to a group member.
+      // Redispatch at any QoS: before FORGET, the node accepted every message that it delivered to a group member.
       const shared = peer.queue.takeBack(({ frame }) => isForGroup(frame))
       this.#discard(nodeId, peer)
       for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)

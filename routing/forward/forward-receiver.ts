@@ -63,7 +63,7 @@ interface Source {
   readonly refused: Set<number>
   /** Refused sequences not yet reported on the current link. */
   unreported: number[]
-  /** The value of `incoming.accepted` last sent on this link. */
+  /** The value of `incoming.accepted` last sent in an ACCEPT or RESUME on this link. */
   reportedAccepted: number
 }
 
@@ -124,7 +124,7 @@ export class ForwardReceiver {
     if (sender?.incoming.incarnation === incarnation) sender.isGreeted = false
   }
 
-  /** Handles a PUBLISH frame from a greeted peer. Returns false if it is malformed. */
+  /** Handles a PUBLISH frame. Returns false if it is malformed or `greet` was never called for the peer. */
   take(from: PeerAddress, frame: Uint8Array, publisher: ClientId): boolean {
     const { nodeId } = from
     const { timeline, journal } = this.#components
@@ -155,7 +155,7 @@ export class ForwardReceiver {
     return true
   }
 
-  /** Handles a PACKETS frame from a greeted peer. Returns false at the first malformed packet; earlier ones are delivered. */
+  /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `greet` never saw the peer. */
   takePackets(nodeId: NodeId, frame: Uint8Array, publisher: ClientId): boolean {
     const { packets, local } = this.#components
     if (!this.#senders.has(nodeId)) return false
@@ -261,7 +261,7 @@ export class ForwardReceiver {
     }
   }
 
-  /** Schedules one cumulative ACCEPT per peer and turn. */
+  /** Schedules one cumulative ACCEPT per peer for the end of the event loop turn. */
   #scheduleAccept(): void {
     if (this.#isAcceptDue) return
     this.#isAcceptDue = true

@@ -19,7 +19,7 @@ export class Handover implements Acceptance {
   }
 
   /**
-   * Does nothing: the new record precedes the deletion of the old one in the same journal, so it is committed first.
+   * Does nothing: the redispatch's journal writes precede the deletion of the original record, so they commit first.
    */
   requireCommitted(): void {}
 

@@ -7,7 +7,7 @@
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Acceptance } from '../../src/core/ports/routing.ts'
 
-/** Timeout for a hold; longer than any peer holds a publisher. */
+/** All holds are released this long after the first began; longer than any peer holds a publisher. */
 const HOLD_TIMEOUT_MS = 15_000
 
 export class HeldForwards {

@@ -20,7 +20,7 @@ export class IncomingForwards {
     this.incarnation = incarnation
   }
 
-  /** Everything up to this sequence may be accepted. */
+  /** Highest sequence that may be acknowledged with ACCEPT: its delivery and all earlier ones are committed. */
   get accepted(): number {
     return this.#accepted
   }

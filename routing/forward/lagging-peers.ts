@@ -2,7 +2,7 @@
  * Detects lagging peers, which leave a publication unaccepted for `acceptTimeoutMs`, logs them and moves their queues
  * to disk.
  *
- * Invariant: each warning is followed by a log line when the peer catches up. A peer is warned about at most once per
+ * A peer that was warned about is logged again when it catches up. A peer is warned about at most once per
  * `WARNING_INTERVAL_MS`; repeats are counted and logged at `debug`.
  */
 import type { NodeId } from '../../src/core/ids.ts'
@@ -41,12 +41,12 @@ export class LaggingPeers {
     this.#makeDurable = makeDurable
   }
 
-  /** Called after adding to the peer's queue. */
+  /** Starts the peer's lag timer unless it is running. Call after adding to the peer's queue. */
   watch(peer: ForwardPeer): void {
     peer.watchLag(this.#components.clock, this.#onLagging)
   }
 
-  /** Called when the peer accepts publications. */
+  /** Call when the peer accepts publications. Logs its recovery if it was warned about and has left durable mode. */
   accepted({ nodeId, queue }: ForwardPeer): void {
     if (this.#warnedAtMs.size === 0 || queue.isDurable) return
     const sinceMs = this.#warnedAtMs.get(nodeId)

@@ -24,7 +24,7 @@ export class MessageIds {
     return { incarnation: this.#incarnation, number: this.#last }
   }
 
-  /** Returns an id for a publication that is routed in this turn. */
+  /** Returns an id for a publication that is routed in this event loop turn; undefined before `start`. */
   next(): MessageId | undefined {
     if (this.#incarnation === undefined) return undefined
     return { incarnation: this.#incarnation, number: ++this.#last }

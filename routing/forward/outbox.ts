@@ -19,7 +19,7 @@ export class Outbox {
   #first = 1
   #last = 0
   #readUpTo = 0
-  /** Everything up to this position is committed. */
+  /** All records up to this outbox position are committed to the journal. */
   #committed = 0
   /** An uncommitted record, and the journal sequence that commits it. */
   #awaited: { readonly position: number; readonly sequence: number } | undefined
@@ -111,7 +111,7 @@ export class Outbox {
     }
   }
 
-  /** Yields the publisher's committed records in order, whether read or not. */
+  /** Yields the publisher's records from the journal in order, including those already read into memory. */
   async *readOf(publisher: ClientId): AsyncIterable<OutboxRecord> {
     const positions = this.publishers.positionsOf(publisher)
     const [first] = positions

@@ -17,7 +17,7 @@ export interface OutgoingForward {
   readonly atMs: number
   /** Settled when the peer accepts. Undefined once the entry is in the outbox. */
   acceptance: Acceptance | undefined
-  /** The entry may be sent only after `gate.sendAfter` is committed. Undefined if there is nothing to await. */
+  /** The entry may be sent only once the journal has committed `gate.sendAfter`. Undefined if it need not wait. */
   gate: Acceptance | undefined
   /** Position in the outbox; 0 if the entry is only in memory. */
   position: number
@@ -181,7 +181,7 @@ export class OutgoingForwards {
     return taken
   }
 
-  /** Releases all entries. */
+  /** Removes all entries as if the peer had accepted them, calling `onAccepted` for each. */
   acceptAll(): void {
     this.accept(this.#lastSequence)
   }

@@ -143,7 +143,7 @@ export class PeerForwarder implements Forwarder {
     return this.peers.members
   }
 
-  /** True if all peers have accepted everything. */
+  /** True if no peer has a queued QoS ≥ 1 publication, in memory or in its outbox. */
   get areQueuesEmpty(): boolean {
     return [...this.#byId.values()].every(({ queue }) => queue.count === 0)
   }

@@ -22,7 +22,7 @@ import type { Outbox } from './outbox.ts'
 import { OutgoingForwards, type OutgoingForward } from './outgoing-forwards.ts'
 
 export interface OutboxLimits {
-  /** A peer that takes longer to accept a publication is switched to its outbox. */
+  /** A peer that takes longer than this to accept a publication is lagging, and its queue moves to the outbox. */
   readonly acceptTimeoutMs: number
   /** Capacity of one peer's outbox. */
   readonly outboxMessagesMax: number
@@ -108,12 +108,12 @@ export class PeerQueue {
     return this.#isDurable
   }
 
-  /** True if publishers should wait. It stays true until the queue is half empty, to avoid flapping. */
+  /** True if publishers should wait. To avoid flapping, it stays true until the queue is under half full. */
   get isFull(): boolean {
     return this.#isFull
   }
 
-  /** `attempt` counts earlier dispatch attempts. `publisher` is the client whose order must be preserved. */
+  /** Queues a publication. `attempt` counts earlier dispatches; `publisher` is the client whose order is kept. */
   add(
     frame: Uint8Array,
     expiresAtMs: number | undefined,
@@ -150,7 +150,7 @@ export class PeerQueue {
     return this.#outbox.publishers.lastIdOf(publisher)
   }
 
-  /** Yields the publisher's committed outbox records in order. */
+  /** Yields the publisher's outbox records in order. */
   pendingForwardsOf(publisher: ClientId): AsyncIterable<OutboxRecord> {
     return this.#outbox.readOf(publisher)
   }
@@ -266,7 +266,7 @@ export class PeerQueue {
     this.#outbox.onCommitted(upTo)
   }
 
-  /** Reads more of the outbox if the window has space, then calls `onRefilled` asynchronously. */
+  /** If the in-memory window has space and committed records are unread, reads them and then calls `onRefilled`. */
   refill(onRefilled: () => void): void {
     if (this.#isReading || this.#isStopped || !this.#outbox.hasReadable || !this.#hasRoom()) return
     this.#isReading = true
@@ -313,7 +313,7 @@ export class PeerQueue {
     return count < limits.outboxWindowMessagesMax && byteCount < limits.outboxWindowBytesMax
   }
 
-  /** True if the outbox can take the frame. Nothing new is stored for an offline node while this node is out of space. */
+  /** True if the outbox can take the frame. An offline node's outbox takes nothing while `room.isFull`. */
   #canStore(frame: Uint8Array): boolean {
     return this.#fits(frame) && !(this.#isOffline && this.#components.room.isFull)
   }
@@ -376,7 +376,7 @@ export class PeerQueue {
     }
   }
 
-  /** Returns to direct mode once the outbox is fully read and the oldest entry is recent. Stored entries stay until accepted. */
+  /** Leaves durable mode once the peer is online, the outbox is fully read and the oldest entry is recent. */
   #leaveDurable(): void {
     if (this.#isOffline || this.#outbox.unreadCount > 0 || this.#held.length > 0) return
     const oldest = this.#outgoing.first

@@ -40,7 +40,7 @@ export class PendingForwards {
 
   /**
    * Reads the publisher's messages from the outboxes; undefined if there are none. Resolves to an empty list if they
-   * exceed the limits.
+   * exceed the limits or cannot be read.
    */
   of(publisher: ClientId): Promise<readonly PendingForward[]> | undefined {
     const destinations = [...this.#peers].filter(([, { queue }]) => queue.hasPendingOf(publisher))

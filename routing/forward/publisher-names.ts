@@ -38,7 +38,7 @@ export class PublisherNames {
     this.#wasEnabled ||= isEnabled
   }
 
-  /** Call before sending each publication. Returns false if the link is full; the publication must then not be sent. */
+  /** Sends PUBLISHER if needed; call before each publication. If it returns false, do not send the publication. */
   announce(nodeId: NodeId, publisher: ClientId): boolean {
     if (!this.#wasEnabled) return true
     const current = this.#sent.get(nodeId)

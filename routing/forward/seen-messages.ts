@@ -29,8 +29,8 @@ export class SeenMessages {
   }
 
   /**
-   * True if this or a later message number of the id's incarnation was already added. The origin sends numbers in
-   * ascending order.
+   * True if a non-reserved number at or above this one was already added for the id's incarnation. The origin sends
+   * numbers in ascending order.
    */
   isOvertaken({ incarnation, number }: MessageId): boolean {
     const numbers = incarnation === this.#lastIncarnation ? this.#last : this.#incarnations.get(incarnation)

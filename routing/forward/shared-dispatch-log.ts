@@ -37,7 +37,7 @@ export class SharedDispatchLog {
     return true
   }
 
-  /** With `isKept` the entry is persisted, because the publisher may retransmit to this node's next incarnation. */
+  /** Records that `nodeId` got the publication for this group. With `isKept`, the entry survives a restart. */
   note(id: MessageId, { group, filter }: SharedTarget, nodeId: NodeId, isKept: boolean): void {
     const name = nameOf(id)
     this.#put(name, { target: { group, filter }, nodeId })

@@ -15,7 +15,7 @@ export function bloomTableBytes(bits: number, peers: number): number {
   return rowWordsFor(peers) * 4 * 2 ** (bits - 3)
 }
 
-/** Returns the words per row, rounded up by at most a quarter, so that a table is not copied for every fourth peer. */
+/** Returns the 32-bit words per row, rounded up by at most a quarter to avoid a resize at every fourth peer. */
 function rowWordsFor(columns: number): number {
   const words = Math.ceil(columns / 4)
   const step = Math.max(1, 2 ** (29 - Math.clz32(words)))

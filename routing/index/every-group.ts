@@ -13,7 +13,7 @@ const BYTES_MAX = 65_535
 
 export const everyGroup: SharedTarget = { group: '', filter: '' }
 
-/** Returns a target for all groups but `groups`. If they exceed a frame, none is excluded: duplicates beat loss. */
+/** Returns a target for all groups but `groups`. A list over `BYTES_MAX` excludes none, at the risk of duplicates. */
 export function everyGroupBut(groups: readonly SharedTarget[]): SharedTarget {
   if (groups.length === 0) return everyGroup
   const filter = groups.map(nameOf).join(BETWEEN)

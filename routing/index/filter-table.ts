@@ -7,7 +7,7 @@ export class FilterTable<V extends object> {
   readonly #wildcards: TopicTrie<V>
   readonly #wildcardFilters = new Set<string>()
 
-  /** `secret`: 32 random bits; needed if clients choose the filters. */
+  /** `secret` is 32 random bits that seed the trie's hash, so that clients cannot choose colliding filters. */
   constructor(secret: number) {
     this.#wildcards = new TopicTrie(secret)
   }
@@ -48,7 +48,7 @@ export class FilterTable<V extends object> {
     }
   }
 
-  /** Appends the values of all filters that match the topic to `into`. Returns the same as `TopicTrie.match`. */
+  /** Appends the values of all filters that match the topic. Returns false if it stopped after `visitsMax` nodes. */
   match(topic: string, into: V[], visitsMax = Infinity): boolean {
     const exact = this.#exact.get(topic)
     if (exact !== undefined) into.push(exact)

@@ -18,7 +18,7 @@ export class GroupMembers implements SharedGroup {
    */
   readonly #connected: LocalSubscription[] = []
   #turn = 0
-  /** Recent messages per member, and their total. Reset whenever membership changes. */
+  /** Counts of recent messages, indexed like `#members`. They are reset whenever membership changes. */
   readonly #given: number[] = []
   #givenTotal = 0
 

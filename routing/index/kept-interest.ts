@@ -2,8 +2,8 @@
  * Wraps the remote index so that it retains the last known interest of offline nodes for which messages are spooled
  * (PROTOCOL 7).
  *
- * An offline node with unknown interest matches every topic, like a live one. Invariants: every kept node is in the
- * index; a returning node's interest is rewritten.
+ * An offline node with unknown interest matches every topic, like a live one. Invariant: every node listed in the
+ * latest `keep` call is in the index, because `clear` ignores it.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../src/core/ports/routing.ts'

@@ -36,7 +36,7 @@ export class TrieLocalIndex implements LocalIndex {
   #groupCount = 0
   #sharedCount = 0
   readonly #matched: FilterSubscriptions[] = []
-  /** Filters of queue partitions by `partitionRoute`, and those filters that only partitions subscribe to. */
+  /** `#parts`: queue partitions by `partitionRoute` and filter. `#partsAlone`: filters that only partitions use. */
   readonly #parts = new Map<string, Map<string, Set<LocalDelivery>>>()
   readonly #partsAlone = new Set<string>()
 
@@ -206,7 +206,7 @@ export class TrieLocalIndex implements LocalIndex {
     return this.#ordinary.get(filter) !== undefined || this.#packed.has(filter)
   }
 
-  /** True if a subscriber for which `isCounted` holds has an ordinary subscription with exactly this filter. Packed ones always count. */
+  /** True if a packed subscriber, or one that `isCounted` accepts, has exactly this non-shared filter. */
   hasSubscriber(filter: string, isCounted: (subscriber: LocalDelivery) => boolean): boolean {
     const held = this.#ordinary.get(filter)
     if (!(held instanceof Map))
@@ -215,7 +215,7 @@ export class TrieLocalIndex implements LocalIndex {
     return false
   }
 
-  /** Like `match`, but uncached and without merging a subscriber's subscriptions. */
+  /** Like `match`, but uncached, without the ACL check and without merging a subscriber's subscriptions. */
   *subscriptionsFor(topic: string): Iterable<LocalSubscription> {
     const matched: FilterSubscriptions[] = []
     this.#ordinary.match(topic, matched)
@@ -230,7 +230,7 @@ export class TrieLocalIndex implements LocalIndex {
     return matched.flatMap(groups => [...groups.values()])
   }
 
-  /** Returns true if the filter is new. */
+  /** Adds or replaces a non-shared subscription. Returns true if it is the filter's first. */
   #addOrdinary(subscription: LocalSubscription): boolean {
     const { filter, subscriber } = subscription
     invalidate(this.#cache, filter)

@@ -1,7 +1,7 @@
 import { TopicHasher } from '../../src/core/interest-hash.ts'
 import { limits } from '../../src/core/limits.ts'
 
-/** Hash pairs in the table of topics seen once; enough that topics which would fit in the cache rarely collide. */
+/** Number of two-hash sets in `#seen`; enough that as many topics as the cache holds rarely evict each other. */
 const SEEN_PAIRS = 2 * limits.topicCacheEntriesMax
 
 /**

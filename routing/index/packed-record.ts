@@ -11,7 +11,7 @@ import type { QoS } from '../../src/core/qos.ts'
 const QOS = 3
 const NO_LOCAL = 4
 const RETAIN_AS_PUBLISHED = 8
-/** Flag: the subscription is found through the hash table, not through the index's filter table. */
+/** Flag: the filter is indexed in the hash table of `PackedSubscriptions`, not in the local index's `FilterTable`. */
 const HASHED = 16
 /** Keeps the flags character from being NUL. */
 const BASE = 64

@@ -36,7 +36,7 @@ export class PackedSubscriptions {
     this.#hasher = new TopicHasher(String(secret))
   }
 
-  /** Number of hashed filters. */
+  /** Number of filters in the hash table. */
   get size(): number {
     return this.#table.size
   }
@@ -81,7 +81,7 @@ export class PackedSubscriptions {
     return unpackRecord(this.#recordAt(slot), this.#subscriberAt(slot))
   }
 
-  /** As `read`, and frees the slot. */
+  /** Frees the slot, removes its filters from the hash table and returns its subscriptions. */
   delete(slot: number): ReturnType<typeof unpackRecord> {
     const entries = this.read(slot)
     for (const { subscription, isHashed } of entries) if (isHashed) this.#unhash(subscription.filter, slot)
@@ -91,7 +91,7 @@ export class PackedSubscriptions {
     return entries
   }
 
-  /** Stops hashing the filter and returns its subscription, which the caller must index. Undefined if the filter is not hashed. */
+  /** Removes the filter from the hash table, if it is there, and returns its subscription for the caller to index. */
   promote(filter: string): LocalSubscription | undefined {
     const slot = this.#slotOf(filter)
     if (slot === -1) return undefined

@@ -20,7 +20,7 @@ import type { RemotePattern } from './remote-patterns.ts'
 const NOWHERE: readonly NodeId[] = []
 const NO_NODES: readonly RemoteNode[] = []
 const NO_GROUPS: readonly RemoteGroup[] = []
-/** Larger answers are not cached, which keeps the total below `limits.topicCacheItemsMax`. */
+/** Match results with more items are not cached, so the cache holds at most `limits.topicCacheItemsMax` items. */
 const CACHED_ITEMS_MAX = Math.floor(limits.topicCacheItemsMax / limits.topicCacheEntriesMax)
 
 /** The hash of the one filter of a summarized shape that matches a topic, and the nodes that may have it. */
@@ -87,12 +87,12 @@ export class HashedRemoteIndex implements RemoteIndex {
     this.#patterns = new RemotePatterns(secret)
   }
 
-  /** Matches that exceeded the wildcard visit limit and returned every node with wildcards. */
+  /** Number of matches that exceeded `limits.wildcardVisitsMax` and so returned every node with wildcard filters. */
   get cutMatches(): number {
     return this.#cutMatches
   }
 
-  /** Total size of the Bloom filters. */
+  /** Total bytes of the other nodes' Bloom filters. */
   get tableBytes(): number {
     return this.#tables.reduce((sum, { bytes }) => sum + bytes, 0)
   }
@@ -132,7 +132,7 @@ export class HashedRemoteIndex implements RemoteIndex {
     return this.#unknown.size === 0 ? NOWHERE : Array.from(this.#unknown, ({ nodeId }) => nodeId)
   }
 
-  /** All nodes in the index, including kept offline nodes. */
+  /** All nodes in the index, including offline nodes whose last interest is retained. */
   get nodes(): ReadonlyMap<NodeId, RemoteNode> {
     return this.#nodes
   }
@@ -234,7 +234,7 @@ export class HashedRemoteIndex implements RemoteIndex {
     matched.length = 0
     if (!isComplete) {
       this.#cutMatches++
-      // Normally these nodes are reached only through `matchShared` and `matchParts`.
+      // After an incomplete search `matchShared` and `matchParts` list no groups, so include their nodes in `match`.
       for (const { members } of [...groups, ...parts])
         for (const nodeId of members.keys()) {
           const node = this.#nodes.get(nodeId)

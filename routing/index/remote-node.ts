@@ -20,7 +20,7 @@ import { BloomTable } from './bloom-table.ts'
 import { exactTableFigures } from './exact-table-figures.ts'
 import type { RemotePatterns } from './remote-patterns.ts'
 
-/** Counters that increase whenever cached answers may have become stale. */
+/** Counters that increase whenever cached match results may have become stale. */
 export interface AnswerStamps {
   /** Increases when any node's Bloom filter changes. */
   exact: number
@@ -35,7 +35,7 @@ export interface NodePattern {
 }
 
 export interface RemoteNodeComponents {
-  /** One table per filter size in use. Nodes add and remove tables. */
+  /** One `BloomTable` per Bloom filter size in use. `RemoteNode` adds and removes the tables. */
   readonly tables: BloomTable<RemoteNode>[]
   readonly patterns: RemotePatterns
   readonly stamps: AnswerStamps
@@ -109,14 +109,14 @@ export class RemoteNode implements RemoteNodeInterest {
     return this.#patterns.values()
   }
 
-  /** Returns the number of connected members or, if none is connected, of all members. */
+  /** Returns the group's announced number of connected members or, if none is connected, of all its members. */
   membersOf(group: string, filter: string): number {
     const offline =
       this.#offlineGroups > 0 ? this.#patterns.get(`${group}/${offlineFilter(filter)}`) : undefined
     return (offline ?? this.#patterns.get(`${group}/${filter}`))?.members ?? 0
   }
 
-  /** True if some of its wildcard filters of that shape are in its Bloom filter. */
+  /** True if the node announces a wildcard summary of that shape, so such filters are in its Bloom filter. */
   summarizes(shape: string): boolean {
     return [...this.#summaries.values()].includes(shape)
   }
@@ -237,7 +237,7 @@ export class RemoteNode implements RemoteNodeInterest {
     return this.#table
   }
 
-  /** Returns the table after clearing any unwritten segments. A resumed repair skips the segments that are empty. */
+  /** Returns the table after zeroing this node's unwritten segments, which a resumed repair omits if they are empty. */
   #completeTable(): BloomTable<RemoteNode> {
     if (this.#unwritten.size > 0)
       for (const index of this.#unwritten) this.writeSegment(index, new Uint32Array(SEGMENT_WORDS))

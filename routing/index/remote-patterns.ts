@@ -14,7 +14,7 @@ export interface RemotePattern {
   readonly groups: Map<string, RemotePatternGroup>
   /** Queue partitions by `partitionRoute`. */
   readonly parts: Map<string, RemotePatternGroup>
-  /** By shape: nodes that have hashed filters of that shape, all covered by this filter, in their Bloom filter. */
+  /** By wildcard shape: the nodes whose wildcard summary of that shape has this filter as its cover. */
   summaries: Map<string, RemoteNode[]> | undefined
 }
 

@@ -44,7 +44,7 @@ export interface CandidateNode {
   readonly isLive: boolean
 }
 
-/** The result of a dry run of `choose`. */
+/** The node that `SharedGroups.choose` would pick for a shared subscription, and the candidates. */
 export interface Prediction {
   /** Every node with members. Offline nodes are chosen only if no other node has one. */
   readonly members: readonly CandidateNode[]
@@ -77,7 +77,7 @@ export interface SharedGroupsComponents {
 interface GroupState {
   /** Round-robin counter. */
   turn: number | undefined
-  /** Nodes that recently refused a message, with the class of members that was requested. */
+  /** Nodes that recently refused a message, with the widest member `Eligibility` that they refused. */
   refusals: Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }> | undefined
   /** Cached forwarding targets, indexed by `Eligibility`. */
   readonly targets: SharedTarget[]
@@ -88,7 +88,7 @@ export class SharedGroups {
   /** This node's id; it is a candidate like any other. */
   readonly self: NodeId
   readonly tickets: SharedTickets
-  /** The class of members that may take the message, as of the last choice. */
+  /** The `Eligibility` that a member must have to take the message, as set by the latest choice. */
   among: Eligibility = eligibility.any
   readonly #components: SharedGroupsComponents
   /** Dispatch state per shared subscription, keyed by the remote group object or, if there is none, the local one. */
@@ -104,8 +104,8 @@ export class SharedGroups {
   }
 
   /**
-   * Returns the node for this message and sets `among`, or returns undefined if no node has a member. `except` is never
-   * chosen. With `isLast`, any member is acceptable.
+   * Returns the node for this message and sets `among`, or returns undefined if no node has a member. The remote node
+   * `except` is never chosen. With `isLast`, any member is acceptable, whatever its `Eligibility`.
    */
   choose(group: MatchedGroup, publication: Publication, except?: NodeId, isLast = false): NodeId | undefined {
     const total = this.#gatherBest(group, publication, except, isLast)
@@ -114,7 +114,7 @@ export class SharedGroups {
     return this.#pick(this.#place(group, publication, total))
   }
 
-  /** If only offline members were found, returns a reachable node with unknown interest to ask for a connected member first. */
+  /** If `choose` found no connected member, returns a responsive node among those with `unknown` interest, if any. */
   askFirst(unknown: readonly NodeId[]): NodeId | undefined {
     if (unknown.length === 0 || this.among <= eligibility.connected) return undefined
     const asked = unknown.find(nodeId => this.#components.isResponsive(nodeId))
@@ -123,8 +123,8 @@ export class SharedGroups {
   }
 
   /**
-   * Predicts `choose` without advancing the turn. `node` is undefined if the result depends on a random draw: a group's
-   * first turn, or the `random` strategy.
+   * Predicts `choose` without advancing the round-robin counter. `node` is undefined if no node has a member, or if the
+   * result depends on a random draw: a group's first round-robin choice, or the `random` strategy.
    */
   predict(group: MatchedGroup, publication: Publication): Prediction {
     const { local, remote } = group
@@ -146,7 +146,7 @@ export class SharedGroups {
     return { members, strategy, node: place === undefined ? this.#onlyCandidate() : this.#pick(place) }
   }
 
-  /** Like `choose`, after `tried` refused the message for the class `among`. It may be chosen again for a wider class. */
+  /** Like `choose`, after `tried` had no member of eligibility `among`. It may be chosen again for a wider one. */
   chooseAfterRefusal(
     group: MatchedGroup,
     publication: Publication,
@@ -158,7 +158,7 @@ export class SharedGroups {
     return this.choose(group, publication, among === eligibility.any ? tried : undefined, isLast)
   }
 
-  /** Returns the target for the node chosen last. At QoS ≥ 1 it names the class of members, so that the node can refuse. */
+  /** Returns the forwarding target for the latest choice. At QoS ≥ 1 it carries `among`, unless that is `any`. */
   targetOf(group: MatchedGroup, target: SharedTarget, { qos }: Publication): SharedTarget {
     const { among } = this
     const { group: name, filter } = target
@@ -185,7 +185,7 @@ export class SharedGroups {
     return this.#candidates.length === 1 ? this.#candidates[0] : undefined
   }
 
-  /** Gathers the candidates with the best available class of members. Returns their total member count. */
+  /** Gathers the candidate nodes for the strictest `Eligibility` that has any. Returns their total member count. */
   #gatherBest(
     group: MatchedGroup,
     publication: Publication,
