@@ -12,9 +12,9 @@ import { PeerLink } from './peer-link.ts'
 import type { PeerLinkListener } from './peer-link.ts'
 import type { PeerRoute } from './peer-route.ts'
 
-/** Time allowed for a link to come up. Twenty nodes starting in one process need half of this. */
+/** Time allowed for a link to come up: twice the time needed when twenty nodes start in one process. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000
-/** Minimum time that the non-opening end waits before it dials the connection itself. */
+/** Minimum time that the node with the higher id waits for its peer to connect before it dials the peer itself. */
 const DIAL_DELAY_MS = 3_000
 /** Replaces `DIAL_DELAY_MS` for a node whose own port is probably firewalled. */
 const EAGER_DIAL_DELAY_MS = 250
@@ -107,7 +107,7 @@ export class PeerConnector {
     this.#link?.close(reason)
   }
 
-  /** Called when a connection to the peer opens, whichever end dialled. */
+  /** Called when a connection to the peer opens, whichever end dialled. The opener then opens the link. */
   connected(isInbound: boolean): void {
     if (!this.#isOpener || this.#stopped || this.#link !== undefined) return
     // This end's dial may hang on a firewall until it times out; the peer's connection is usable now.
@@ -261,7 +261,7 @@ export class PeerConnector {
     else this.#retry = clock.schedule(this.#backoff.next(), () => this.#open())
   }
 
-  /** On the non-opening end: dials only if no connection exists after a delay. */
+  /** On the node that does not open the link: periodically dials the peer while there is no link or connection. */
   #awaitDial(): void {
     const { clock, random, route, stats, dialsEagerly } = this.#context
     const delayMs = dialsEagerly ? EAGER_DIAL_DELAY_MS : DIAL_DELAY_MS
@@ -276,7 +276,7 @@ export class PeerConnector {
       }
       this.#attempt = attempt
       stats.dials++
-      // The opener learns of the connection from its own host and then opens the link.
+      // The peer is notified of the new connection (see `connected`) and then opens the link.
       const done = (): void => {
         if (this.#attempt === attempt) this.#endAttempt()
       }

@@ -49,7 +49,7 @@ export class PeerLink {
   readonly #streams = new Map<PeerChannel, ChannelStream>()
   #hasReceived = true
   #silentBeats = 0
-  /** True if anything was sent since the last beat, which makes a heartbeat unnecessary. */
+  /** True if `flush` was called since the last `beat`. That indicates traffic, so no heartbeat is needed. */
   #hasSent = false
   #forward: ChannelStream | undefined // cached from the map to avoid a lookup per frame
   #helloCount = 0
@@ -96,7 +96,7 @@ export class PeerLink {
     return stream !== undefined && stream.writer.push(frame)
   }
 
-  /** Like `send`, but pieces with the same `head` share a frame; see `FrameWriter.pushPiece`. */
+  /** Like `send`, but consecutive payloads with the same `head` may share a frame; see `FrameWriter.pushPiece`. */
   sendPiece(channel: PeerChannel, head: Uint8Array, source: Uint8Array, start: number, end: number): boolean {
     if (this.#state !== 'up') return false
     const stream = channel === 'forward' ? this.#forward : this.#streams.get(channel)

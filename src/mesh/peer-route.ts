@@ -7,7 +7,7 @@ export interface PeerRoute {
   openChannels(peer: PeerAddress, signal: AbortSignal): Promise<readonly ChannelStream[]>
   /** Opens an extra stream after `openChannels`. Absent if the route supports only `peerChannels`. */
   openChannel?(peer: PeerAddress, channel: PeerChannel): Promise<ChannelStream>
-  /** Dials a peer that is the link's opener, so that the peer can open streams. Rejects like `openChannels`. */
+  /** Dials a peer so that it can open the link's streams from its end. Rejects like `openChannels`. */
   connect(peer: PeerAddress, signal: AbortSignal): Promise<unknown>
   /** True if `connect` is unnecessary, because the peer can already open streams. */
   isConnected(peerId: string): boolean

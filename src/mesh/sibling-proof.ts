@@ -5,7 +5,7 @@ import { peerChannels } from './hello-codec.ts'
 const CHALLENGE_BYTES = 32
 const PROOF_BYTES = 32
 
-/** Identifies the channel and the caller of a socket between two siblings. */
+/** Identifies the channel and the dialling node of a socket between two nodes on the same machine. */
 export interface SiblingCall {
   readonly channel: PeerChannel
   /** The dialling node's peer id. */

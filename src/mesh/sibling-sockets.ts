@@ -34,7 +34,7 @@ const WRONG_SECRET = 'the peer does not know this machine’s shared secret'
 
 type StreamListener = (channel: PeerChannel, stream: ChannelStream, peerId: string) => void
 
-/** This node's identity towards its siblings. */
+/** The identity that this node presents to the other nodes on its machine. */
 export interface SiblingSelf {
   readonly nodeId: NodeId
   readonly peerId: string

@@ -15,7 +15,7 @@ const FOREVER = der(
   ...['20000101000000Z', '99991231235959Z'].map(time => der(GENERALIZED_TIME, Buffer.from(time))),
 )
 
-/** Generates a PEM key and self-signed certificate, as TLS requires. It authenticates nothing (tls-encrypter.ts). */
+/** Generates a PEM key and a self-signed certificate. TLS requires one, but peers do not verify it. */
 export function throwawayCertificate(): { readonly key: string; readonly cert: string } {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const name = der(SEQUENCE, der(SET, der(SEQUENCE, COMMON_NAME, der(UTF8_STRING, Buffer.from('grapevine')))))

@@ -19,8 +19,8 @@ export class WindowUpdates {
   readonly #held = new Map<number, number>()
 
   /**
-   * Inspects an outgoing yamux frame. Returns true to withhold it. Otherwise the frame is to be sent, and an update has
-   * been patched to include the stream's withheld credit.
+   * Returns true if an outgoing yamux frame is a window update to withhold. Otherwise the caller sends the frame. A
+   * window update without flags is first modified in place to include the stream's withheld credit.
    */
   hold(frame: Uint8Array): boolean {
     if (frame.length !== HEADER_BYTES || frame[1] !== TYPE_WINDOW_UPDATE) return false

@@ -176,7 +176,7 @@ export class MqttBroker {
 
   /**
    * Restores state from the journals; call before accepting clients. Returns the ids of unfinished QoS 2 publications
-   * received here: local sessions already have them, but they may be repeated through the publisher's next node.
+   * received here: local sessions already have them, but the publisher may retransmit them through another node.
    */
   async restore(): Promise<readonly MessageId[]> {
     const delivered: MessageId[] = []
@@ -197,7 +197,7 @@ export class MqttBroker {
     return delivered
   }
 
-  /** Fails with a useful error before V8 aborts the process for lack of heap. */
+  /** Throws HEAP_TOO_SMALL if the heap is nearly exhausted, before V8 would abort the process. */
   #assertFits(): void {
     if (!this.#ports.room.isExhausted) return
     throw new GrapevineError(

@@ -58,7 +58,7 @@ export interface MqttOptions {
   /** Maximum number of messages in a session's queue; Infinity means no limit. */
   readonly queueMessagesMax: number
   readonly queueBytesMax: number
-  /** How many waiting messages, and how many KiB, a journaled session keeps in memory. The rest stay on disk only. */
+  /** Limit, both in messages and in KiB, on a journaled session's waiting messages in memory. The rest are on disk. */
   readonly queueWindow: number
   /** Which message a full session queue drops: the incoming one or the oldest waiting one. */
   readonly queueDrop: 'newest' | 'oldest'
@@ -121,7 +121,7 @@ export interface MqttStats {
   sessionsTakenOver: number
   sessionsExpired: number
   willsPublished: number
-  /** Migrated sessions whose migration tail timed out, so message order across the migration is not guaranteed. */
+  /** Times that a migrated session stopped waiting for a previous owner's messages, so that order is not guaranteed. */
   tailsLate: number
   retainedRefused: number
   /** Retained messages from peers rejected because their stamp is too far ahead of this node's clock. */

@@ -32,7 +32,7 @@ export class OwnPublications {
     router.publish(message, message.qos === 0 ? undefined : acceptance)
   }
 
-  /** Resolves when the message is accepted everywhere and committed; false if its queue is full or unknown. */
+  /** Resolves after acceptance by peers and the local commit; to false if the target queue is full or unknown. */
   publishAndWait(message: Publication): Promise<boolean> {
     return new Promise(resolve => {
       const acceptance = new ClusterAcceptance(this.#services.journal, isQueueFilter(message.topic), resolve)
@@ -79,7 +79,7 @@ class ClusterAcceptance implements Acceptance {
     this.#sequence = Math.max(this.#sequence, storeSequence)
   }
 
-  /** Called after routing; no more `expect` calls follow. Returns true if the acceptance is complete. */
+  /** Call once routing has finished. Returns true if the callback has run, so that no further `check` is needed. */
   routed(): boolean {
     this.#isRouted = true
     // A retained message, even at QoS 0, has been appended to the journal by now.

@@ -15,7 +15,7 @@ import type { MqttServices } from './mqtt-services.ts'
 import type { OwnPublications } from './own-publications.ts'
 import { reason } from './reason-codes.ts'
 
-/** Crash reports are published in slices, so that a large backlog cannot delay lease renewal. */
+/** Crash reports (`disconnected` events after a restart) per event loop turn, so that lease renewal is not delayed. */
 const CRASH_REPORTS_PER_TURN = 500
 
 type PresenceServices = Pick<MqttServices, 'clock' | 'router'> & {
@@ -62,7 +62,7 @@ export class PresenceEvents {
     this.#reportCrashes()
   }
 
-  /** Drops the remaining crash reports. Their stored records are unchanged, so the next incarnation publishes them. */
+  /** Drops the unpublished crash reports. Their session records are unchanged, so the next start publishes them. */
   stop(): void {
     this.#unreported.clear()
   }

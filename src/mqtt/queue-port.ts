@@ -9,20 +9,20 @@ import type { RequestedSubscription, SubscribePacket } from './wire/control-deco
 
 /** The PUBLISH handler calls this port only for topics that begin with `$`. */
 export interface QueuePort {
-  /** Returns the session that stores a partition, or undefined if the id belongs to a client. */
+  /** Creates a `QueueSession` if the id names a queue partition. Returns undefined for an ordinary client id. */
   createSession(...args: Parameters<typeof makeSession>): Session | undefined
   /** Lets a full or unknown queue refuse the PUBLISH that `slot` acknowledges. */
   allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void
-  /** Handles an ack by topic, or refuses a publish to a connector. Returns the reason code, or undefined to route. */
+  /** Returns the reason code for a PUBLISH to a queue's ack topic or to a connector; undefined to route it. */
   acknowledge(
     connection: ClientConnection,
     message: Pick<Publication, 'topic' | 'properties'>,
   ): number | undefined
   /** Returns the subscriptions in their stored form, with the requested group or offset appended to queue filters. */
   storedForm(packet: SubscribePacket): readonly RequestedSubscription[]
-  /** Returns the SUBACK reason code for refusing a queue filter, or undefined to grant it. */
+  /** Removes the subscription to `filter` with any group or offset, unless it is `kept`. True if one was removed. */
   refusalOf(session: Session, version: number, requested: RequestedSubscription): number | undefined
-  /** Removes the subscription to `filter` with any group or offset, other than `kept`. False if there is none. */
+  /** Removes subscriptions to `filter` with any group or offset, except `kept`. Returns false if none was removed. */
   unsubscribe(session: Session, filter: string, kept?: string): boolean
   /** Delays the session's new consumers until the returned function is called, after SUBACK. */
   holdConsumers(session: Session): () => void

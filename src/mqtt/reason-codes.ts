@@ -78,8 +78,8 @@ export function endCauseOf(reasonCode: number): EndCause {
 }
 
 /**
- * Returns the MQTT 3.1.1 CONNACK return code (section 3.2.2.3) closest to an MQTT 5 reason code. Permanent failures map
- * to "not authorized", because a client that receives "server unavailable" retries forever.
+ * Returns the MQTT 3.1.1 CONNACK return code (section 3.2.2.3) closest to an MQTT 5 reason code. Permanent failures
+ * without a code of their own map to "not authorized", because clients retry forever on "server unavailable".
  */
 export function connectReturnCode(reasonCode: number): number {
   switch (reasonCode) {

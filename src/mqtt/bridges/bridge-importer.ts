@@ -1,7 +1,7 @@
 /**
  * Publishes a bridge's inbound messages in this cluster, through an in-process client.
  *
- * Invariants: a message is acknowledged to the remote broker only after the local PUBACK, and in the order of arrival.
+ * Invariants: messages are acknowledged to the remote broker in order of arrival, after the local PUBACK or a drop.
  */
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../../core/limits.ts'
@@ -18,7 +18,7 @@ import { PublishEncoder } from '../wire/publish-encoder.ts'
 import { markCrossed } from './loop-marker.ts'
 import { describeReason } from './remote-error.ts'
 
-/** Beyond this many waiting bytes, QoS 0 messages are dropped. Pausing would also block PUBACKs for outbound ones. */
+/** Backlog above which QoS 0 messages are dropped. Pausing reads instead would block the remote broker's PUBACKs. */
 const DROP_BYTES = 16 * 1024 * 1024
 /** Beyond this many waiting bytes, reading pauses. Only a remote broker without an in-flight limit can cause that. */
 const PAUSE_BYTES = 64 * 1024 * 1024
@@ -90,7 +90,7 @@ export class BridgeImporter {
     void this.#local.close('the bridge has disconnected')
   }
 
-  /** Returns the local packet, or why to drop the message: an invalid one would disconnect and be resent forever. */
+  /** Returns the local PUBLISH, or why to drop the message: an invalid packet would cause an endless resend loop. */
   #encode(message: Publication): { bytes: Buffer; packetIdOffset: number } | string {
     const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#context.broker.options
     if (message.qos === 0 && this.#waitingBytes > DROP_BYTES) return 'too many messages are waiting'

@@ -18,7 +18,7 @@ import { RetainedScan } from './retained-scan.ts'
 
 const CACHED_TOPICS_MAX = 1000
 
-/** A `BridgeTopic` in one direction. */
+/** One direction of a `BridgeTopic`: topics that match `filter` have the prefix `from` replaced with `to`. */
 interface Mapping {
   readonly filter: string
   readonly levels: readonly string[]
@@ -140,7 +140,7 @@ export class Bridge implements ConnectorDriver {
     return { topic, qos, retain: message.retain && forwardRetain, properties }
   }
 
-  /** Returns the translation of a message without properties or the retain flag. */
+  /** Returns the remote topic and QoS for a local topic, or a rejection. `#translate` adds per-message fields. */
   #routeOf(localTopic: string): Translation {
     const mapped = map(this.#outbound, localTopic)
     if (mapped === undefined) return { outcome: 'reject', error: 'no outbound topic of the bridge matches' }

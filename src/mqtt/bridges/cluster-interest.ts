@@ -21,7 +21,7 @@ export interface ClusterInterestPorts extends NodeInterestPorts {
 }
 
 interface Announcement {
-  /** The stamp time of the retained message that carries the summary. */
+  /** The timestamp of the retained message that carries the summary. */
   readonly time: number | undefined
   /** Undefined if the payload is unreadable or has not been fetched yet. */
   summary: InterestSummary | undefined
@@ -73,7 +73,7 @@ export class ClusterInterest {
     this.#publish(nodeId, encoded ?? '')
   }
 
-  /** Called when the last link is deleted. A summary that is no longer updated must not be trusted by a later link. */
+  /** Deletes this node's summary when the last link is deleted, so that a later link cannot use a stale one. */
   withdraw(): void {
     this.#publish(this.#ports.nodeId, '')
   }

@@ -1,4 +1,4 @@
-/** Accepts the links of other clusters on this node, and keeps them informed of this cluster's interest. Idle while no link is declared. */
+/** Accepts links from other clusters and sends them this cluster's topic filters. Idle if no link is declared. */
 import { isLink, type LinkDefinition } from '../../core/ports/bridges.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { InterestListener } from '../../core/ports/routing.ts'

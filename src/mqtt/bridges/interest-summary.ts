@@ -20,7 +20,7 @@ interface Branch {
 export class InterestSummary {
   readonly #root = newBranch()
 
-  /** Returns undefined if `payload` is not the result of `encode`. */
+  /** Returns undefined unless `payload` is a JSON array of strings, as `encode` produces. */
   static decode(payload: Uint8Array): InterestSummary | undefined {
     let filters: unknown
     try {
@@ -68,12 +68,12 @@ export class InterestSummary {
     return [...filtersBelow(this.#root, '')]
   }
 
-  /** Equal summaries have equal encodings. */
+  /** Returns the filters as a sorted JSON array, so that summaries can be compared by their encoding. */
   encode(): string {
     return JSON.stringify(this.filters().sort())
   }
 
-  /** Follows the largest branches down to the last one that has several filters. */
+  /** Returns the path that follows each branch's largest child, for as long as that child has several filters. */
   #largestPath(): Branch[] {
     const path = [this.#root]
     for (;;) {

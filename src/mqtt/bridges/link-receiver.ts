@@ -7,7 +7,7 @@ import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
 
-/** A timestamp further ahead of the local clock closes the connection, so that the sender reports the clock skew. */
+/** A retained timestamp further ahead of the local clock than this disconnects the sender with a clock-skew error. */
 const CLOCK_WAIT_MS_MAX = 5000
 const CLOCK_RETRY_MS = 100
 
@@ -24,7 +24,7 @@ export class LinkReceiver {
     this.greeting = greeting
   }
 
-  /** Holds back the decoded PUBLISH while its timestamp is too far ahead to be applied; acknowledging it would lose it. */
+  /** Defers the decoded PUBLISH while its retained timestamp is too far in the future. Large skew returns a fault. */
   hold(): 'retry' | PacketFault | undefined {
     const connection = this.#connection
     const { decoder, clock } = connection.services
@@ -63,7 +63,7 @@ export class LinkReceiver {
     return true
   }
 
-  /** Sends the interest summary, unless the remote cluster already has it or earlier output is still unsent. */
+  /** Sends the interest summary, unless this connection already sent the same one or still has unsent output. */
   sendInterest(encoded: string): void {
     const connection = this.#connection
     if (connection.state !== 'connected' || encoded === this.#sentInterest || connection.pendingBytes > 0)

@@ -34,7 +34,7 @@ export class LinkSender implements ConnectorDriver {
   readonly #remote: RemoteBroker
   readonly #scan: RetainedScan
   readonly #dropChecks: Timer | undefined
-  /** The remote cluster's latest interest, kept across reconnects. Undefined matches every topic. */
+  /** The remote cluster's latest subscription summary, kept across reconnects. If undefined, every topic is sent. */
   #interest: InterestSummary | undefined
 
   constructor(definition: LinkDefinition, context: DriverContext, dial: Dial) {
@@ -96,7 +96,7 @@ export class LinkSender implements ConnectorDriver {
   }
 }
 
-/** Every message travels at QoS 1; the header restores QoS 0. A message that this cluster could not retain has no stamp. */
+/** Sends every message at QoS 1; the link header carries the original QoS. Only stamped messages are retained. */
 function translate(message: ConnectorMessage): Translation {
   const { topic, stamp } = message
   let properties = markCrossed('link', message)

@@ -1,10 +1,10 @@
 /**
- * Summarizes the subscriptions on this node for the clusters that link to it, including those of offline sessions,
- * shared groups and queues.
+ * Summarizes the subscriptions on this node for linked clusters, including those of offline sessions, shared groups and
+ * queues.
  *
- * Additions take effect at once. Removals take effect when a new summary, built by scanning the index, replaces the
- * current one. The replacement waits for `REMOVAL_DELAY_MS` and a complete cluster, so that the new owner of a migrated
- * session has announced its filters.
+ * Additions take effect at once. Removals take effect when a summary rebuilt from the index replaces the current one.
+ * That waits for `REMOVAL_DELAY_MS` and for all nodes to be reachable, so that the new owner of a migrated session has
+ * announced its filters.
  */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
@@ -41,7 +41,7 @@ export class NodeInterest {
   #isComplete: boolean
   #hasRemovals = true
   #encoded: string | undefined
-  /** Filters of connectors that skip link-imported messages. They count only if a client has them too. */
+  /** Filters of connectors that skip link-imported messages. They are summarized only if a client also subscribes. */
   #connectorFilters = new Set<string>()
   #polled = new Set<string>()
 

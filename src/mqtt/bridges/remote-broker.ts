@@ -13,7 +13,7 @@ import { reason } from '../reason-codes.ts'
 import { RemoteClient, type RemoteListener, type RemoteOptions } from './remote-client.ts'
 import { describeReason, type RemoteError } from './remote-error.ts'
 
-/** The sender may submit this many in-flight windows of messages, so that each PUBACK is followed by a send at once. */
+/** Messages accepted for sending, as a multiple of the in-flight window, so that one is ready after each PUBACK. */
 const WINDOWS_AHEAD = 4
 const BATCH_MESSAGES_MAX = 128
 const BATCH_BYTES_MAX = 256 * 1024
@@ -40,7 +40,7 @@ export class RemoteBroker {
     this.#urlIndex = context.partition.index
   }
 
-  /** Connects with a per-partition suffix on `clientId`. A connection error names the URL and sets `cause`. */
+  /** Connects, suffixing `clientId` for a test or a multi-partition connector. Connection errors name the URL. */
   async connect(options: SessionOptions, listener: RemoteListener): Promise<RemoteClient> {
     const { urls, username, passwordFile, tls = {}, keepAlive, inflightMax, timeoutMs } = this.#definition
     const { clock, partition, isTest } = this.#context

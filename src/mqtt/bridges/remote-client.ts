@@ -48,7 +48,7 @@ export interface RemoteOptions {
 }
 
 export interface RemoteListener {
-  /** The message's `expiresAtMs` is a `Clock.now` time. Call `acknowledge` in the order of arrival. */
+  /** The message's `expiresAtMs` is a `Clock.now` time. Messages must be acknowledged in order of arrival. */
   onMessage(message: Publication, acknowledge: () => void): void
   /** Called at most once, when an established connection ends other than by `close`. */
   onLost(error: RemoteError): void
@@ -120,7 +120,7 @@ export class RemoteClient {
     })
   }
 
-  /** The negotiated window for outgoing messages. */
+  /** Maximum number of unacknowledged outgoing messages, as negotiated; 0 before CONNACK. */
   get inflightMax(): number {
     return this.#limits?.inflightMax ?? 0
   }
@@ -288,7 +288,7 @@ export class RemoteClient {
     this.#output.flushTo(this.#stream)
   }
 
-  /** Pings when either direction is idle: on a half-open connection, writes keep succeeding. */
+  /** Enforces the response timeout, and pings if either direction is idle: writes succeed on a half-open socket. */
   #checkLiveness(): void {
     const nowMs = this.#clock.now()
     const isIdleSince = (ms: number): boolean => nowMs - ms >= this.#keepAliveMs - CHECK_INTERVAL_MS

@@ -35,7 +35,7 @@ export class RemoteError extends Error {
     this.reasonCode = reasonCode
   }
 
-  /** Suspects the messages in flight: an MQTT 3.1.1 broker can refuse a message only by closing the connection. */
+  /** Sets `isMessageSuspect`, because an MQTT 3.1.1 broker can refuse a message only by closing the connection. */
   static closed(socketError: string | undefined): RemoteError {
     return new RemoteError(`the remote broker closed the connection${suffix(socketError)}`, true)
   }

@@ -1,8 +1,8 @@
 /**
  * Pending acknowledgements for one client, in the order of its packets [MQTT-4.6.0-2].
  *
- * An acknowledgement waits until every required party has accepted the message, the journal has committed, and no slow
- * subscriber is applying back-pressure. Whether the node may acknowledge at all is checked by the connection when it
+ * A slot waits until every destination (such as a peer) has accepted the message, the journal has committed, and no
+ * slow subscriber is applying back-pressure. The connection checks whether the node may acknowledge at all when it
  * flushes. Invariant: each slot is released exactly once, complete and in order.
  */
 import type { Acceptance } from '../../core/ports/routing.ts'
@@ -12,9 +12,9 @@ const PUBACK = packetType.puback
 
 /** The connection that owns the queue. */
 interface AcknowledgementOwner {
-  /** Called when all parties have accepted the message of some slot. */
+  /** Called when a slot's message has been accepted by all its destinations. */
   onSettled(): void
-  /** Called when a slow subscriber stops holding a slot. */
+  /** Called when a slow subscriber stops delaying a slot's acknowledgement. */
   onHoldReleased(): void
 }
 
@@ -30,11 +30,11 @@ export class AcknowledgementSlot implements Acceptance {
   /** Journal sequence that must be committed before this publication is sent to a peer; 0 means no wait. */
   sendAfter = 0
   outstanding = 0
-  /** Number of slow subscribers that hold this slot. */
+  /** Number of slow subscribers that are delaying this acknowledgement as back-pressure. */
   heldCount = 0
   /** True if a destination peer's forwarding queue is full, so that the publisher must pause. */
   isFull = false
-  /** Rejects a direct publish to a full or unknown queue. Undefined if the client cannot be told. */
+  /** Rejects a direct publish to a full or unknown queue. Undefined if the response cannot carry a reason code. */
   refuse: Acceptance['refuse']
   /** Called after the response has been written. */
   afterwards: (() => void) | undefined
@@ -84,7 +84,7 @@ export class AcknowledgementSlot implements Acceptance {
     this.#queue.owner.onHoldReleased()
   }
 
-  /** True if the slot waits for no party or subscriber. It may still wait for the journal. */
+  /** True if the slot waits for no destination or slow subscriber. It may still wait for the journal. */
   get isSettled(): boolean {
     return this.outstanding === 0 && this.heldCount === 0
   }
@@ -96,7 +96,7 @@ export class AcknowledgementQueue {
   length = 0
   /** Number of pending PUBACKs. */
   pubackCount = 0
-  /** Number of slots that some party has not yet accepted. */
+  /** Number of slots whose message some destination has not yet accepted. */
   unsettledCount = 0
   /** Sum of `heldCount` over all slots. */
   heldCount = 0
@@ -110,7 +110,7 @@ export class AcknowledgementQueue {
     return this.length === 0
   }
 
-  /** True if the queue can be discarded: it is empty, and no released slot still waits for a party or subscriber. */
+  /** True if the queue is empty and no released slot still waits for a destination or slow subscriber. */
   get isFinished(): boolean {
     return this.isEmpty && this.unsettledCount === 0 && this.heldCount === 0
   }
@@ -144,7 +144,7 @@ export class AcknowledgementQueue {
     if (slot === undefined) throw new Error('no acknowledgement is waiting')
     if (slot.packetType === PUBACK) this.pubackCount--
     this.#first = slot.next
-    slot.next = undefined // a QoS 2 receipt keeps its slot, and must not keep the later ones
+    slot.next = undefined // a QoS 2 receipt retains this slot, and must not keep later slots in memory
     if (--this.length === 0) this.#last = undefined
     return slot
   }

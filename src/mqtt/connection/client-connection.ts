@@ -79,7 +79,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   version: ProtocolVersion = 4
   /** True if subscriptions use bridge semantics: Retain As Published and No Local. */
   isBridge = false
-  /** Set if the client is the link of another cluster. */
+  /** Set if the connection is an inbound link from another cluster. */
   link: LinkReceiver | undefined
   /** The client's maximum packet size; larger packets are never sent [MQTT-3.1.2-24]. */
   packetBytesMax = ANY_PACKET_BYTES
@@ -141,7 +141,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return (this.#acknowledgements?.pubackCount ?? 0) + (this.openReceives?.size ?? 0)
   }
 
-  /** Whether the node may acknowledge, sampled at most once per input chunk. Responses are withheld if it changes. */
+  /** Whether the node may acknowledge, cached per input chunk. The lease is checked again before output is sent. */
   get mayAcknowledge(): boolean {
     return (this.#mayAcknowledge ??= this.services.ownership.mayAcknowledge())
   }
@@ -258,7 +258,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.#retained?.pump()
   }
 
-  /** Queues retained messages, which are sent as fast as the client accepts them. */
+  /** Queues retained messages for a new subscription; they are sent as fast as the client accepts them. */
   deliverRetained(messages: Publication[], match: LocalMatch): void {
     if (this.session === undefined || messages.length === 0) return
     this.#retained ??= new RetainedDelivery(this.session, this.services.retained)
@@ -270,7 +270,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.services.scheduler.awaitWake(this)
   }
 
-  /** Resumes reading when enough publishes have been acknowledged and no slow subscriber holds any. */
+  /** Resumes reading once under half of `receiveMax` is in use and no publish waits for a slow subscriber. */
   awaitAcknowledgements(): void {
     this.#awaitsAcknowledgements = true
   }
@@ -286,7 +286,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.#mark()
   }
 
-  /** Sends PUBREL after the journal commits, so that the message is still marked as released after a crash. */
+  /** Sends PUBREL. For a journaled session it first waits for the commit, so that the release survives a crash. */
   sendRelease(packetId: number, reasonCode: number): void {
     const slot = this.openSlot(packetType.pubrel, packetId)
     slot.reasonCode = reasonCode
@@ -387,7 +387,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.disconnect(reason.serverBusy, detail, { withWill: false })
   }
 
-  /** Called when the client sends DISCONNECT. */
+  /** Closes the connection after the client has sent DISCONNECT. */
   leave(withWill: boolean): void {
     const detail = 'disconnected by the client'
     this.services.connectLimits.left(this.clientId ?? '')
@@ -416,7 +416,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.services.presence?.closed(this, cause)
   }
 
-  /** Called when the connection is not established within the CONNECT timeout. */
+  /** Closes a connection that was not established within the CONNECT timeout. */
   abandon(): void {
     if (this.state === 'claiming') this.abort('unavailable', 'timed out claiming the session')
     else if (this.#hasReceived) this.abort('bad-packet', 'no complete CONNECT in time')
@@ -457,12 +457,12 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.#retained?.close()
     this.#retained = undefined
     this.services.scheduler.forget(this)
-    // A session migration must wait until all parties have accepted this connection's publishes.
+    // A session migration must wait until all destinations have accepted this connection's publishes.
     if ((this.#acknowledgements?.unsettledCount ?? 0) > 0) this.session?.publications.awaitSettlement(this)
     this.services.sessions.onConnectionClosed(this, detail, withWill)
   }
 
-  /** Writes the batched output to the stream, unless the node is suspended and the output is guarded. */
+  /** Writes the batched output to the stream. Guarded output is withheld while the node may not acknowledge. */
   #sendOutput(): void {
     const output = this.#output
     if (output === undefined || output.length === 0) return
@@ -529,7 +529,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (fault !== undefined) this.fail(fault)
   }
 
-  /** Applies the publish rate limit to the packet that starts with `first`. Returns undefined if the packet is to be handled now. */
+  /** Applies the publish rate limit to a packet with the first byte `first`. Returns undefined to handle it now. */
   #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAction | undefined {
     if (throttle.isStopped) {
       // During `#flushBacklog`, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
@@ -542,7 +542,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return isAnswered ? 'continue' : undefined
   }
 
-  /** Called while processing is stopped. Keeps reading from a throttled client until its backlog is full. */
+  /** Called while processing is paused. Keeps reading from a throttled client until its backlog is full. */
   #readAhead(): void {
     if (this.state === 'closed') return
     if (this.#backlog === undefined) {
@@ -588,7 +588,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   #closeWhenDrained(end: InputEnd): void {
     if (this.state === 'closed') return
     const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.#backlog?.isEmpty === false
-    // A CONNECT that has not been started yet is dropped: it could take the session from the client's next connection.
+    // Wait for unprocessed input, except a CONNECT: it could take over the client's next connection.
     if (!this.#isReading && hasInput && this.state !== 'new') return
     if (end.isWritable && this.#acknowledgements?.isEmpty === false) {
       end.deadline ??= this.services.clock.schedule(HALF_CLOSE_TIMEOUT_MS, () => {
@@ -616,7 +616,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return (this.#output ??= new OutputBuffer(this.services.pool))
   }
 
-  /** Rounded down because V8 stores small integers without a heap allocation. */
+  /** Returns the clock time rounded down, because V8 stores small integers without a heap allocation. */
   #now(): number {
     return Math.floor(this.services.clock.now())
   }

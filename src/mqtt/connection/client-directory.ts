@@ -94,8 +94,8 @@ export class ClientDirectory {
   }
 
   /**
-   * Disconnects up to `count` clients and returns their ids. Sessions are treated as after a lost connection. In-process clients cannot
-   * move to another node: a rebalance skips them, and a drain disconnects them last.
+   * Disconnects up to `count` clients and returns their ids. Sessions are treated as after a lost connection.
+   * In-process clients cannot move to another node: a rebalance skips them, and a drain disconnects them last.
    */
   dismiss(count: number, cause: 'drain' | 'rebalance' = 'drain'): readonly ClientId[] {
     const dismissed = this.#dismiss(count, cause, false)

@@ -1,6 +1,6 @@
 /**
- * Publisher state of one session: QoS 2 messages awaiting PUBREL, and whether all parties have accepted the messages
- * published on its closed connections.
+ * Publisher state of one session: QoS 2 messages awaiting PUBREL, and whether all destinations have accepted the
+ * messages published on its closed connections.
  *
  * It neither routes nor acknowledges. Invariant: for a journaled session, a receipt is appended to the journal before
  * PUBREC is sent.
@@ -17,11 +17,11 @@ export interface Receipt {
   readonly id: MessageId | undefined
   /** Set if a previous owner of the session received the message, so local sessions may lack it. */
   readonly isFromElsewhere?: true
-  /** `outstanding` is the number of parties that have not yet accepted the message. */
+  /** `outstanding` is the number of destinations that have not yet accepted the message. */
   readonly acceptance: { readonly outstanding: number }
 }
 
-/** Acceptance of a restored receipt: it is unknown which parties had accepted, so it never counts as settled. */
+/** Used for restored receipts: which destinations accepted the message is unknown, so it never counts as settled. */
 const unknownAcceptance = { outstanding: 1 }
 
 /** The session fields that publisher state depends on. */
@@ -35,7 +35,7 @@ export class ClientPublications {
   readonly #journal: PublicationsJournal
   /** QoS 2 messages between PUBLISH and PUBREL, by packet identifier. */
   readonly #received = new Map<number, Receipt>()
-  /** Closed connections with publishes that not all parties have accepted yet. */
+  /** Closed connections with publishes that some destination has not accepted yet. */
   readonly #unsettled = new Set<object>()
   #onSettled: (() => void) | undefined
 
@@ -57,7 +57,7 @@ export class ClientPublications {
 
   /**
    * Records a QoS 2 PUBLISH routed under `id`. Call it in the same atomic journal write that delivers the message to
-   * local sessions. `acceptance` tracks whether all parties have accepted it.
+   * local sessions. `acceptance` tracks whether all destinations have accepted it.
    */
   receive(packetId: number, id: MessageId | undefined, acceptance: Receipt['acceptance']): void {
     const before = this.#received.get(packetId)
@@ -87,7 +87,7 @@ export class ClientPublications {
     onSettled?.()
   }
 
-  /** Calls `done`, possibly at once, when closed connections' publishes are accepted. Replaces an earlier callback. */
+  /** Calls `done`, possibly at once, when all closed connections are settled. Replaces an earlier callback. */
   whenSettled(done: () => void): void {
     if (this.#unsettled.size === 0) done()
     else this.#onSettled = done

@@ -13,7 +13,7 @@ import type { ClientConnection } from './client-connection.ts'
 import { FlappingClients } from './flapping-clients.ts'
 import type { BacklogTotal } from './input-backlog.ts'
 
-/** Keeps state only for the limits that are configured. */
+/** Enforces `ClientLimits` on new connections. It keeps state only for the limits that are configured. */
 export class ConnectLimits {
   readonly backlogTotal: BacklogTotal = { bytes: 0 }
   readonly #limits: ClientLimits | undefined
@@ -22,7 +22,7 @@ export class ConnectLimits {
   readonly #flapping: FlappingClients | undefined
   /** Number of open connections by address. */
   readonly #addresses = new Map<string, number>()
-  /** Authenticated connections by user and client id. An id has several during a takeover, which may still be refused. */
+  /** Authenticated connections by user and client id. A client id has several while a takeover is pending. */
   readonly #users = new Map<string, Map<ClientId, Set<ClientConnection>>>()
 
   constructor(clock: Clock, given: ClientLimits | undefined) {

@@ -1,8 +1,8 @@
 /**
- * Bounds the total memory that clients can occupy before they are authenticated.
+ * Bounds the total memory that clients can occupy before their connections are established.
  *
- * CONNECTs of ordinary size are not counted, so large ones cannot lock them out. Invariant: the total is the sum of the
- * shares.
+ * CONNECTs of ordinary size are not counted, so large ones cannot lock them out. Invariant: `#total` is the sum of
+ * `#shares`.
  */
 import { limits } from '../../core/limits.ts'
 import { reason } from '../reason-codes.ts'

@@ -13,9 +13,9 @@ interface CheckCallbacks {
 }
 
 /**
- * Authenticates a CONNECT without an authentication method. If the listener has no credential source, `auth.anonymous`
- * decides for all clients; otherwise it admits only clients without a user name. The socket is not read until there is
- * a verdict.
+ * Authenticates a CONNECT that names no authentication method. If the listener has no credential source,
+ * `auth.anonymous` decides for all clients; otherwise that setting applies only to clients without a user name. The
+ * socket is not read until there is a verdict.
  */
 export function checkCredentials(
   connection: ClientConnection,
@@ -73,7 +73,7 @@ function listenerAuthOf({ listener, services: { access, options } }: ClientConne
   return entries?.get(listener ?? '') ?? { anonymous: options.anonymous, credentials }
 }
 
-/** Often the first error that a new user sees, so it names the fix. */
+/** Logged when anonymous access is refused. New operators often hit this first, so it names the fix. */
 const NO_ANONYMOUS =
   'anonymous clients are off: set auth.anonymous to true to accept all clients, or add users with auth.passwordFile or auth.scram.file'
 
@@ -84,7 +84,7 @@ function unknownUserDetail(username: string | undefined): string {
     : `there is no user ${JSON.stringify(username.slice(0, 64))}`
 }
 
-/** Withholds a user name that contains a JWT, because it is a secret. */
+/** Returns undefined for a user name that appears to contain a JWT, which must not be logged. */
 export function loggableUsername(username: string | undefined): string | undefined {
   return /(?:^|[^\w-])e[wy][\w-]{14,}\.[\w-]+\./.test(username ?? '') ? undefined : username
 }

@@ -2,8 +2,8 @@
  * Temporarily bans client ids that reconnect in a tight loop, such as two devices that share an id or a client that
  * retries without backoff.
  *
- * A reconnect after a lost connection counts only if the client did not pause. A reconnect after DISCONNECT counts only
- * if `limits.clientConnectsPerMinute` is set.
+ * A reconnect after a lost connection counts only within `PAUSE_MS_MIN` of the previous connect. A reconnect after
+ * DISCONNECT counts only if `limits.clientConnectsPerMinute` is set.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -12,7 +12,7 @@ import { RateLimit } from '../../core/rate-limit.ts'
 import { RecentMap } from '../../core/collections/recent-map.ts'
 import type { ClientLimits } from '../mqtt-services.ts'
 
-/** Connections at least this far apart show that the client backs off. */
+/** A client whose connects are at least this far apart is assumed to back off. */
 const PAUSE_MS_MIN = 500
 
 interface Recent {

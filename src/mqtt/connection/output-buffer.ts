@@ -4,9 +4,9 @@ import type { BufferPool } from './buffer-pool.ts'
 /** Output that reaches this size is flushed without waiting for the end of the tick. */
 export const OUTPUT_CHUNK_BYTES = 64 * 1024
 
-/** A run is sent without copying only if it is at least 1/4 of its source buffer, which a slow client pins whole. */
+/** A run is sent uncopied only if it is at least 1/4 of its source buffer, all of which a slow client pins. */
 const DIRECT_PART = 4
-/** A shorter run that follows other bytes is copied, which is cheaper than a separate write. */
+/** A run shorter than this is copied if it follows other output, which is cheaper than a separate write. */
 const DIRECT_BYTES_MIN = 16 * 1024
 
 /**

@@ -45,7 +45,7 @@ export class OutputScheduler {
     for (const connection of waiting) connection.flush()
   }
 
-  /** Schedules `continueReading` for the next `wake`. */
+  /** Registers the connection to be flushed and resumed by the next `wake`. */
   awaitWake(connection: Flushable): void {
     this.#stopped.add(connection)
   }

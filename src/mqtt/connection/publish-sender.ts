@@ -40,9 +40,9 @@ export interface PacketOutput {
   readonly pendingBytes: number
   /** Called once the reserved bytes are filled. `isGuarded` marks output that a suspended node must not send. */
   written(isGuarded: boolean): void
-  /** Sends PUBREL once the journal has committed everything appended so far. */
+  /** Sends PUBREL. For a journaled session it first waits until everything appended so far is committed. */
   sendRelease(packetId: number, reasonCode: number): void
-  /** Pumps the session after the journal's next commit. */
+  /** Resumes sending the session's queued messages after the journal's next commit. */
   awaitStore(): void
   /** Records that a QoS 0 message was dropped for this client. */
   noteDropped(detail: string): void
@@ -55,7 +55,7 @@ export class PublishSender implements SessionClient {
   readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>
   readonly inflightMax: number
   readonly #topicAliasMax: number
-  /** The stream's pending bytes, sampled once per batch; sampling per packet would cost more than sending. */
+  /** The stream's pending bytes, sampled once per output batch, because sampling per packet is expensive. */
   #pendingBytes = 0
   /** Whether the node may acknowledge, also sampled per batch. The connection checks again before it flushes. */
   #mayAct = false
@@ -81,7 +81,7 @@ export class PublishSender implements SessionClient {
     return this.#output.username
   }
 
-  /** False: a client may get a QoS 1 message before its commit, as duplicates may be out of order [MQTT-4.6.0-6]. */
+  /** False: a QoS 1 message may be sent before it is committed, since duplicates may be reordered [MQTT-4.6.0-6]. */
   get requiresCommit(): boolean {
     return false
   }

@@ -76,7 +76,7 @@ export class PublishThrottle {
     if (first >> 4 === packetType.publish && !this.isRefusing) this.#spend(1, byteCount)
   }
 
-  /** Marks the client as rate-limited and reports it in the log and as an event. */
+  /** Marks the client as rate-limited and notes it for the log. Records an event unless it was already marked. */
   exceeded(): void {
     const { clientId = '', services } = this.#connection
     const detail = `the client exceeds its publish rate limit and is ${this.#refusesExcess ? 'refused' : 'throttled'}`

@@ -2,9 +2,9 @@
  * Establishes the session for a CONNECT: claims the client id, resumes or creates the session, and sends CONNACK.
  *
  * `SessionOwnership` decides who owns a client id. This class stores no sessions and serves none before its claim has
- * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; CONNACK is
- * sent only after the journal has committed the session; Session Present is 1 only if the complete state is on this
- * node [MQTT-3.2.2-2].
+ * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; CONNACK for
+ * a journaled session is sent only after its commit; Session Present is 1 only if the complete state is on this node
+ * [MQTT-3.2.2-2].
  */
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
@@ -101,7 +101,7 @@ export class SessionEstablisher {
     for (const ready of this.#components.pending.takeReady()) this.#finish(ready)
   }
 
-  /** True if the node lacks disk or memory for the session. A non-persistent one needs only memory for a client. */
+  /** True if the node has no capacity for a new session. A persistent one needs disk and memory, others only memory. */
   #lacksCapacity({ expiryIntervalSeconds }: ConnectRequest): boolean {
     const { room } = this.#services
     return expiryIntervalSeconds > 0 ? room.isFull : room.isExhausted
@@ -155,7 +155,7 @@ export class SessionEstablisher {
     this.#services.ownership.setExpiry(clientId, token, expiryIntervalSeconds)
   }
 
-  /** Completes a claim without a client: keeps a resumable session, creates a queue's, or releases the claim. */
+  /** Completes a claim without a client: keeps a resumable session, creates a queue session, or releases it. */
   #finishClaimWithoutClient(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
     const session = this.#held.get(clientId)
     if (session === undefined || !isResumable) {
@@ -225,7 +225,7 @@ export class SessionEstablisher {
     const { connection, version, clientId } = request
     const { options, ownership, logger } = this.#services
     const isClosed = connection.state === 'closed'
-    // The leader publishes the will if it declared this node failed in the meantime.
+    // The cluster leader may have declared this node failed in the meantime and published the will.
     const isWillPublished = request.will !== undefined && session.will === undefined
     if (isClosed || isWillPublished || !ownership.mayAcknowledge()) {
       if (!isClosed) {
@@ -251,7 +251,7 @@ export class SessionEstablisher {
       expirySeconds: request.expiryIntervalSeconds,
     })
     this.#services.presence?.connected(request)
-    // This handles the packets that followed CONNECT, so it must come after the events.
+    // `established` processes the packets that followed CONNECT, so it must come after the connect events.
     connection.established(session, {
       silenceMaxMs: request.keepAliveSeconds * 1500, // [MQTT-3.1.2-22]
       inflightMax: Math.min(request.receiveMaximum, options.inflightMax),

@@ -105,7 +105,7 @@ export class RunningConnector {
     return this.#ports.adapters.types.get(type)?.exports?.(this.definition, message) !== false
   }
 
-  /** Settles and returns true for an obsolete message. Rechecks `#exports`, as the definition may have changed. */
+  /** Settles a message that is expired, no longer queued or no longer exported, and returns true for it. */
   #discards(delivery: Delivery): boolean {
     const { dispatcher } = this
     const isExpired = dispatcher.session.isExpired(delivery.publication)

@@ -36,10 +36,10 @@ export class SendWindow {
   #inFlightCount = 0
   #bytes = 0
   #sequence = 0
-  /** Limit on messages in flight. Shrinks on a failure that no single message explains; grows with each success. */
+  /** Limit on messages in flight. Halves a rejected batch, drops to 1 on a `suspect` result, and grows on success. */
   #limit = INFLIGHT_MAX
   #isProbeDue = false
-  /** The message that an accepted probe has just overtaken. It is rejected if it closes the connection once more. */
+  /** The message that an accepted probe has overtaken. It is rejected if it closes the connection once more. */
   #overtaken: Entry | undefined
 
   get size(): number {
@@ -95,7 +95,7 @@ export class SendWindow {
     return batch
   }
 
-  /** Applies the destination's response. `settle` is called for each message that is accepted or finally rejected; the others wait again. */
+  /** Applies a batch's result: calls `settle` for accepted or finally rejected messages, and requeues the rest. */
   finish(batch: Batch, result: SendResult, settle: (delivery: Delivery, verdict: SendVerdict) => void): void {
     const { entries } = batch
     this.#inFlight.delete(batch)
@@ -138,7 +138,7 @@ export class SendWindow {
     return false
   }
 
-  /** Picks the message with the fewest disconnects, with a penalty for overtaking a message of the same key. */
+  /** Picks the waiting message to send as a probe: fewest disconnects, with a penalty for overtaking the same key. */
   #probeIndex(): number {
     const keys = new Set<string>()
     const costs = this.#waiting.map(({ delivery, disconnects }, index) => {

@@ -27,7 +27,7 @@ const BACKOFF_MS_MIN = 100
 const BACKOFF_MS_MAX = 10_000
 /** Interval for discarding expired messages, and for resuming after this node was suspended. */
 const SWEEP_MS = 1000
-/** The rate limit allows bursts of this length. */
+/** The rate limit allows a burst of this many milliseconds' worth of messages. */
 const BURST_MS = 100
 
 export interface SenderPorts {
@@ -159,7 +159,7 @@ export class Sender {
     const cancelTimeout = this.#startTimeout(connection, 'no connection')
     try {
       const destination = await this.#ports.open({
-        // Deferred, so that the results of batches that were settled just before are applied first.
+        // Deferred, so that batch results that the driver reported just before the loss are applied first.
         lost: error => this.#ports.clock.defer(() => this.#disconnect(connection, error)),
       })
       if (this.#connection !== connection) return destination.close()
@@ -203,7 +203,7 @@ export class Sender {
     this.#ports.settle(delivery, verdict === 'accepted' ? 'done' : 'reject')
   }
 
-  /** Returns the function that cancels the timeout. */
+  /** Starts a timer that closes the connection after `timeoutMs`, and returns a function that cancels it. */
   #startTimeout(connection: Connection, what: string): () => void {
     const { timeoutMs } = this.#options
     const timer = this.#ports.clock.schedule(timeoutMs, () =>

@@ -52,7 +52,7 @@ export function handleAcknowledgement(
       connection.openReceives?.delete(packetId)
       const slot = connection.openSlot(packetType.pubcomp, packetId) // [MQTT-4.3.3-11]
       slot.reasonCode = isKnown ? success : packetIdentifierNotFound
-      // Wait for the commit: if a crash restored the identifier, its next use would be mistaken for a duplicate.
+      // Wait for the commit: if crash recovery restored the packet id, its next use would look like a duplicate.
       if (isKnown && session.isJournaled) slot.requireCommitted(services.journal.appended)
       connection.slotReady()
       break
@@ -63,7 +63,7 @@ export function handleAcknowledgement(
   return 'continue'
 }
 
-/** This fault closes the connection; the message is resent on the next [MQTT-4.13.1-1], in 3.1.1 [MQTT-4.8.0-1]. */
+/** Closes the connection [MQTT-4.13.1-1], in 3.1.1 [MQTT-4.8.0-1]. The message is resent if the session resumes. */
 function unexpectedAcknowledgement(name: string): PacketFault {
   return {
     reasonCode: reason.protocolError,

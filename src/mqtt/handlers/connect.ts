@@ -176,7 +176,7 @@ function connectRequest(connection: ClientConnection, packet: ConnectPacket): Co
   const { options, random, router } = connection.services
   const { version, cleanStart, keepAliveSeconds } = packet
   const assigned = packet.clientId === ''
-  // Clean Session 0 in 3.1.1 requests a session that never expires; it gets the configured maximum.
+  // In MQTT 3.1.1, Clean Session 0 requests a session that never expires; `expiryIntervalMax` caps it below.
   const wantedExpiry = version === 5 ? packet.sessionExpirySeconds : cleanStart ? 0 : 0xffff_ffff
   const { keepAliveMax } = options
   const isKeepAliveOverruled =

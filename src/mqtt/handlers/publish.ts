@@ -62,7 +62,7 @@ export function handlePublish(
   return 'continue'
 }
 
-/** 0x90 Topic Name invalid applies only to well-formed topics; others are malformed packets or protocol errors. */
+/** Uses 0x90 Topic Name invalid only for well-formed topics; other faults are malformed packets or protocol errors. */
 function topicFaultOf(fault: TopicFault): PacketFault {
   const isEmpty = fault === 'is empty' // a protocol error by section 3.3.2.1
   const isWellFormed = fault === 'has too many levels'
@@ -196,7 +196,7 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
       })
       if (session?.isJournaled === true) slot.sendAfter = journal.appended
     } else if (receipt.id !== undefined && receipt.acceptance.outstanding > 0) {
-      // A duplicate [MQTT-4.3.3-10], but peers may have missed it. They deduplicate by id.
+      // A duplicate [MQTT-4.3.3-10]. Route it again, as peers may have missed it; they deduplicate by id.
       const { id, isFromElsewhere = false } = receipt
       if (session?.isJournaled === true) slot.sendAfter = journal.appended
       journal.atomically(() => {
@@ -212,8 +212,8 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
 }
 
 /**
- * True if a retained publish must be refused because the node is full. A QoS 2 retransmission is never refused. MQTT 3
- * has no way to refuse, so its message is routed without being retained.
+ * True if a retained publish must be refused because it exceeds the node's capacity. A QoS 2 retransmission is never
+ * refused. MQTT 3 has no way to refuse, so its message is routed without being retained.
  */
 function isRetainRefused({ version, services, session }: ClientConnection, topic: string): boolean {
   const { decoder, retained } = services

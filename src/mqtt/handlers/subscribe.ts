@@ -39,7 +39,7 @@ interface Subscribed {
   readonly slot: AcknowledgementSlot
   readonly codes: number[]
   readonly created: readonly CreatedSubscription[]
-  /** Starts the new queue consumers. Runs after SUBACK, whether or not the barrier was reached. */
+  /** Starts the new queue consumers. Runs after SUBACK is written, even if the propagation barrier timed out. */
   readonly begin: (() => void) | undefined
 }
 
@@ -119,8 +119,8 @@ function faultOfFilters(connection: ClientConnection, filters: readonly string[]
 }
 
 /**
- * Holds SUBACK until the barrier is reached. On timeout, `settled` sends it anyway and the other levels roll the
- * subscriptions back (PROTOCOL 1.4).
+ * Holds SUBACK until the subscriptions have propagated to `level`. On timeout, `settled` grants them anyway; the other
+ * levels roll them back and report 0x80 Unspecified error (PROTOCOL 1.4).
  */
 function awaitBarrier(
   connection: ClientConnection,
@@ -173,7 +173,7 @@ function refusalOf(connection: ClientConnection, session: Session, text: string)
   const parsed = parseFilter(text)
   if (parsed === undefined) return reason.topicFilterInvalid
   const { filter, group } = parsed
-  // A queue filter gets here inside `$share/…`, which a queue does not need, or on a node without queues.
+  // A queue filter reaches this point only inside `$share/…` or on a node without queues. Both are refused.
   if (isQueueFilter(filter)) return reason.topicFilterInvalid
   if (topicFilterFault(filter, options.topicLevelsMax) !== undefined) return reason.topicFilterInvalid
   if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported
@@ -208,7 +208,7 @@ function subscribe(
   })
 }
 
-/** True if retained messages are sent: never if shared, otherwise per [MQTT-3.3.1-9] … [MQTT-3.3.1-11]. */
+/** True if retained messages are sent [MQTT-3.3.1-9] … [MQTT-3.3.1-11]; never for shared or queue subscriptions. */
 function shouldSendRetained(
   { rh, topic }: RequestedSubscription,
   { group }: LocalSubscription,

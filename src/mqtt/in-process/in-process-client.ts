@@ -31,7 +31,7 @@ export interface InProcessPorts {
 export interface InProcessListener {
   /** At QoS 1 and 2, the message occupies the in-flight window until `acknowledge` is called with a PUBACK reason code. */
   onMessage?(message: ReceivedMessage, acknowledge: (reasonCode: number) => void): void
-  /** Called once, unless `close` ended the connection. */
+  /** Called once when the connection is refused or lost; not called after `close`. */
   onLost?(error: GrapevineError): void
 }
 

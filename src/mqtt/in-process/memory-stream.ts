@@ -40,7 +40,7 @@ export class MemoryStream implements ByteStream {
     this.#schedule()
   }
 
-  /** Copies the bytes. `onDrain` is called whenever the peer has read everything, even if `write` returned true. */
+  /** Queues a copy of the bytes. `onDrain` follows once the peer has read everything, even after a true result. */
   write(bytes: Uint8Array): boolean {
     if (this.#isEnding) return false
     const peer = this.#peer

@@ -43,7 +43,7 @@ export interface ReceivedMessage {
   readonly properties: MessageProperties
 }
 
-/** A valid PUBLISH packet that still lacks its packet identifier. */
+/** A valid PUBLISH packet. At QoS 1 and 2, the sender must still write the packet id at `packetIdOffset`. */
 export interface EncodedMessage {
   readonly bytes: Buffer
   readonly qos: QoS
@@ -52,7 +52,7 @@ export interface EncodedMessage {
 
 type MessageLimits = Pick<MqttOptions, 'topicLevelsMax' | 'packetBytesMax' | 'retainAvailable'>
 
-/** Encodes and validates messages. An invalid one would close the connection and fail the other messages in flight. */
+/** Validates and encodes messages. The broker would close the connection on an invalid one, failing all in flight. */
 export class MessageEncoder {
   readonly #limits: MessageLimits
   readonly #decoder: PublishDecoder
@@ -62,7 +62,7 @@ export class MessageEncoder {
     this.#decoder = new PublishDecoder(limits.topicLevelsMax)
   }
 
-  /** Copies the payload. Throws TOPIC_INVALID or MESSAGE_INVALID; the caller may be untyped JavaScript. */
+  /** Encodes a copy of the message. Throws TOPIC_INVALID or MESSAGE_INVALID; checks types for JavaScript callers. */
   encode(message: OutgoingMessage): EncodedMessage {
     if (typeof message?.topic !== 'string')
       throw invalid('expected an object such as { topic: "a/b", payload: "text" }')

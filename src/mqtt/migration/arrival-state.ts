@@ -13,7 +13,7 @@ import type { MessageId, Publication } from '../../core/publication.ts'
 import type { DedupWatermarks } from './dedup-watermarks.ts'
 import type { IngressGaps } from './ingress-gaps.ts'
 
-/** The number of ids that the node's sessions may still remember, in total. */
+/** The number of further message ids that all migrated sessions on this node may remember for deduplication. */
 export interface IdBudget {
   left: number
 }
@@ -21,11 +21,11 @@ export interface IdBudget {
 export class SessionArrival {
   /** True once all nodes route the session's messages to this node, so that the old owner can withdraw its routes. */
   isRouted = false
-  /** True once the routing barrier for `isRouted` has been started. */
+  /** True once this node has started waiting for all nodes to apply the session's new routes. */
   isAwaitingRoutes = false
-  /** Nodes whose direct messages may be on hold. */
+  /** Nodes whose messages for this session may be held back until a previous owner has forwarded earlier ones. */
   readonly senders = new Set<NodeId>()
-  /** Called when direct messages start to wait for a returning node's pending forwards to a previous owner. */
+  /** Called when new messages start to wait for another node's pending forwards to a previous owner. */
   readonly onHeld: () => void
   readonly #budget: IdBudget
   readonly #ids = new Map<Incarnation, Set<number>>()
@@ -50,7 +50,7 @@ export class SessionArrival {
       for (const number of numbers) yield { id: { incarnation, number } }
   }
 
-  /** Drops the ids that the watermarks now cover. */
+  /** Forgets the remembered ids that are at or below their watermark in `floors` and not inside one of `gaps`. */
   forgetCovered(floors: DedupWatermarks, gaps: IngressGaps | undefined): void {
     for (const [incarnation, numbers] of this.#ids) {
       const upTo = floors.upTo(incarnation)

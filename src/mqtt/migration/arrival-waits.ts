@@ -1,10 +1,10 @@
 /**
- * Controls how long a migrated session waits for its previous owners. Direct messages are held until those owners have
- * caught up, and message ids are remembered until no tail can repeat them.
+ * Controls how long a migrated session waits for its tails: the messages that its previous owners still forward. Direct
+ * messages (routed straight to this node) are held until those owners have caught up.
  *
  * The wait times out after `HOLD_MS`, unless a long queue is still arriving; the remaining tail is then delivered out
- * of order, which is counted. Invariant: messages released by a change of the tail marks are sent only after that
- * change is on disk.
+ * of order, which is counted. Message ids are remembered until no tail can repeat them. Invariant: messages released by
+ * a change of the tail marks are sent only after that change is on disk.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -26,11 +26,11 @@ import {
 /** Logged when a session may receive messages out of order. */
 export const TAIL_LATE =
   'migrated session may receive messages out of order: those of a previous owner are late'
-/** How long direct messages wait for previous owners to catch up. */
+/** How long messages routed directly to this node wait for the session's previous owners to forward earlier ones. */
 const HOLD_MS = 2000
 /** How long an ordered queue waits for the pending forwards that an offline node may have for a previous owner. */
 const ORDERED_HOLD_MS = 10_000
-/** How long ids not covered by the watermarks are remembered after the last tail has ended. */
+/** How long message ids above the deduplication watermarks are remembered after the last migration tail has ended. */
 const REMEMBER_MS = 60_000
 /**
  * Timeout of one routing barrier attempt, and the pause between attempts. The old owner stays in the routes until one
@@ -79,7 +79,7 @@ export class ArrivalWaits {
     return arrival
   }
 
-  /** Holds direct messages from now on until the pending tails have arrived. */
+  /** Holds back messages routed directly to this node until the previous owners' tails arrive or the wait times out. */
   hold(session: Session, arrival: SessionArrival): void {
     const last = session.tails.at(-1)
     if (last === undefined) return
@@ -101,7 +101,7 @@ export class ArrivalWaits {
       arrival.onHeld()
   }
 
-  /** Updates and stores the tail marks, then releases the messages that no longer have to wait. */
+  /** Applies `changed` to each tail mark. After the commit, releases the messages that no longer have to wait. */
   change(session: Session, changed: (mark: TailMark) => TailMark): void {
     session.history.tails = session.tails.map(changed)
     if (heldFrom(session.tails) === Infinity) session.arrival?.senders.clear()
@@ -118,8 +118,8 @@ export class ArrivalWaits {
   }
 
   /**
-   * Called when the last tail has ended. Ids above the watermarks are kept for a while, as direct duplicates may still
-   * arrive.
+   * Called when the session's last migration tail has ended. Ids above the watermarks are kept for `REMEMBER_MS`,
+   * because duplicates may still arrive directly from other nodes.
    */
   settled(session: Session): void {
     const { arrival, floors, gaps } = session.history
@@ -167,7 +167,8 @@ export class ArrivalWaits {
 }
 
 /**
- * Closes the positions of tails that are no longer awaited, so their remaining messages cannot overtake direct ones.
+ * Closes the queue positions reserved for migration tails that are no longer awaited, so that late messages of those
+ * tails are not inserted ahead of newer ones.
  */
 export function closeFinishedTails(session: Session, tails: readonly TailMark[]): void {
   const awaited = tails.findIndex(mark => mark.isPassed !== true)
@@ -175,7 +176,7 @@ export function closeFinishedTails(session: Session, tails: readonly TailMark[])
   if (last !== undefined) session.queue.pass(positionAfterTail(last))
 }
 
-/** Sends the held direct messages that no pending tail precedes. */
+/** Sends the held messages that no longer have to wait for a migration tail. */
 export function releaseHeld(session: Session): void {
   session.queue.holdFrom = heldFrom(session.tails)
   session.pump()

@@ -28,7 +28,7 @@ export class DedupWatermarks {
     if (added.length > 0) this.#beyond = [...this.beyond(), ...added].slice(-limits.idsAboveWatermarksMax)
   }
 
-  /** Raises the watermarks to `floors`, which lists the most recently heard incarnation first. */
+  /** Raises the watermarks to `floors`, which must list the most recently active incarnation first. */
   raise(floors: readonly MessageId[]): void {
     for (const { incarnation, number } of floors.toReversed()) {
       if (number >= RESERVED_FROM) continue
@@ -42,7 +42,7 @@ export class DedupWatermarks {
     }
   }
 
-  /** True if the session has received the message. */
+  /** True if the id is at or below its incarnation's watermark, or was recorded individually. */
   covers({ incarnation, number }: MessageId): boolean {
     if (number <= this.upTo(incarnation)) return true
     return this.#beyond.some(id => id.number === number && id.incarnation === incarnation)

@@ -1,7 +1,7 @@
 import type { Acceptance } from '../../core/ports/routing.ts'
 import type { Session } from '../session/session.ts'
 
-/** Blocks a session's next migration until the pending forwards that it brought are accepted or in a local outbox. */
+/** Blocks a session's next migration until the pending forwards that migrated with it are accepted or in an outbox. */
 export class ForwardSettlement implements Acceptance {
   readonly #session: Session
   #outstanding = 1

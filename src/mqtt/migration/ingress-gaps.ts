@@ -23,8 +23,8 @@ export class IngressGaps {
   }
 
   /**
-   * Opens the gaps between the watermarks that the session brings from node `from` (`seen`) and this node's
-   * (`received`).
+   * Opens a gap for each incarnation whose watermark on this node (`received`) is above the watermark that the session
+   * brought from node `from` (`seen`).
    */
   open(from: NodeId, seen: readonly MessageId[], received: readonly MessageId[]): void {
     const floors = new Map(seen.map(({ incarnation, number }) => [incarnation, number]))
@@ -34,7 +34,7 @@ export class IngressGaps {
     this.#keep([...this.#gaps, ...opened])
   }
 
-  /** Narrows the gaps once the tail from node `from` is complete; `floors` are that node's final watermarks. */
+  /** Narrows the gaps once previous owner `from` has forwarded everything; `floors` are its final watermarks. */
   shrink(from: NodeId, floors: readonly MessageId[]): void {
     const numbers = new Map(floors.map(({ incarnation, number }) => [incarnation, number]))
     this.#keep(

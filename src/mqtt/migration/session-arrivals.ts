@@ -45,7 +45,7 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   begin(record: SessionRecord, origin: StagedOrigin): void {
-    // If the session is returning, its unsent tail must be in memory to be merged into the new queue.
+    // If the session is migrating back, load the messages not yet forwarded from here, to merge them into its queue.
     const leaving = this.#components.held.get(record.clientId)
     if (leaving?.departure !== undefined) this.#services.reader.readBelow(leaving, Infinity, () => undefined)
     this.#services.journal.beginStaged(record, origin)
@@ -93,8 +93,8 @@ export class SessionArrivals implements ArrivingSessions {
   }
 
   /**
-   * Activates a staged session under its new token, replacing any local session with that client id. `isClaimed`: the
-   * claim was made by this incarnation.
+   * Activates a staged session under its new token, replacing any local session with that client id. `isClaimed` is
+   * true if this incarnation of the node claimed the session.
    */
   activate(clientId: ClientId, token: FencingToken, isClaimed: boolean): Session {
     const staged = this.#staged.get(clientId)
@@ -115,8 +115,8 @@ export class SessionArrivals implements ArrivingSessions {
       sent,
     )
     if (own !== undefined) {
-      // The session is returning. Messages routed to its earlier stay on this node may still arrive, and later owners
-      // never saw them, so the watermarks of that stay apply.
+      // The session is returning to this node. Messages routed here before it left may still arrive, and later owners
+      // never saw them, so the watermarks from before it left apply.
       session.history.floors = replaced?.history.floors
       session.history.loosenTails()
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
@@ -128,7 +128,7 @@ export class SessionArrivals implements ArrivingSessions {
       // An unrelated session with the same client id is replaced; its shared-subscription messages are redistributed.
       if (own === undefined && replaced !== undefined) orphans.add(replaced, replaced.orphanedMessages())
       journal.activateStaged(session.record())
-      // If the session returned before its tail from this node was sent, merge that tail in.
+      // If the session returned before this node had forwarded all its messages, merge the remaining ones.
       const places = new TailMerger(session, own)
       for (const message of replaced?.queue.waitingFrom(own?.position ?? Infinity) ?? []) {
         const { publication } = message
@@ -137,17 +137,18 @@ export class SessionArrivals implements ArrivingSessions {
       orphans.leave(session, places.left)
     })
     waits.hold(session, arrival)
-    replaced?.withdraw() // withdrawn after the new session is routed, so that the filters they share never leave the routes
+    replaced?.withdraw() // only after the new session has its routes, so that filters common to both stay routed
     held.put(session)
     held.wentOffline(session)
     this.#takeOver(session, staged.pendingForwards)
-    // During start-up the node has not joined yet; the barrier then starts with the old owner's first tail frame.
+    // During start-up the node has not joined yet; the wait for routes then starts with the first tail frame.
     if (isClaimed) waits.awaitRoutes(session, arrival)
     return session
   }
 
   /**
-   * Records the messages that this node received but the old owner had not. A session still routed here has no gaps.
+   * Records the message ranges that this node received but the old owner had not. If `isRouted`, the session was still
+   * subscribed on this node, so no new gaps are opened.
    */
   #openGaps(session: Session, { record, origin }: StagedSession, isRouted: boolean): void {
     const gaps = new IngressGaps(record.gaps)
@@ -164,7 +165,7 @@ export class SessionArrivals implements ArrivingSessions {
     settlement.settle()
   }
 
-  /** Resumes deduplication and the wait for tails after a restart, as if the session had just arrived. */
+  /** After a restart, resumes a migrated session's deduplication and its wait for migration tails. */
   restored(session: Session, { known: noted, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
     const known = noted.length === 0 ? noted : [...noted, ...(rest?.ids ?? []).map(id => ({ id }))]
     const { waits } = this.#components
@@ -185,7 +186,7 @@ export class SessionArrivals implements ArrivingSessions {
       if (session.departure === undefined) session.outlived = incarnation
   }
 
-  /** True if the token belongs to a session that is migrating away from this node. */
+  /** True if the client's local session is migrating away from this node and has this token. */
   #isOwn(clientId: ClientId, token: FencingToken): boolean {
     const own = this.#components.held.get(clientId)
     return own?.departure !== undefined && compareTokens(own.token, token) === 0

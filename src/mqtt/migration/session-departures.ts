@@ -30,13 +30,13 @@ import type { Session } from '../session/session.ts'
 import { willRecord } from '../session/will.ts'
 
 /**
- * Positions left free between the snapshot and the tail. If the session returns to a previous owner, that owner's
- * unsent tail goes there. A session can migrate 2^26 times before positions run out.
+ * Queue positions left free between the snapshot and the migration tail. If the session returns to a previous owner,
+ * the messages that this owner has not forwarded go there. Positions suffice for 2^26 migrations.
  */
 const GAP = 2 ** 26
 /**
- * Timeout of the routing barrier: long enough for two gossip digests to repair a lost update, and shorter than the
- * migration timeout.
+ * Maximum wait for all nodes to route to the session here: long enough for two gossip digests to repair a lost update,
+ * and shorter than the migration timeout.
  */
 const ROUTED_MS = 2000
 
@@ -113,8 +113,8 @@ export class SessionDepartures implements DepartingSessions {
   }
 
   /**
-   * Calls back when the snapshot's messages are in memory. While tails or deduplication are active, that is the whole
-   * queue.
+   * Calls `done` when the snapshot's messages are in memory. If the session still has pending tails or deduplication
+   * state from an earlier migration, the whole queue is loaded.
    */
   #whenInMemory(session: Session, { nextPosition }: DepartureMark, done: () => void): void {
     const isSettled = session.tails.length === 0 && session.arrival === undefined
@@ -226,7 +226,7 @@ export class SessionDepartures implements DepartingSessions {
   withdraw(clientId: ClientId): readonly MessageId[] {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return []
-    // Read before leaving the routes, because later messages may bypass this node.
+    // Read the watermarks before withdrawing the routes, because later messages do not reach this session.
     const received = this.#services.router.receivedUpTo()
     session.subscriptions.unroute()
     return received
@@ -255,7 +255,7 @@ function hasPublication(message: QueuedMessage): message is QueuedMessage & Queu
   return message.publication !== undefined
 }
 
-/** True if `token` is the session's, or is newer because this node never learned the outcome of its own claim. */
+/** True if `token` equals the session's token, or is newer because this node missed the result of its own claim. */
 function isOwnedUnder(session: Session, token: FencingToken): boolean {
   const order = compareTokens(session.token, token)
   return order === 0 || (order < 0 && !session.isClaimed && session.departure === undefined)
@@ -308,8 +308,8 @@ function partsOf(session: Session, nextPosition: number): readonly SessionPart[]
     parts.push({ type: 'received', packetId, id })
   const allKnown = [...(session.arrival?.known() ?? [])]
   if (allKnown.length > 0) {
-    // Omit queued ids: the new owner finds those of the snapshot in its queue, and has not received those of the tail
-    // yet.
+    // Omit the ids of queued messages. The new owner derives those in the snapshot from its queue, and would treat
+    // those in the tail as duplicates.
     const queued = new Set(session.queue.waitingFrom(0).map(({ publication }) => nameOf(publication?.id)))
     for (const known of allKnown) if (!queued.has(nameOf(known.id))) parts.push({ type: 'known', ...known })
   }

@@ -66,14 +66,14 @@ export class SessionHistory {
     this.#hadWills = hadWills
   }
 
-  /** Marks the previous owners' watermarks as not applicable to messages that reach the session from now on. */
+  /** Marks the pending tails so that their final watermarks are not added to `floors` when they complete. */
   loosenTails(): void {
     if (this.tails.length === 0) return
     this.tails = this.tails.map(mark => ({ ...mark, isLoose: true }))
     this.#session.saveRecord()
   }
 
-  /** Called for each delivery at QoS ≥ 1. Returns false for a duplicate. `from` is as in `LocalDelivery.deliver`. */
+  /** Returns false if a delivery is a duplicate; otherwise may hold it for ordering. `from` is the forwarding node. */
   takes(publication: Publication, match: LocalMatch, from: NodeId | undefined): boolean {
     if (this.#isDuplicate(publication, match)) return false
     // Shared subscriptions and QoS 0 messages have no order to preserve.
@@ -132,8 +132,8 @@ export class SessionHistory {
   }
 
   /**
-   * Called when a node sends a direct message or rejoins. Holds new messages behind that node's pending forwards for a
-   * previous owner.
+   * Called when `nodeId` sends a message directly or rejoins. If it still has pending forwards for a previous owner of
+   * the session, new messages are held until those arrive.
    */
   awaitPendingForwards(nodeId: NodeId): void {
     if (this.arrival === undefined) return

@@ -1,6 +1,6 @@
 /**
- * The parts received so far of a session that is migrating to this node. They are also on disk, but receive no messages
- * and no client.
+ * The parts received so far of a session that is migrating to this node. They are also on disk, but the session cannot
+ * receive messages or a client until it is activated.
  *
  * Invariant: all parts are valid for a session, and the messages are sorted by position.
  */
@@ -67,7 +67,7 @@ export class StagedSession {
     return part.type !== 'entry' || part.entry.position > (this.queue.at(-1)?.position ?? -1)
   }
 
-  /** The caller must check the part with `accepts` first. */
+  /** Adds a part, which the caller must have checked with `accepts`. */
   add(part: SessionPart): void {
     switch (part.type) {
       case 'subscription':

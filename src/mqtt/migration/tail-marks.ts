@@ -11,28 +11,29 @@ import type { StagedOrigin, TailMark } from '../../core/ports/storage/session-jo
 
 type Tails = readonly TailMark[]
 
-/** Positions left free for a tail: more than can arrive while routes change. */
+/** Queue positions reserved for a migration tail: more than the messages that can arrive while routes change. */
 const GAP = 2 ** 26
 
 export function markOf(tails: Tails, { nodeId, token }: StagedOrigin): TailMark | undefined {
   return tails.find(mark => mark.from === nodeId && compareTokens(mark.token, token) === 0)
 }
 
-/** Returns the first position for direct messages to the next owner. */
+/** Returns the first queue position for messages routed directly to the owner that succeeded `mark.from`. */
 export function directFrom(mark: TailMark): number {
   return tailFrom(mark) + GAP
 }
 
 /**
- * Returns a position beyond every message of the mark's tail. It adds only half the gap, because the mark of an older
- * release advances as its tail arrives.
+ * Returns a queue position beyond every message of the mark's tail. It adds only half the gap, because a mark from an
+ * older release has no `restTo`, so its `tailFrom` advances as the tail arrives.
  */
 export function positionAfterTail(mark: TailMark): number {
   return tailFrom(mark) + GAP / 2
 }
 
 /**
- * Returns the position from which messages are held, for the first awaited owner or for forwards from returning nodes.
+ * Returns the queue position from which messages are held back, because a previous owner's tail or a returning node's
+ * pending forwards must come first. Returns Infinity if nothing is awaited.
  */
 export function heldFrom(tails: Tails): number {
   const awaited = tails.find(({ isPassed }) => isPassed !== true)
@@ -44,12 +45,12 @@ export function awaitsPendingForwards({ isPassed, owing, heldAt: gap }: TailMark
   return gap !== undefined || (isPassed !== true && owing !== undefined)
 }
 
-/** Returns the start of the first gap reserved for forwards from returning nodes, or Infinity. */
+/** Returns the first queue position reserved for the pending forwards of a returning node, or Infinity. */
 export function heldAt(tails: Tails): number {
   return Math.min(...tails.map(mark => mark.heldAt ?? Infinity))
 }
 
-/** Returns the end of the gap that starts at `position`. */
+/** Returns the end of the reserved range of queue positions that starts at `position`. */
 export function endOfGap(position: number): number {
   return position + GAP
 }

@@ -43,7 +43,7 @@ export class TailMerger {
       return
     }
     const isRepeated = session.arrival?.isRepeated(publication) === true
-    // Mark the message as received, or a retransmission for sessions that missed it would be delivered again.
+    // Mark the message as received; otherwise a publisher's retransmission would be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
       if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry)
@@ -52,7 +52,7 @@ export class TailMerger {
       const name = nameOf(publication.id)
       const copy = waiting.get(name)
       if (copy === undefined) return
-      // The first position wins: a restarted owner may have received the message twice.
+      // Move a message only once: a restarted owner may have it twice in its tail.
       waiting.delete(name)
       session.advance(copy, position)
     }

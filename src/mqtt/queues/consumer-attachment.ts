@@ -26,7 +26,7 @@ export class ConsumerAttachment implements QueueAttachment {
   /** Each partition's share of the credit, by partition id. */
   readonly #shares = new Map<string, CreditShare>()
   #credit = 0
-  /** With `ackTopics`, the time after which an unacknowledged message no longer counts as held. */
+  /** With `ackTopics`, the time after which an unacknowledged message stops using the consumer's credit. */
   #heldMs = Infinity
   /** Timer for the next rebalance; set while a partition has requested more credit. */
   #timer: Timer | undefined
@@ -88,7 +88,7 @@ export class ConsumerAttachment implements QueueAttachment {
     for (const [share, credit] of credits) share.change(Math.floor((credit * this.#credit) / total) - credit)
   }
 
-  /** Admits one final delivery at a time across partitions, so that two such messages cannot fail together. */
+  /** Lets the consumer hold only one message on its last allowed delivery, so that one crash cannot exhaust several. */
   #admit({ isLast, queueId, position }: Delivery): boolean {
     if (isLast !== true) return true
     const nowMs = this.#ports.clock.now()

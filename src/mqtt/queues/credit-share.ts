@@ -25,7 +25,7 @@ export class CreditShare implements QueueConsumer {
   wantsCredit = false
   /** True if the partition's request for credit has priority. */
   hasPriority = false
-  /** The most messages held at once since the last rebalance. */
+  /** The highest number of unsettled messages since the last rebalance. */
   peakHeld = 0
   /** When the credit was last raised. */
   grantedMs = -Infinity
@@ -34,7 +34,7 @@ export class CreditShare implements QueueConsumer {
   readonly #consumer: QueueConsumer
   readonly #clock: Pick<Clock, 'now'>
   readonly #events: ShareEvents
-  /** Delivery times of the held messages, by position. */
+  /** Delivery times of the unsettled messages, by position. */
   readonly #held = new Map<number, number>()
   /** The credit that the partition may still be using until it confirms the last change. */
   #creditBefore = 0
@@ -55,7 +55,7 @@ export class CreditShare implements QueueConsumer {
     return this.#creditBefore > this.credit
   }
 
-  /** The part of the consumer's credit that other partitions cannot have. */
+  /** The part of the consumer's credit that is unavailable to other partitions, including unconfirmed reductions. */
   get taken(): number {
     return Math.max(this.credit, this.#creditBefore, this.#held.size)
   }

@@ -36,7 +36,7 @@ function transferId(queueId: string, position: number): MessageId {
   return { incarnation, number: position + 1 }
 }
 
-/** True if the message came from a queue. Clients cannot choose ids, so only such messages have trustworthy dead-letter properties. */
+/** True if a queue transferred the message. Clients cannot choose ids, so its dead-letter properties can be trusted. */
 export function isTransferred({ id }: Publication): boolean {
   return id !== undefined && id.incarnation >= DEAD_LETTERS_FROM
 }
@@ -59,7 +59,7 @@ function withConnectorOrigin(publication: Publication): Uint8Array | undefined {
   return Buffer.concat([properties ?? NONE, encodeUserProperty(CONNECTOR_PROPERTY, origin)])
 }
 
-/** If a message is returning to the connector with this queue id, returns its `MessageMetadata.origin` and its own properties. */
+/** Extracts `MessageMetadata.origin` and the other properties from a message that returns to the queue `queueId`. */
 export function parseConnectorOrigin(
   publication: Publication,
   queueId: string,
@@ -79,7 +79,7 @@ export function deadLetterOf(
   const { publication } = message
   const { topic } = publication
   const properties = withConnectorOrigin(publication) ?? NONE
-  // The topic of a message that is already a dead letter starts with the prefix of `from`.
+  // If the message is already a dead letter, the prefix of `from` was added to its topic and must be removed.
   const isLetter = isTransferred(publication) && !metadataOf(publication).isRedriven
   const own = publishedTopic(topic, from.name)
   // The `put-back` command must not deliver one consumer group's dead letter to the other groups.
@@ -111,7 +111,7 @@ export function withoutOrigin(publication: Publication): Publication {
   return { ...publication, properties }
 }
 
-/** Returns a dead letter of the queue `from`, addressed to the queue `source` alone. */
+/** Returns the publication that redrives a dead letter from the queue `from` to the queue `source` only. */
 export function redriveOf(letter: Message, from: SourceQueue, source: string): Publication {
   const published = publishedTopic(letter.publication.topic, from.name)
   const own = publishedTopic(published, source)

@@ -8,7 +8,7 @@ import type { QueuedRecord, QueuePositionSample } from '../../core/ports/storage
 import type { Publication } from '../../core/publication.ts'
 import { metadataOf, withMetadata } from './message-metadata.ts'
 
-/** A watermark trails the clock by this much, in case the partition migrates to a node whose clock is behind. */
+/** `watermark` subtracts this from the clock, in case the partition migrates to a node whose clock is behind. */
 const CLOCK_SKEW_US = 250_000
 
 export class EnqueueTimes {
@@ -16,7 +16,7 @@ export class EnqueueTimes {
   /** The highest time assigned, restored or reported as a watermark. */
   #lastUs = 0
   #lastPlaced = { position: -1, enqueuedUs: 0 }
-  /** Time and position samples from releases without enqueue times. They give lower bounds for those messages. */
+  /** Time and position samples from older releases. They give lower bounds for missing enqueue times. */
   samples: readonly QueuePositionSample[] = []
 
   constructor(clock: Pick<Clock, 'wallNow'>) {
@@ -47,8 +47,8 @@ export class EnqueueTimes {
   }
 
   /**
-   * Returns a message of a migration tail with a time that fits its position. The time changes only if two nodes enqueued concurrently or the
-   * message arrived too late for its position. `successor` is the next message in the queue, if any.
+   * Returns the record of a message from a migration tail, with its enqueue time adjusted if necessary to keep times in
+   * queue order. `successor` is the next message in the queue, if any.
    */
   place(record: QueuedRecord, successor: Publication | undefined): QueuedRecord {
     const { position, publication } = record

@@ -23,8 +23,8 @@ const hasher = new TopicHasher('partitions')
 const SHARES_MAX = 10_000
 
 /**
- * True if the message belongs to this partition. The key decides; an unordered queue distributes messages without a key
- * by their ids, so that one topic uses all partitions.
+ * True if the message belongs to this partition, by the hash of its `partition-key` or topic. An unordered queue
+ * distributes messages without a `partition-key` by their ids, so that one topic uses all partitions.
  */
 function isInShare({ index, count, isOrdered }: PartitionShare, publication: Publication): boolean {
   const { id, topic } = publication
@@ -43,7 +43,7 @@ export function isFor(declaration: QueueDeclaration, publication: Publication): 
   return growth >= part.from && growth < part.to && isInPartition(declaration, publication)
 }
 
-/** Like `isFor`, but ignores the generation of partitions to which the message was routed. */
+/** True if the message hashes to this partition. Unlike `isFor`, ignores which resize generation it was routed to. */
 export function isInPartition(
   { part, ordered = false }: QueueDeclaration,
   publication: Publication,
@@ -55,7 +55,7 @@ export function isInPartition(
 
 const shares = new Map<string, PartitionShare>()
 
-/** Like `isFor`, for a remote partition identified by its `partitionRoute`. */
+/** True if the message hashes to the remote partition whose `partitionRoute` is `group`. */
 export function isForRoute(group: string, publication: Publication): boolean {
   let share = shares.get(group)
   if (share === undefined) {

@@ -21,12 +21,12 @@ export function encodeOrigin(id: string, enqueuedUs: number, publication: Public
   return `${id},${enqueuedUs},${qos},${Number(retain)},${stamp?.time ?? ''},${stamp?.origin ?? ''},${clientId}`
 }
 
-/** Returns the id that destinations see; undefined at QoS 0, where messages have no cluster-wide id. */
+/** Returns the message id given to a connector's destination; undefined if the publication has no id, as at QoS 0. */
 export function stableId(queueId: string, { id }: Publication): string | undefined {
   return id && `${queueId}-${id.incarnation.toString(36)}-${id.number.toString(36)}`
 }
 
-/** A message that an older release enqueued has no record, so its fields are derived from the stored publication. */
+/** Decodes the `encodeOrigin` record. If an older release stored none, derives the fields from the publication. */
 export function decodeOrigin(publication: Publication, queueId: string, position: number): Origin {
   const metadata = metadataOf(publication)
   if (metadata.origin === undefined) {

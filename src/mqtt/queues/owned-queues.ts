@@ -47,7 +47,7 @@ export interface OwnedQueuesPorts {
   /** Resolves to the session's owner, even if that is down. Rejects if the coordination store is unavailable. */
   readonly ownerOf: (clientId: string) => Promise<NodeId | undefined>
   readonly isRetired: (nodeId: NodeId) => boolean
-  /** Resolves when all relevant nodes have stored the publication; to false if its queue refuses it. */
+  /** Resolves to true once all destination nodes have stored the message, or to false if its queue refuses it. */
   readonly publish: (publication: Publication) => Promise<boolean>
   /** Called when a partition opens here, and without a dispatcher when it closes. */
   readonly onOpenChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void
@@ -131,7 +131,7 @@ export class OwnedQueues {
     return this.#open.get(partition)?.dispatcher.monitor.status()
   }
 
-  /** Returns the dispatchers of the queue's local partitions. */
+  /** Returns the dispatchers of the queue's partitions that are open on this node. */
   dispatchersOf(name: string): readonly QueueDispatcher[] {
     return [...this.#open].flatMap(([part, { dispatcher }]) =>
       queueOfPartition(part) === name ? [dispatcher] : [],
@@ -201,7 +201,7 @@ export class OwnedQueues {
     })
   }
 
-  /** Never takes a partition from its owner, even one that is down: the messages are on that node's disk. */
+  /** Claims a partition that this node owns or, if `isFirst`, that has no owner. An offline owner keeps it. */
   async #tryClaim(clientId: string, isFirst: boolean): Promise<void> {
     const { sessions, ownerOf, nodeId } = this.#ports
     try {
@@ -266,7 +266,7 @@ export class OwnedQueues {
     for (const [filter] of [...subscriptions]) if (!wanted.has(filter)) subscriptions.remove(filter)
   }
 
-  /** Announces the partition only once it is replicated. If this node were lost earlier, messages routed to it would be lost too. */
+  /** Announces the partition's route after the commit, so that routed messages survive the loss of this node. */
   #announce(open: OwnedPartition): void {
     const { sessions, services } = this.#ports
     const { session, declaration } = open

@@ -103,7 +103,7 @@ export class PartitionConnections implements PartitionConnector {
     this.attachAll()
   }
 
-  /** Looks up the owner for every detached consumer. */
+  /** Tries to attach every unattached local consumer to its partition's current owner. */
   attachAll(): void {
     for (const [number, attachment] of this.#attachments)
       if (attachment.owner === undefined) void this.#attach(number, attachment)
@@ -164,7 +164,7 @@ export class PartitionConnections implements PartitionConnector {
     else attachment.creditConfirmed()
   }
 
-  /** Passes the outcome to the owner. Only `done` is resent after a link failure; refused messages return anyway. */
+  /** Passes the outcome to the owner. Only `done` is resent after a link failure, which redelivers the rest anyway. */
   #settle(
     number: number,
     { name, consumer, owner }: Attachment,
@@ -272,7 +272,7 @@ export class PartitionConnections implements PartitionConnector {
         this.#onDelivery(from, frame)
         break
       case 'declined': {
-        // The consumer may have detached already. Partitions ignore messages of other partitions.
+        // The consumer may have detached already. Then every open partition is called, and each checks the queue id.
         const consumer = this.#remote.get(key)
         const partitions = consumer === undefined ? this.#open.values() : [this.#open.get(consumer.queue)]
         for (const partition of partitions) partition?.declined(consumer, frame)
@@ -323,7 +323,7 @@ export class PartitionConnections implements PartitionConnector {
 class Attachment {
   readonly name: string
   readonly consumer: QueueConsumer
-  /** The owner that the consumer is attached to. */
+  /** The node to whose partition the consumer is attached; undefined while it is unattached. */
   owner: NodeId | undefined
   isAttaching = false
   /** Number of credit changes that the owner has not confirmed. */

@@ -54,7 +54,7 @@ export class PartitionMonitor {
     }
   }
 
-  /** Returns up to `messagesMax` of the first messages, of those that are in memory. */
+  /** Returns up to `messagesMax` of the oldest messages that are in memory, without removing them. */
   peek(messagesMax: number): readonly QueueMessage[] {
     const tried = Array.from(this.#state.items.values(), item => {
       const { position, attempt, publication } = item
@@ -76,7 +76,7 @@ export class PartitionMonitor {
     return attempt === 1 && key !== undefined ? 'waiting' : 'again'
   }
 
-  /** Returns the oldest message's age, using the last known time while it is on disk only or has no enqueue time. */
+  /** Returns the oldest message's age. Uses `#oldestUs` if that message is only on disk or has no enqueue time. */
   #oldestMs(): number {
     const { queue, times } = this.#session
     const [tried] = this.#state.items.values()

@@ -56,7 +56,7 @@ export class QueueConnections implements QueueConnector {
     for (const [attachment, name] of this.#attachments) attachment.setPartitions(this.#ports.partsOf(name))
   }
 
-  /** Returns the function that closes the attachment. */
+  /** Connects the attachment to the queue's partitions, and returns a function that closes it. */
   #open(name: string, attachment: ConsumerAttachment | StreamAttachment): () => void {
     this.#attachments.set(attachment, name)
     attachment.setPartitions(this.#ports.partsOf(name))

@@ -42,7 +42,7 @@ export interface Consumer {
   isSilent: boolean
   /** True if the consumer was notified that more messages wait than its credit allows. */
   isCreditRequested: boolean
-  /** True if the consumer's latest message was on its final allowed delivery, during which it may hold no other. */
+  /** True if the consumer's latest message is on its last allowed delivery; it gets no other until that ends. */
   isExclusive: boolean
 }
 
@@ -123,7 +123,8 @@ export class QueueConsumers {
   }
 
   /**
-   * Requests credit from consumers that have used up their share. `nodeId` is this node, whose consumers are preferred.
+   * Requests more credit from each consumer that has used up its share. If this node (`nodeId`) has a responsive
+   * consumer, requests to consumers on other nodes have no priority.
    */
   requestCredit(nodeId: NodeId): void {
     const isServed = this.all.some(({ consumer, isSilent }) => consumer.nodeId === nodeId && !isSilent)

@@ -2,8 +2,8 @@
  * Delivers the messages of one partition to its consumers, each to one consumer at a time, until it is acknowledged.
  *
  * The dispatcher acts as the client of the queue's session, where a message stays in flight until it is finished. First
- * attempts go out in order, after retries that are due. Invariant: a message in flight is with one consumer, waits for
- * a retry, its key or its delivery count, or is parked as a dead letter.
+ * attempts go out in order, after retries that are due. Invariant: a message in flight is with one consumer, is parked
+ * for transfer, or waits for a retry, an earlier message of its key, or the commit of its delivery count.
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -33,11 +33,11 @@ const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 60_000
 const SWEEP_MS = 1000
 const IN_FLIGHT_MAX = 1_000_000
-/** An ordered queue stops reading ahead when this many messages wait behind their keys. */
+/** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
 const BLOCKED_MAX = 1000
 /** Delay before a final delivery (`isLast`) that a consumer declined is offered again. */
 const DECLINED_MS = 250
-/** After a consumer is lost, its node has this long to report that a final delivery never reached the consumer. */
+/** After a consumer is lost, its node has this long to report that a final delivery (`isLast`) was never made. */
 const DECLINE_GRACE_MS = 1000
 
 interface DispatcherPorts {
@@ -223,7 +223,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     const [retry] = this.#retries
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
     if (this.#successorQueue !== undefined || (!isRetryWaiting && this.#hasCredit(false))) return true
-    // Expired and exhausted messages leave the queue without a consumer.
+    // Messages that have expired or reached `deliveriesMax` need no consumer to leave the queue.
     const publication = this.session.queue.peek()?.publication
     if (publication === undefined) return false
     return this.session.isExpired(publication) || this.#isExhausted({ publication })
@@ -311,7 +311,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     }
   }
 
-  /** Starts a delivery, or dead-letters a message that has none left. Returns false if no consumer has credit. */
+  /** Starts a delivery, or dead-letters a message at `deliveriesMax`. Returns false if no consumer can take it. */
   #offer(item: Item): boolean {
     const { deliveriesMax } = this.#declaration()
     // The final delivery is isolated, so that a message is not dead-lettered because another one crashed the consumer.
@@ -367,7 +367,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     else this.#transfer(item, deadLetters)
   }
 
-  /** If this partition has been replaced, the queue to which late messages are forwarded. */
+  /** If a resize has replaced this partition, the queue to which its remaining messages are forwarded. */
   get #successorQueue(): string | undefined {
     const { part } = this.#declaration()
     return part?.isOver === true ? part.of.name : undefined
@@ -388,7 +388,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     })
   }
 
-  /** Retries a dead letter after an update has removed the dead-letter queue. */
+  /** Schedules a parked dead letter for delivery again, after an update has removed the dead-letter queue. */
   #unpark(item: Item): void {
     item.isParked = false
     item.reason = undefined

@@ -13,7 +13,7 @@ import type { QueueSession } from './queue-session.ts'
 
 /** Delay before an uncommitted message is read again. */
 const RETRY_MS = 10
-/** Minimum interval between two watermarks for an idle reader. */
+/** Minimum interval between two `caughtUp` notifications to an idle reader. */
 const WATERMARK_INTERVAL_MS = 500
 
 interface Reader {
@@ -70,17 +70,17 @@ export class QueueReaders {
     if (reader !== undefined) reader.isCreditRequested = false
   }
 
-  /** Returns false if `consumer` is not a reader. */
+  /** Frees one unit of the reader's credit and continues reading. Returns false if `consumer` is not a reader. */
   acknowledged(consumer: QueueConsumer): boolean {
     const reader = this.#readers.get(consumer)
     if (reader === undefined) return false
-    // The message may have been sent before the reader reattached.
+    // The count may already be 0 if the message was sent before the reader reattached.
     reader.unacknowledgedCount = Math.max(0, reader.unacknowledgedCount - 1)
     void this.#read(reader)
     return true
   }
 
-  /** Called when there may be new messages or new credit. */
+  /** Continues reading for all readers. Called when there may be new messages or new credit. */
   wake(): void {
     for (const reader of this.#readers.values()) void this.#read(reader)
   }
@@ -171,7 +171,7 @@ export class QueueReaders {
     return true
   }
 
-  /** Sends a watermark, so that the reader's node can merge the other partitions without waiting for this one. */
+  /** Reports a time that later messages will exceed, so that the reader's node can merge partitions without waiting. */
   #reportCaughtUp(reader: Reader): void {
     const nowMs = this.#ports.clock.now()
     if (this.#ports.declaration().part === undefined || nowMs - reader.caughtUpMs < WATERMARK_INTERVAL_MS)

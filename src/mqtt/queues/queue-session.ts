@@ -51,7 +51,8 @@ export class QueueSession extends Session {
   readonly #queueServices: MqttServices
   #partitionRoute: string | undefined
   /**
-   * By incarnation, the latest resize that a node has announced. Everything that node published earlier has arrived.
+   * The latest resize generation that each node incarnation has announced with a marker message. Everything that the
+   * node published before that marker has arrived.
    */
   readonly generations = new Map<Incarnation, number>()
   /** Messages dropped for lack of space since this node loaded the partition. */
@@ -59,7 +60,7 @@ export class QueueSession extends Session {
   readonly times: EnqueueTimes
   /** Journal sequence of the last message that a migration tail inserted. */
   insertedAt = 0
-  /** The state stored when the partition was last opened on this node. */
+  /** The queue state stored in the session record: the last declaration and the reserved positions. */
   #mark: QueueMark | undefined
   /** Drops the oldest message in flight to make room. Returns false if there is none. */
   dropOldest: () => boolean = () => false
@@ -121,7 +122,7 @@ export class QueueSession extends Session {
     return false
   }
 
-  /** True for an ordered queue. A connector's wait times out, so that one offline node cannot stop the connector. */
+  /** True for an ordered queue without a connector. One offline node must not be able to stop a connector. */
   override get waitsForTails(): boolean {
     const declaration = this.#declaration() ?? this.declaredAs
     return declaration?.ordered === true && declaration.connector === undefined
@@ -138,7 +139,7 @@ export class QueueSession extends Session {
     return awaited.length === 0 ? undefined : { reason: 'migration', nodeIds: [...nodeIds] }
   }
 
-  /** Stops waiting for previous owners that were forgotten, since their backlog will never arrive. */
+  /** Stops waiting for previous owners that were removed from the cluster, since their backlog will never arrive. */
   abandonTails(isRetired: (nodeId: NodeId) => boolean): void {
     if (!this.tails.some(({ from, isPassed }) => isPassed !== true && isRetired(from))) return
     this.history.tails = this.tails.map(mark => (isRetired(mark.from) ? withoutWaits(mark) : mark))
@@ -207,7 +208,7 @@ export class QueueSession extends Session {
 
   override restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
     const declaration = this.#declaration()
-    // A migration does not transfer the mark.
+    // A migrated session record has no queue state, so fall back to the current declaration.
     this.#mark = stored.session.queue ?? (declaration && { declaration, positionsTo: 0 })
     for (const entry of stored.queue)
       if ('publication' in entry && entry.publication.id !== undefined)
@@ -220,7 +221,7 @@ export class QueueSession extends Session {
     this.queue.skipTo(this.#mark?.positionsTo ?? 0)
   }
 
-  /** A full consumer group never refuses a message that is addressed to all groups. */
+  /** True if the message fits, is not for this partition, or is addressed to all consumer groups and this is one. */
   override hasRoomFor(publication: Publication): boolean {
     if (isResizeMarkerTopic(publication.topic)) return true
     if (!this.#isForThisPartition(publication)) return true
@@ -269,11 +270,11 @@ export class QueueSession extends Session {
     }
     if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
     const redrive = parseRedrive(publication)
-    // The consumer groups of a queue subscribe to its topic too.
+    // A queue's consumer groups also subscribe to its topic, so ignore a redrive that targets a different queue.
     if (redrive !== undefined && redrive.target !== queueOfPartition(queueNameOf(this.clientId) ?? '')) return
     if (id !== undefined && this.#recentIds.has(id)) {
-      // The sender discards its copy after the next commit. Force one, since a row from a previous incarnation may not
-      // be replicated yet.
+      // A duplicate. The sender discards the message after this node's next commit, so force one: a row written by a
+      // previous incarnation may not be replicated yet.
       this.saveRecord()
       return
     }

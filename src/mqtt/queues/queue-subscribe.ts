@@ -37,7 +37,7 @@ export function unsubscribe({ subscriptions }: Session, filter: string, kept?: s
   return false
 }
 
-/** Refuses QoS 0, among other things, because a queue's messages are sent at QoS 1 and must be acknowledged. */
+/** Returns the SUBACK code that refuses a queue filter, if any. QoS 0 is refused: deliveries must be acknowledged. */
 export function refusalOf(
   declarations: QueueDeclarations,
   session: Session,

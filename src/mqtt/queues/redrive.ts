@@ -7,7 +7,7 @@ import type { QueueConnections } from './queue-connections.ts'
 
 const CREDIT = 100
 const POLL_MS = 20
-/** Three seconds without progress end the operation. */
+/** The operation ends after this many consecutive polls without progress (three seconds). */
 const IDLE_POLLS_MAX = 150
 
 export interface RedrivePorts {
@@ -18,8 +18,8 @@ export interface RedrivePorts {
 }
 
 /**
- * Returns the oldest `count` messages to their source queues. `isReachable` is true if a message can be sent to that queue, and to it alone.
- * The queue is read as a stream rather than consumed, so a message that cannot be returned stays untouched and does not block the others.
+ * Redrives up to `count` of the oldest messages to their source queues. `isReachable` is true if a message can be
+ * addressed to that queue alone. The queue is read as a stream, so a failed message stays and blocks no others.
  */
 export async function redrive(
   name: string,
@@ -56,7 +56,7 @@ export function putBack(name: string, count: number, ports: RedrivePorts): Promi
   return finish(attachment)
 }
 
-/** Returns a consumer that passes `count` messages to `move`. `finish` waits for them, and resolves to the number that were moved. */
+/** Returns a consumer that passes up to `count` messages to `move`. `finish` resolves to the number moved. */
 function mover(
   clientId: string,
   count: number,

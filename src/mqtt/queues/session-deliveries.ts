@@ -66,7 +66,7 @@ export class SessionDeliveries implements QueueDeliveries {
     return true
   }
 
-  /** Handles a response on a topic, given as a PUBACK code. Returns false if the client does not hold the message. */
+  /** Settles a message acknowledged by topic, as if by a PUBACK code. False if the client does not hold it. */
   settleByTopic(messageId: string, reasonCode: number): boolean {
     const sent = this.#awaitingTopicAck.get(messageId) ?? this.#settleBeforePuback(messageId)
     this.#awaitingTopicAck.delete(messageId)
@@ -107,7 +107,7 @@ export class SessionDeliveries implements QueueDeliveries {
     return true
   }
 
-  /** Called when the connection or the subscription ends. */
+  /** Forgets the subscription's messages when the connection or the subscription ends. */
   end(owner: DeliveryOwner): void {
     this.#waiting = this.#waiting.filter(sent => sent.owner !== owner)
     for (const [messageId, sent] of this.#awaitingTopicAck)

@@ -28,7 +28,7 @@ interface Partition {
   start: StreamStart
   /** Messages received from the partition and not yet passed to the reader. */
   readonly buffer: (Delivery & { readonly offsetUs: number })[]
-  /** Resuming from this offset covers every message of the partition that is yet to be received. */
+  /** A reader that resumes from this offset misses none of the messages still to come from this partition. */
   watermarkUs: number
   /** Until this time the merge expects another message from the partition. */
   awaitedUntilMs: number
@@ -79,7 +79,7 @@ export class StreamAttachment implements QueueAttachment {
     this.#merge()
   }
 
-  /** Returns the delivery's credit. A reader's response never removes the message. */
+  /** Frees the credit that the delivery used. The message stays in the queue. */
   settle(delivery: MessageRef): void {
     this.#unacknowledgedCount--
     const partition = this.#partitions.get(delivery.queueId)
@@ -90,7 +90,7 @@ export class StreamAttachment implements QueueAttachment {
     this.#merge()
   }
 
-  /** Removes a message that the reader has received from the queue. */
+  /** Deletes a delivered message from its partition. */
   remove(delivery: MessageRef): void {
     this.#partitions.get(delivery.queueId)?.attachment?.remove(delivery)
   }
@@ -163,7 +163,7 @@ export class StreamAttachment implements QueueAttachment {
   }
 }
 
-/** Returns the offset that covers every message of the partition which the reader has not received. */
+/** Returns an offset from which a resuming reader would miss none of the partition's undelivered messages. */
 function resumeUs({ buffer, watermarkUs }: Partition): number {
   return buffer[0]?.offsetUs ?? watermarkUs
 }

@@ -14,7 +14,7 @@ const CACHED_DELIVERY_MAX = 100_000
 const PREFETCH_BYTES_MAX = 32 * 1024
 
 interface Pending {
-  /** An undefined element is skipped. An element without its payload is replaced once the payload arrives. */
+  /** Undefined for a message that is delivered or unavailable. An element without a payload is replaced on arrival. */
   readonly messages: (Publication | undefined)[]
   readonly match: LocalMatch
   next: number

@@ -67,7 +67,7 @@ export class RetainedMessages implements RetainedReplica {
     this.#services = services
     this.#stored = new StoredPayloads({
       ...{ ...services, retainedJournal: journal },
-      // The index holds cached messages as objects and only metadata for the rest, so it must be updated.
+      // The index stores cached messages as objects but only metadata for the rest, so a cache change updates it.
       onChanged: entry => {
         if (this.#isCurrent(entry)) this.#index.set(entry)
       },
@@ -112,8 +112,8 @@ export class RetainedMessages implements RetainedReplica {
   /**
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
    * and stamps the publication so that peers do the same. If a limit prevents storing it, deletes the old message and
-   * returns false. Commit the journal before acknowledging. A large payload stays on this node until its assigned nodes
-   * have it.
+   * returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this node
+   * until its assigned nodes have it.
    */
   publish(publication: Publication): boolean {
     const origin = this.#origins.originOf(publication.publisher, this.#incarnation)
@@ -167,7 +167,7 @@ export class RetainedMessages implements RetainedReplica {
     if (this.exceedsCapacity(topic, payloadBytesOf(entry))) {
       this.#services.stats.retainedRefused++
       this.#hasRejectedEntries = true
-      // As in `publish`, a stale message is worse than none.
+      // Delete the superseded message, because a stale retained message is worse than none.
       if (known !== undefined) this.#remove(topic)
       return false
     }
@@ -315,7 +315,7 @@ export class RetainedMessages implements RetainedReplica {
     this.#set(entry)
     if (!isTombstone(entry)) this.#payloads.changed(entry)
     if (this.#tombstones.size <= limits.retainedDeletionsMax) return
-    // Evict in batches, as in `evictOldest`.
+    // Evict the oldest tombstones in a batch, down to 99.9 % of the limit, as `evictOldest` does.
     for (const oldest of this.#tombstones.topics()) {
       if (this.#tombstones.size <= limits.retainedDeletionsMax * 0.999) return
       this.#remove(oldest)
@@ -403,7 +403,7 @@ function ownCopy(bytes: Uint8Array): Buffer {
   return copy
 }
 
-/** Mutating is safe here, because the publication has not been routed yet. */
+/** Sets the stamp in place, which is safe because the publication has not been routed yet. */
 function stampWith(publication: { stamp?: RetainedStamp | undefined }, stamp: RetainedStamp): void {
   publication.stamp = stamp
 }

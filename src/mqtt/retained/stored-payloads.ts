@@ -35,7 +35,7 @@ interface CachedPayload {
 const READ_MAX = 1000
 /** Memory overhead of a cached message, in addition to its payload. */
 const OVERHEAD_BYTES = 550
-/** `#cached` is not compacted until it has more stale items than this. */
+/** `#cached` is compacted only once it has more than this many evicted items. */
 const STALE_MIN = 1000
 
 export class StoredPayloads {

@@ -1,10 +1,10 @@
 /**
  * One session's outgoing messages at QoS ≥ 1: those in flight, in the order sent, and those waiting.
  *
- * The session does the sending, journaling and statistics. A journaled queue keeps only its first messages in memory,
- * or none while its client is offline, and the positions of the others until `load` brings them back. The packet identifier is derived from the
- * position, so it survives a restart without being stored, and is unique while the positions in flight span fewer than
- * 65,535. Invariant: a message is either in flight, waiting in memory or on disk only, and a packet identifier in
+ * The session does the sending, journaling and statistics. A journaled queue keeps only its first messages in memory
+ * (few or none while its client is offline), and only the positions of the rest. The packet identifier is derived from
+ * the position, so it survives a restart without being stored, and is unique while the positions in flight span fewer
+ * than 65,535. Invariants: a message is either in flight, waiting in memory or on disk only; a packet identifier in
  * flight is never reused [MQTT-2.2.1-4].
  */
 import { PositionSet } from '../../core/collections/position-set.ts'
@@ -52,7 +52,7 @@ export class DeliveryQueue {
   #inflight = NONE_IN_FLIGHT
   #waiting: QueuedMessage[] = []
   #head = 0
-  /** Position of the next message. */
+  /** The position that the next appended message gets. */
   nextPosition = 0
   /** Messages from this position on are held, because earlier ones are still to arrive. */
   holdFrom = Infinity
@@ -67,7 +67,7 @@ export class DeliveryQueue {
   /** Positions of the messages that are on disk only. */
   #stored: PositionSet | undefined
   #storedBytes = 0
-  /** An upper bound for the size of any disk-only message. */
+  /** Estimated size of the largest disk-only message. After a restore it starts at the average size. */
   #largestStoredBytes = 0
   #inflightBytes = 0
   /**
@@ -83,7 +83,7 @@ export class DeliveryQueue {
   /** True once the session has ended. */
   isOver = false
 
-  /** Maximum distance between the positions of in-flight messages. */
+  /** Number of distinct in-flight keys. Positions that are equal modulo this cannot be in flight together. */
   readonly #span: number
   /** Packet identifiers in use by durable-queue deliveries, which bypass this queue. */
   reservedPacketIds: Pick<ReadonlySet<number>, 'has' | 'size'> | undefined
@@ -164,7 +164,7 @@ export class DeliveryQueue {
     return inMemory >= this.window && this.#indexOf(position) - this.#head >= this.window
   }
 
-  /** Adds a message that is in the journal, at any open position, without taking it into memory. */
+  /** Adds a journaled message as disk-only. Its position must be unused. */
   addStored(position: number, bytes: number): void {
     ;(this.#stored ??= new PositionSet()).add(position)
     this.#countStored(1, bytes)
@@ -182,7 +182,7 @@ export class DeliveryQueue {
     return isEmpty || (isShort && this.#waitingBytes < this.window * 1024)
   }
 
-  /** True if the in-memory window is half empty and should be refilled. */
+  /** True if at most half the window is in memory and more messages can be read from disk. */
   get isLow(): boolean {
     if (this.#stored === undefined || this.#stored.size === 0) return false
     return (this.#indexOf(this.#stored.first) - this.#head) * 2 <= this.window && this.wantsMore
@@ -199,8 +199,8 @@ export class DeliveryQueue {
 
   /**
    * Evicts journaled messages beyond the first `window` from memory. Shared-subscription messages stay, since they go
-   * to another member when the session ends. So do open QoS 2 exchanges, which the client may continue as soon as it
-   * connects.
+   * to another member when the session ends. Messages that were already sent stay too; with a `window` of 0, only those
+   * at QoS 2, whose exchange the client may continue as soon as it connects.
    */
   unload(window = this.window): void {
     this.pinnedBelow = 0
@@ -226,7 +226,7 @@ export class DeliveryQueue {
     this.#head = 0
   }
 
-  /** Appends a stored entry. `wasSent`: the client may already have it. */
+  /** Appends a stored entry. `wasSent` is true if the client may already have received it. */
   restore(entry: StoredQueueEntry, wasSent: boolean): void {
     const { position } = entry
     if ('isReleased' in entry) {
@@ -253,7 +253,7 @@ export class DeliveryQueue {
     this.nextPosition = Math.max(this.nextPosition, position)
   }
 
-  /** Closes all positions up to this one: a previous owner or incarnation may have sent a later message. */
+  /** Forbids inserts at or below this position, because a later message may already have been sent. */
   pass(position: number): void {
     this.#passed = Math.max(this.#passed, position)
   }
@@ -264,9 +264,7 @@ export class DeliveryQueue {
     return this.#waiting[this.#indexOf(position)]?.position !== position
   }
 
-  /**
-   * Returns the first position from `position` on that follows all sent messages and all waiting messages below `end`.
-   */
+  /** Returns the lowest position from `position` on that follows all sent messages and all waiting below `end`. */
   openFrom(position: number, end: number): number {
     const last = this.#waiting[this.#indexOf(end) - 1]?.position ?? -1
     return Math.max(position, this.#passed + 1, last + 1, (this.#stored?.lastBelow(end) ?? -1) + 1)
@@ -321,7 +319,7 @@ export class DeliveryQueue {
     this.#freeConsumed()
   }
 
-  /** True if `peek` would return a message that was added now. */
+  /** True if a message added now could be sent at once: nothing waits, it is not held, and its packet id is free. */
   get isClear(): boolean {
     const position = this.nextPosition
     return this.waitingCount === 0 && position < this.holdFrom && this.#hasFreeKey(position)
@@ -368,8 +366,8 @@ export class DeliveryQueue {
   }
 
   /**
-   * Returns the position of the first unsent message that exceeds these limits, counted from the first unsent one;
-   * undefined if all fit. Nothing may be in flight.
+   * Returns the position of the first unsent message that is preceded by `messagesMax` unsent messages or `bytesMax`
+   * bytes of them; undefined if there is none. Nothing may be in flight.
    */
   firstBeyond(messagesMax: number, bytesMax: number): number | undefined {
     let [messagesLeft, bytesLeft] = [messagesMax, bytesMax]

@@ -28,7 +28,7 @@ export class HeldSessions implements SessionHolder {
   readonly #expiry: SessionExpiry
   #isServing = false
   #isStopped = false
-  /** Number of sessions that are durable queues. */
+  /** Number of sessions that store a queue partition. */
   queueCount = 0
 
   constructor(
@@ -79,7 +79,7 @@ export class HeldSessions implements SessionHolder {
   serve(): void {
     this.#isServing = true
     for (const session of this.#byId.values()) {
-      if (session.departure === undefined) this.resumeWill(session) // a departing session takes its will along
+      if (session.departure === undefined) this.resumeWill(session) // a departing session's will migrates too
     }
   }
 
@@ -152,7 +152,7 @@ export class HeldSessions implements SessionHolder {
       this.#services.events?.record({ kind: 'session-ended', clientId: session.clientId, why })
   }
 
-  /** Ends an expired session that the sweep has not reached yet, as happens when very many expire together. Ownership is kept. */
+  /** Ends a session that is `OVERDUE_MS` past its expiry, as happens when the sweep lags. Ownership is not released. */
   endIfOverdue(clientId: ClientId): void {
     const session = this.#byId.get(clientId)
     if (session?.disconnectedAtMs === undefined || session.departure !== undefined) return

@@ -10,7 +10,7 @@ const IDLE_SLOTS_MAX = 256
 
 export class InflightTable<Message> {
   size = 0
-  /** Two per slot: the key and the message, or undefined if the slot is free. The number of slots is a power of two. */
+  /** Two elements per slot, key and message; both undefined if the slot is free. The slot count is a power of two. */
   #slots = emptySlots<Message>(1)
   /** Messages whose slot was taken, which happens only if the client acknowledges out of order or positions are skipped. */
   #overflow: Map<number, Message> | undefined
@@ -20,7 +20,7 @@ export class InflightTable<Message> {
     return this.#slots[at] === key ? (this.#slots[at + 1] as Message) : this.#overflow?.get(key)
   }
 
-  /** The key must not be in use. */
+  /** Adds a message under a key that must not be in use. */
   add(key: number, message: Message): void {
     if (2 * this.size >= this.#slots.length) this.#grow()
     this.size++

@@ -28,7 +28,7 @@ type OrphanServices = Pick<MqttServices, 'journal' | 'router' | 'ownership' | 'c
 export class OrphanedMessages {
   readonly #services: OrphanServices
   readonly #commits: CommitWaiters
-  /** The ended sessions' message lists that have no page in flight. */
+  /** The orphan sets that have messages left and no page in flight. */
   readonly #waiting = new Set<OrphanSet>()
   #isServing = false
   #isDue = false
@@ -44,7 +44,7 @@ export class OrphanedMessages {
     return this.#count
   }
 
-  /** Redistributes an ended session's orphaned messages, or deletes the session from the journal if it has none. */
+  /** Queues an ended session's orphaned messages for redistribution. If it has none, deletes it from the journal. */
   add(session: Session, messages: readonly OrphanedMessage[]): void {
     const { journal } = this.#services
     const { clientId, token, expiryIntervalSeconds, disconnectedAtMs, isJournaled } = session
@@ -62,8 +62,8 @@ export class OrphanedMessages {
   }
 
   /**
-   * Redistributes tail messages from shared subscriptions that the session has since ended, which its client must not
-   * receive [MQTT-3.10.4-2]. Must be called within a journal batch.
+   * Redistributes messages of a migration tail whose shared subscription the client has since unsubscribed from, and
+   * which it must not receive [MQTT-3.10.4-2]. Must be called within a journal batch.
    */
   leave(session: Session, entries: readonly QueuedRecord[]): void {
     const messages = entries.filter(isOrphaned)
@@ -158,7 +158,7 @@ function isOrphaned(entry: QueuedRecord): entry is QueuedRecord & OrphanedMessag
   return entry.target !== undefined
 }
 
-/** Waits until all receivers have accepted their messages of a page. The local journal commit is awaited afterwards. */
+/** Calls `onSettled` once all receivers have accepted their messages of a page. It ignores the local journal commit. */
 class Handover implements Acceptance {
   readonly #onSettled: () => void
   #outstanding = 1

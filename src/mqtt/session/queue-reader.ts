@@ -85,12 +85,12 @@ export class QueueReader {
     else first.push(() => this.whenAllRead(done))
   }
 
-  /** Called before the store is closed. */
+  /** Stops reading. Must be called before the store is closed. */
   stop(): void {
     this.#isStopped = true
   }
 
-  /** `missing`: the position that the previous attempt did not find, and that has been committed since. */
+  /** Fills the window. `missing` is a position that the previous attempt did not find; a second miss is an error. */
   async #read(owner: Owner, queue: DeliveryQueue, missing?: number): Promise<void> {
     try {
       while (queue.wantsMore) {
@@ -134,7 +134,7 @@ export class QueueReader {
     if (done !== undefined) this.#components.clock.defer(done)
   }
 
-  /** Returns false if no message was loaded. */
+  /** Loads one batch from disk. Returns false if no message was loaded. */
   async #readPart(clientId: ClientId, queue: DeliveryQueue): Promise<boolean> {
     const before = queue.storedCount
     const count = Math.min(before, queue.window)

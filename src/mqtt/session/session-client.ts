@@ -18,13 +18,11 @@ export interface SessionClient {
   readonly requiresCommit: boolean
   /** Whether QoS ≥ 1 may be sent now: the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
-  /**
-   * Returns false if the message was dropped, because the client is too slow or its maximum packet size is exceeded.
-   */
+  /** Sends at QoS 0. Returns false if the message is dropped: the client is too slow or the packet too large. */
   sendUnacknowledged(publication: Publication, retain: boolean, match: LocalMatch): boolean
   /** Returns false if the message exceeds the client's maximum packet size [MQTT-3.1.2-24]. */
   sendAcknowledged(message: QueuedMessage, publication: Publication): boolean
-  /** Sends PUBREL once the journal has committed all changes so far. */
+  /** Sends PUBREL. For a journaled session it first waits until all changes so far are committed. */
   sendRelease(packetId: number): void
   /** Calls `Session.pump` after the journal's next commit. */
   awaitStore(): void

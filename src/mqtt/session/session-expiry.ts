@@ -10,7 +10,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from './session.ts'
 
 const SCAN_INTERVAL_MS = 60_000
-/** A slice takes about 10 ms if its sessions expire, and under 1 ms otherwise. */
+/** Limits per slice of a pass. A slice takes about 10 ms if its sessions expire, and under 1 ms otherwise. */
 const CHECKED_PER_SLICE = 5000
 const EXPIRED_PER_SLICE = 100
 const SLICE_PAUSE_MS = 10
@@ -66,7 +66,7 @@ export class SessionExpiry {
     })
   }
 
-  /** Returns true at the end of the pass. */
+  /** Expires the due sessions in the next slice of the pass. Returns true if the pass has ended. */
   #checkSlice(pass: Iterator<Session, undefined>, nowMs: number): boolean {
     for (
       let checked = 0, expired = 0;

@@ -106,7 +106,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return this.sessionCount === 0 && !this.expectsSessions && this.orphans.count === 0
   }
 
-  /** True if other nodes own all sessions. The departed sessions may still receive messages here to pass on. */
+  /** True if every session has been handed over to another node. Departed sessions may still forward messages. */
   get haveMigrated(): boolean {
     if (this.expectsSessions || this.orphans.count > 0) return false
     return Array.from(this.held.byId.values()).every(({ departure }) => departure?.isGiven === true)
@@ -190,8 +190,8 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   }
 
   /**
-   * Resolves a staged session after a restart: activates it under `token`, or discards it if ownership was never
-   * transferred.
+   * Resolves a staged session after a restart: activates it under `token`, or discards it if `token` is undefined
+   * because ownership was never transferred.
    */
   settleStaged(clientId: ClientId, token: FencingToken | undefined): void {
     if (token === undefined) this.arrivals.discard(clientId)
@@ -280,7 +280,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#services.ownership.setExpiry(clientId, token, session.expiryIntervalSeconds)
   }
 
-  /** A suspension that lasts `suspendHoldMs` closes connections with paused input. Its end resumes all deliveries. */
+  /** While suspended, closes connections with paused input after `suspendHoldMs`. Afterwards, resumes delivery. */
   setSuspended(isSuspended: boolean): void {
     this.#watch.setSuspended(isSuspended)
     if (isSuspended) return

@@ -59,8 +59,8 @@ export class SessionRights {
 
   /** Returns the identity to store for a restart. */
   record(): { readonly username?: string } {
-    // An anonymous identity is stored only under an ACL. A client with its own ACL is stored without identity: that ACL
-    // is not stored, and the broker-wide one could deny what it allows.
+    // An anonymous identity is stored only if an ACL applies. A client with a client-specific ACL is stored without
+    // identity, because that ACL is not persisted and the broker-wide one could deny what it allows.
     return !this.#ownRules && (this.#username || this.#rights) ? { username: this.#username ?? '' } : {}
   }
 

@@ -1,9 +1,9 @@
 /**
  * The subscriptions of one session, kept in step with the routing index and, for a persistent session, the journal.
  *
- * While the client is offline they are *packed*: the index holds them in compact form, and they are unpacked by the next change. Filters
- * are validated by the caller. Invariants: a subscription is in the index exactly as long as it is here; for a journaled session, every
- * change is appended to the journal before the client is told.
+ * While the client is offline they may be *packed*: only the index holds them, in compact form, until the next lookup
+ * or change. The caller validates filters. Invariants: a subscription (except to a durable queue) is in the index
+ * exactly as long as it is here; a journaled session appends every change before the client is told.
  */
 import { limits } from '../../core/limits.ts'
 import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
@@ -137,13 +137,13 @@ export class SessionSubscriptions {
     }
   }
 
-  /** Adds or replaces a subscription. The journal's last change must be committed before SUBACK. */
+  /** Adds or replaces a subscription. For a journaled session, the caller must await the commit before SUBACK. */
   add(wanted: Omit<SubscriptionRecord, 'fromPosition'>): LocalSubscription {
     const session = this.#session
     const before = this.#byFilter.get(wanted.filter)
     const isFollowed = session.tails.length > 0
     if (before === undefined && isFollowed) session.history.loosenTails()
-    // A new subscription must not match tail messages, which were published before it existed.
+    // A new subscription must not match messages in a migration tail, which were published before it existed.
     const first = isFollowed ? session.queue.nextPosition : undefined
     const fromPosition = before === undefined ? first : before.fromPosition
     const subscription = fromPosition === undefined ? wanted : { ...wanted, fromPosition }
@@ -210,9 +210,7 @@ export class SessionSubscriptions {
     if (this.#session.departure !== undefined) this.#services.router.memberGone(this.#session)
   }
 
-  /**
-   * Returns the kind of current subscription that matches a tail message, or undefined if the client has unsubscribed.
-   */
+  /** Returns the kind of subscription that matches a migration tail's message, or undefined if none does. */
   kindFor({ position, publication: { topic } }: QueuedRecord): 'ordinary' | 'shared' | undefined {
     let wanted: 'shared' | undefined
     for (const [, { filter, group, fromPosition = 0 }] of this) {
@@ -235,7 +233,7 @@ export class SessionSubscriptions {
       noLocal,
       retainAsPublished,
       subscriber: this.#session,
-      // 0 means none: version 0.1.0 stored it for an identifier that was encoded in two bytes.
+      // Treat 0 as no identifier: version 0.1.0 stored 0 for an identifier that was encoded in two bytes.
       subscriptionIdentifiers: subscriptionIdentifier === 0 ? NO_IDENTIFIERS : [subscriptionIdentifier],
       fromPosition,
     }
@@ -309,7 +307,7 @@ function levelsBehindPlus(filter: string): number {
   return levels
 }
 
-/** True if no filter repeats. Journal rows are sorted, so quick to check; a migrated session's are in any order. */
+/** True if no filter repeats. Sorted input, as from the journal, takes the fast path; a migration's may be unsorted. */
 function areDistinct(records: readonly SubscriptionRecord[]): boolean {
   const isSorted = records.every(
     ({ filter }, i) => i === 0 || (records[i - 1] as SubscriptionRecord).filter < filter,

@@ -64,13 +64,13 @@ export class Session implements LocalDelivery {
   /** True if the session's state and all changes to it are written to the journal. */
   isJournaled = false
   #queue: DeliveryQueue | undefined
-  /** The first position of the next queue, after `compact` has dropped an empty one. Positions are never reused. */
+  /** The queue's next position, saved when `compact` frees an empty queue, so that positions are never reused. */
   #nextPosition = 0
   #publications: ClientPublications | undefined
   /** Set while the session is migrating away; deliveries are then queued for the new owner. */
   departure: DepartureMark | undefined
   #history: SessionHistory | undefined
-  /** This node's previous incarnation, if the session was here then: it has received everything that incarnation published. */
+  /** This node's previous incarnation, if the session was here then and so received all that it published. */
   outlived: Incarnation | undefined
   /** The will of the current connection, or of the last one while its delay runs. */
   will: Will | undefined
@@ -176,7 +176,7 @@ export class Session implements LocalDelivery {
     return undefined
   }
 
-  /** Maximum distance between the positions of in-flight messages. */
+  /** Number of distinct in-flight keys in the delivery queue; for a client, the number of packet identifiers. */
   protected get positionsInFlight(): number {
     return PACKET_IDS
   }
@@ -263,7 +263,7 @@ export class Session implements LocalDelivery {
     return left
   }
 
-  /** Ends the session. The journal is left to the caller. */
+  /** Removes the ended session from routing and frees its queue. The caller must update the journal. */
   withdraw(): void {
     this.subscriptions.unroute()
     this.arrival?.end()
@@ -307,7 +307,7 @@ export class Session implements LocalDelivery {
     return client !== undefined && client.canSendAcknowledged() && this.queuedCount < client.inflightMax
   }
 
-  /** True if the queue is far enough below its limits for held publishers to resume. */
+  /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
   get hasRoom(): boolean {
     const { queueMessagesMax, queueBytesMax } = this.#services.options
     const { size = 0, byteCount = 0 } = this.#queue ?? {}
@@ -390,7 +390,7 @@ export class Session implements LocalDelivery {
     return true
   }
 
-  /** Handles PUBCOMP, which ends the exchange. Returns the same as `acknowledge`. */
+  /** Handles PUBCOMP. Unknown identifiers are ignored. Returns false if the message expects a different packet. */
   complete(packetId: number): boolean {
     const message = this.#queue?.inflight(packetId)
     if (message === undefined) return true
@@ -419,7 +419,7 @@ export class Session implements LocalDelivery {
     }
   }
 
-  /** True if nothing reads the queued messages, so that they need to be on disk only. */
+  /** True for an offline, journaled client session with no migration state. Its messages need not be in memory. */
   get #isDormant(): boolean {
     if (this.#client !== undefined || !this.isJournaled || !this.isClient) return false
     return (this.departure ?? this.arrival) === undefined && this.tails.length === 0
@@ -442,7 +442,7 @@ export class Session implements LocalDelivery {
     if (this.isJournaled && this.tails.length === 0) this.#queue?.unload()
   }
 
-  /** Adds a tail message at its position, or at the end if a later message has already been sent. */
+  /** Adds a message from a migration tail, unless the queue is full. If its position is closed, it gets a later one. */
   addTail(record: QueuedRecord): void {
     const queue = this.#messages()
     if (!this.#makeRoom(queue, queuedBytes(record.publication))) return
@@ -450,7 +450,7 @@ export class Session implements LocalDelivery {
     this.insert(place === record.position ? record : { ...record, position: place })
   }
 
-  /** Moves a waiting message forward to its position in a tail, unless a later message has already been sent. */
+  /** Moves a waiting message forward to the position it has in a migration tail, if an earlier position is open. */
   advance(waiting: QueuedRecord, position: number): void {
     const place = this.#placeFor(position)
     if (place === undefined || place >= waiting.position) return

@@ -57,7 +57,7 @@ export class SlowSubscribers implements BackPressure {
   readonly #components: SlowSubscribersComponents
   /** Sessions that have reached their limit and not caught up since. */
   readonly #backlogs = new Map<Subscriber, Backlog>()
-  /** The full sessions that received the message just delivered. */
+  /** The backlogs of the full sessions that the most recently routed message reached; consumed by `hold`. */
   #reached: Backlog[] = []
   readonly #others: ThrottledLog
   #namedCount = 0
@@ -109,7 +109,7 @@ export class SlowSubscribers implements BackPressure {
       backlog.sinceMs = clock.now()
       backlog.timer = clock.schedule(backlog.leftMs, () => this.#releasePublishers(backlog, 0))
     }
-    // A message without a publisher to hold, such as a will, must not hold the next publisher.
+    // Reset after this turn, so that a message without a publisher, such as a will, does not hold the next one.
     if (this.#reached.length === 0) clock.defer(() => (this.#reached = []))
     this.#reached.push(backlog)
     return true
@@ -184,7 +184,7 @@ export class SlowSubscribers implements BackPressure {
     this.#releasePublishers(this.#backlogOf(subscriber), 0)
   }
 
-  /** Called when the session has ended or caught up. */
+  /** Releases the held publishers and resets the time budget, when the session has ended or caught up. */
   forget(subscriber: Subscriber): void {
     this.detached(subscriber)
     const { dropped = 0 } = this.#backlogs.get(subscriber) ?? {}

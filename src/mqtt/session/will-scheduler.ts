@@ -44,7 +44,7 @@ export class WillScheduler {
   readonly #pending = new Map<ClientId, PendingWill>()
   readonly #publications: OwnPublications
 
-  /** `claims`: clients with a CONNECT in progress. Their will in the coordination store is left to that CONNECT. */
+  /** `claims` lists the clients with a session claim in progress, which updates their stored will itself. */
   constructor(services: WillServices, claims: Pick<ConnectClaims, 'has'>) {
     this.#services = services
     this.#claims = claims
@@ -52,8 +52,8 @@ export class WillScheduler {
   }
 
   /**
-   * Called when a client disconnects abnormally. The will is due at min(will delay, session expiry) [MQTT-3.1.3-9].
-   * `isReplaced`: a later connection has taken over, and the stored will is now that connection's.
+   * Publishes or schedules the will of a closed connection; it is due at min(will delay, session expiry)
+   * [MQTT-3.1.3-9]. `isReplaced` is true if a later connection has taken over and stored its own will.
    */
   connectionLost(owner: WillOwner, will: Will, isReplaced = false): void {
     const { clientId, token, expiryIntervalSeconds } = owner
