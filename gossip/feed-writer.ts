@@ -254,7 +254,7 @@ export class FeedWriter {
 
   /** Returns false if the writer was stopped or the write failed. After a failure it clears all its records. */
   async #write(run: object, changes: readonly InterestRecordChange[]): Promise<boolean> {
-    const { records, onChanged } = this.#components
+    const { clock, records, onChanged } = this.#components
     const outcome = await records.write(changes)
     if (this.#run !== run) return false
     if (outcome === 'done') return true
@@ -263,7 +263,9 @@ export class FeedWriter {
     this.#forget()
     if (outcome === 'full') {
       onChanged('full')
-      await this.#pause(PROBE_INTERVAL_MS)
+      // New deltas end a pause, but must not cause an earlier retry.
+      const retryAtMs = clock.now() + PROBE_INTERVAL_MS
+      while (this.#run === run && clock.now() < retryAtMs) await this.#pause(retryAtMs - clock.now())
     } else if (wasWritten) {
       onChanged(undefined)
     }

@@ -187,6 +187,8 @@ describe('FeedWriter', () => {
     node.writer.start()
     await node.clock.advance(100)
     assert.deepEqual(node.faults, ['full'])
+    node.toggle('b') // must not cause an earlier retry
+    await node.clock.advance(1000)
     assert.equal(node.writer.isWritten, false)
     await node.clock.advance(10_000)
     assert.equal(node.writer.isWritten, true)
