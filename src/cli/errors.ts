@@ -15,9 +15,9 @@ export class UsageError extends Error {
   }
 }
 
-/** Errors that a retry cannot fix. They exit with 2, which tells a supervisor not to restart. */
+/** Errors that a retry cannot fix. The process exits with 2, so a supervisor can be set not to restart it. */
 const USAGE: readonly ErrorCode[] = ['CONFIG_INVALID', 'CONFIG_FILE_UNREADABLE', 'TOPIC_INVALID']
-/** For `start`, the files that the configuration names are part of the configuration, as they are for `config check`. */
+/** Errors in files named by the configuration. `start` exits with 2 for these, as for an invalid configuration. */
 const START_USAGE: readonly ErrorCode[] = ['AUTH_FILE_INVALID', 'TLS_FILES_UNUSABLE', 'ETCD_FILES_UNUSABLE']
 
 export function exitCodeOf(code: ErrorCode, command?: string): 1 | 2 {

@@ -28,8 +28,8 @@ export async function main(args: readonly string[]): Promise<void> {
       exitCode = reportError(new Error(`the output could not be written completely: ${unwritten.message}`))
     process.exit(exitCode)
   }
-  // Exit explicitly, since a library may have left handles open. An error of the last write is emitted after the
-  // callback.
+  // Exit explicitly, since a library may have left handles open. `setImmediate` is needed because a failed write emits
+  // 'error' only after its callback has run.
   process.stdout.write('', () => setImmediate(end))
 }
 
@@ -48,7 +48,7 @@ async function parse(args: readonly string[]): Promise<void> {
   }
 }
 
-/** A crashed node has about two seconds to announce its restart, so the commands that recover a node are loaded alone. */
+/** Loads only the needed module for `start` and `promoted-replica`, because recovery from a crash must be fast. */
 async function withCommands(parser: Argv, name: string | undefined): Promise<Argv> {
   if (name === 'start') return parser.command((await import('./commands/start.ts')).startCommand)
   if (name === 'promoted-replica')

@@ -1,4 +1,4 @@
-/** yargs settings: values stay strings, and of a repeated flag the last one counts. */
+/** yargs settings: values are not converted to numbers, and a repeated flag takes its last value. */
 export const PARSER_CONFIGURATION = {
   'dot-notation': false,
   'camel-case-expansion': false,
@@ -7,5 +7,5 @@ export const PARSER_CONFIGURATION = {
   'parse-positional-numbers': false,
 } as const
 
-/** For a command with a list argument. Its other repeated flags arrive as arrays too. */
+/** Settings for a command that takes a list. Every repeated flag of that command is then parsed as an array. */
 export const WITH_REPEATED_FLAGS = { ...PARSER_CONFIGURATION, 'duplicate-arguments-array': true } as const

@@ -13,7 +13,7 @@ const CONNECTION_ERRORS = new Set([
 ])
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Signals within this time count as one: the terminal and npm may both deliver the same Ctrl-C. */
+/** Repeated signals within this time are ignored: the terminal and npm may both deliver the same Ctrl-C. */
 const SIGNAL_DEBOUNCE_MS = 1000
 
 /** A request to stop the process. */

@@ -10,7 +10,7 @@ import { say } from './errors.ts'
 import { withProgress, settledWithin, stopInTime } from './waiting.ts'
 import { untilStopped, type StopRequest } from './process-handlers.ts'
 
-/** How long a stop waits for a start in progress, which cannot be cancelled. Exiting without it loses nothing. */
+/** How long shutdown waits for a startup in progress, which cannot be cancelled but is safe to abandon. */
 const ABANDON_START_MS = 2000
 
 const ETCD_RETRY_MS = 1000
@@ -20,7 +20,7 @@ const ETCD_WARNING_INTERVAL_MS = 30_000
 export interface NodeEvents {
   onListening(node: Pick<GrapevineNode, 'nodeId' | 'mqttAddress' | 'adminUrl'>): void
   onReady(): void
-  /** Called at shutdown if the drain left nothing behind. */
+  /** Called at shutdown if the node was drained completely. */
   onDrained?(): void
 }
 
@@ -130,7 +130,7 @@ async function prepareStop(
   return drain(node, Math.max(0, endMs - performance.now()), stop)
 }
 
-/** Migrates clients and sessions to the other nodes. Returns true if nothing is left. */
+/** Migrates clients and sessions to the other nodes. Returns true if the drain completed. */
 async function drain(node: GrapevineNode, timeoutMs: number, stop: StopRequest): Promise<boolean> {
   const draining = node.drain({ timeoutMs })
   if (node.drainStatus().state === 'idle') {

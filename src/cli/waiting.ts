@@ -8,8 +8,8 @@ const CHECK_INTERVAL_MS = 250
 export const STOP_DEADLINE_MS = 20_000
 
 /**
- * Awaits `work`. After two seconds, prints `what()` on stderr, and again whenever it changes or ten seconds have
- * passed.
+ * Awaits `work`. After two seconds, starts printing `waiting for <what()>` on stderr: every ten seconds while the text
+ * is unchanged, and at most every two seconds otherwise.
  */
 export async function withProgress<T>(what: () => string, work: Promise<T>): Promise<T> {
   const startedAtMs = performance.now()
@@ -19,7 +19,6 @@ export async function withProgress<T>(what: () => string, work: Promise<T>): Pro
     const nowMs = performance.now()
     if (nowMs - startedAtMs < SILENCE_MS) return
     const text = what()
-    // Rate-limits a text that changes several times per second.
     if (nowMs - lastPrintedAtMs < (text === lastText ? REPEAT_MS : SILENCE_MS)) return
     lastText = text
     lastPrintedAtMs = nowMs

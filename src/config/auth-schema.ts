@@ -10,7 +10,7 @@ function hasKnownPlaceholders(text: string): boolean {
   return (text.match(/\$\{[^}]*\}/g) ?? []).every(placeholder => PLACEHOLDERS.includes(placeholder))
 }
 
-/** A client must not be able to choose the server that authenticates it. */
+/** False if the URL's host has a placeholder, which would let a client choose its own authentication server. */
 function hasFixedHost(url: string): boolean {
   return !URL.canParse(url) || !new URL(url).host.includes('${')
 }

@@ -74,7 +74,7 @@ function keyOf(path: readonly string[], schema: z.ZodType, inner: z.ZodType): Co
   }
 }
 
-/** The keys of a list's items. If the items have several types, each description names the types that it applies to. */
+/** The keys of a list's items. For a union of item types, a description that not all share names its types. */
 function itemKeys(item: z.core.$ZodType): ConfigKey[] {
   if (item instanceof z.ZodObject) return keysOf(item, [])
   if (!(item instanceof z.ZodDiscriminatedUnion)) return []
@@ -116,7 +116,7 @@ function kindOf(schema: z.ZodType): ConfigKey['kind'] {
   return element instanceof z.ZodObject || element instanceof z.ZodDiscriminatedUnion ? 'objects' : 'list'
 }
 
-/** A key whose name does not state its unit declares it with `.meta({ unit })`. */
+/** Infers the unit from a key's name. Keys whose names state no unit declare it with `.meta({ unit })`. */
 function unitOf(name: string): Unit | undefined {
   if (/Ms(Max|Min)?$/.test(name)) return 'milliseconds'
   if (/Seconds(Max|Min)?$/.test(name)) return 'seconds'

@@ -5,7 +5,7 @@ import { meantKey, type ConfigKey } from './config-keys.ts'
 import { parseQuantity, quantityForms } from './quantity.ts'
 import { parseYaml } from './sources/yaml-file.ts'
 
-/** Maximum number of faults reported for one value, such as a long list with a fault in every item. */
+/** Maximum number of schema errors reported for one value; a long list may have an error in every item. */
 const ISSUES_MAX = 50
 
 const BOOLEANS = new Map([
@@ -42,7 +42,7 @@ export function coerceParsed(key: ConfigKey, value: unknown): unknown {
   return coerce(key, key.kind === 'text' ? value : value.trim())
 }
 
-/** Turns unquoted numbers into strings where a key expects text. The spelling is kept: `id: 007` is not the node `7`. */
+/** Turns unquoted numbers into strings where a key expects text, keeping the spelling: `007` becomes `'007'`. */
 export function numbersAsText(document: Document, keys: readonly ConfigKey[]): void {
   const paths = new Set(textPaths(keys))
   visit(document, {
@@ -60,7 +60,7 @@ function textPaths(keys: readonly ConfigKey[]): string[] {
   )
 }
 
-/** Returns one message per fault, without the key. */
+/** Validates a value against the key's schema. Returns error messages that do not include the key's path. */
 export function valueFaults(key: ConfigKey, value: unknown): string[] {
   // `key:` without a value is null in YAML; the schema would take undefined as "use the default".
   if (value === null || value === undefined) return ['has no value; set one, or remove the line']
@@ -96,7 +96,7 @@ export function unknownKey(path: string, keys: readonly ConfigKey[], otherwise: 
 }
 
 export function show(value: unknown): string {
-  // A URL may be invalid because it contains a password.
+  // Mask URL credentials: a URL may have been rejected precisely because it contains a password.
   const text = (JSON.stringify(value) as string | undefined)?.replace(/:\/\/[^"]*@/g, '://***@')
   return text === undefined ? 'nothing' : text.length > 60 ? `${text.slice(0, 60)}…` : text
 }
@@ -136,7 +136,7 @@ function coerceWithin(value: unknown, path: string, keys: readonly ConfigKey[]):
   return key === undefined ? value : coerceParsed(key, value)
 }
 
-/** Describes a fault in a list item. The item is identified by its name if it has one, otherwise by its number. */
+/** Formats a schema error in a list item, identifying the item by its name or else by its 1-based position. */
 function itemFaults(
   keys: readonly ConfigKey[],
   items: readonly unknown[],

@@ -11,8 +11,8 @@ export interface ConfigFault {
 }
 
 /**
- * Checks the rules that involve several keys. The fault that no client could connect is reported only when there is no
- * other, because it would otherwise accompany every error in a first configuration.
+ * Checks the rules that involve several keys. Listeners that would refuse every client are reported only if there is no
+ * other error, because that error would otherwise accompany every mistake in a new configuration.
  */
 export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): ConfigFault[] {
   const faults = [
@@ -33,10 +33,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
   return faults.length === 0 && hasNoOtherFaults ? entryFaults(config) : faults
 }
 
-/**
- * Checks the keys that workers constrain. A worker's id is its node's id plus a suffix (`edge.w1`), which must fit the
- * length limit.
- */
+/** Checks that `node.id` leaves room for the suffix of a worker id (`edge.w1`) within the id length limit. */
 function workerFaults({ node: { id, workers } }: NodeConfig): ConfigFault[] {
   if (workers === 1 || id.length <= WORKERS_NODE_ID_LENGTH_MAX) return []
   return [
@@ -99,7 +96,7 @@ function orderFaults(config: NodeConfig): ConfigFault[] {
     }))
 }
 
-/** Returns the names of the configured JWT verification keys. */
+/** Returns which of the settings `secretFile`, `publicKeyFile` and `jwks` are set. */
 function tokenKeys(jwt: NodeConfig['auth']['jwt']): readonly string[] {
   return (['secretFile', 'publicKeyFile', 'jwks'] as const).filter(key => jwt[key] !== undefined)
 }

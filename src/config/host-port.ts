@@ -1,4 +1,4 @@
-/** Expands `host:port` to the address forms that the broker uses. Any other text is returned unchanged. */
+/** Converts `host:port` to an HTTP URL or a multiaddr. Any other text is returned unchanged. */
 import { isIP } from 'node:net'
 
 const HOST_PORT = /^(?:\[([\da-f:.]+)\]|([\w.-]+)):(\d{1,5})$/i

@@ -18,8 +18,8 @@ export function listenerFaults(config: NodeConfig): ConfigFault[] {
 }
 
 /**
- * Reports listeners that would refuse every client. The top-level listeners may do so if an entry of `mqtt.listeners`
- * accepts clients.
+ * Reports listeners that would refuse every client. The top-level listeners are reported only if no entry of
+ * `mqtt.listeners` accepts clients either.
  */
 export function entryFaults(config: NodeConfig): ConfigFault[] {
   const { auth, mqtt } = config
@@ -45,7 +45,7 @@ export function entryFaults(config: NodeConfig): ConfigFault[] {
   }))
 }
 
-/** Returns the main setting of each authentication source, or undefined for a source that is not configured. */
+/** Maps each authentication source except `certificate` to the setting that enables it; undefined if unset. */
 export function givenSources({
   auth,
 }: NodeConfig): Readonly<Record<Exclude<CredentialSourceName, 'certificate'>, unknown>> {

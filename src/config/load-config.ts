@@ -16,7 +16,7 @@ export interface ConfigSources {
   readonly env: Readonly<Record<string, string | undefined>>
   /** Raw flag values by dotted key; lists are comma-separated. */
   readonly flags: Readonly<Record<string, string | boolean | undefined>>
-  /** For keys whose flag has another name in a command: `mqtt.port` → `--port`. */
+  /** Flag names for messages, where a command uses a flag other than `--<key>`: `mqtt.port` → `--port`. */
   readonly flagNames?: ReadonlyMap<string, string>
   /** A command's own defaults, by dotted key. */
   readonly presets?: Readonly<Record<string, unknown>>

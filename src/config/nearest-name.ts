@@ -10,7 +10,7 @@ export function nearestName(wrong: string, names: Iterable<string>): string | un
   const typed = wrong.toLowerCase()
   const known = Array.from(names, name => ({ name, lower: name.toLowerCase() }))
   let nearest: string | undefined
-  // A third of the letters may be wrong: `prot` is near `port`, `nope` is near nothing.
+  // Allow one edit per three letters (at least 1, at most 5): `prot` matches `port`, but `nope` does not.
   let least = Math.min(5, Math.max(1, Math.floor(typed.length / 3))) + 1
   for (const { name, lower } of known) {
     const distance = editDistance(typed, lower)

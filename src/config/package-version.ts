@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-/** The version in this package's package.json, found from the sources and from `dist/` alike. */
+/** Returns the version in the nearest package.json above this module, which may be in `src/` or `dist/`. */
 export function packageVersion(): string {
   for (let directory = import.meta.dirname; ; directory = dirname(directory)) {
     const content = readIfThere(join(directory, 'package.json'))

@@ -1,6 +1,6 @@
 /** Durations and sizes written with a unit, such as `1h30m` or `512MiB`. */
 
-/** The unit of a number that is written without one. */
+/** The base unit of a configuration key: plain numbers are read in it, and suffixed values are converted to it. */
 export type Unit = 'milliseconds' | 'seconds' | 'bytes'
 
 const SECOND_MS = 1000
@@ -31,8 +31,8 @@ const SIZES: Factors = [
 const TERM = /(\d{1,16}(?:\.\d{1,9})?)\s*([a-z]+)\s*/giy
 
 /**
- * Converts text with a unit suffix to a whole number of `unit`. Returns undefined for any other text, plain numbers included. A duration is never
- * rounded, because 0 often means "no limit".
+ * Converts text with a unit suffix to a whole number of `unit`, rounding sizes up. Returns undefined for other text,
+ * plain numbers included, and for a fractional duration, since rounding to 0 could mean "no limit".
  */
 export function parseQuantity(text: string, unit: Unit): number | undefined {
   const terms = [...text.matchAll(TERM)]

@@ -177,7 +177,7 @@ export const bridgeType = defineConnectorType(bridgeSchema, {
     new (await import('../mqtt/bridges/bridge.ts')).Bridge(definition, context, dial),
 })
 
-/** A link has no `includeRemote`, so it never sends what another link has imported. */
+/** The cluster link type. It has no `includeRemote` key, so it never forwards messages from another link. */
 export const linkType = defineConnectorType(linkSchema, {
   createDriver: async (definition, context) =>
     new (await import('../mqtt/bridges/link-sender.ts')).LinkSender(definition, context, dial),

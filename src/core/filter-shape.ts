@@ -48,8 +48,8 @@ export function filterOfShape(shape: string, topic: string): string | undefined 
 }
 
 /*
- * A node announces a summarized shape as a pattern with this group name (gossip/WIRE.md). Release 0.1.0 reads the name as partition 0
- * of 1 of a durable queue, and so forwards everything that matches the pattern's filter. No queue name contains `*`.
+ * A node announces each shape whose filters are in its Bloom filter under a group name of this form (gossip/WIRE.md).
+ * Release 0.1.0 reads it as a queue's only partition and forwards all matches. No queue name contains `*`.
  */
 const SUMMARY_PREFIX = '#*'
 const SUMMARY_SUFFIX = ' 0 1 0'
@@ -58,7 +58,7 @@ export function summaryGroup(shape: string): string {
   return SUMMARY_PREFIX + shape + SUMMARY_SUFFIX
 }
 
-/** Returns the shape that a pattern's group name announces, or undefined for any other group. */
+/** Returns the shape encoded in a group name from `summaryGroup`, or undefined for any other group name. */
 export function shapeOfSummary(group: string): string | undefined {
   return group.startsWith(SUMMARY_PREFIX)
     ? group.slice(SUMMARY_PREFIX.length, -SUMMARY_SUFFIX.length)

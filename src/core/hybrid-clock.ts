@@ -24,7 +24,7 @@ export class HybridClock {
     this.#clock = clock
   }
 
-  /** Returns a timestamp later than every timestamp issued or observed. */
+  /** Returns a timestamp later than every one issued or merged, unless `settle` has rewound the clock since. */
   next(): number {
     this.#note(Math.max(this.#last + 1, Math.floor(this.#clock.wallNow()) * STEPS_PER_MS))
     return this.#last
@@ -48,8 +48,8 @@ export class HybridClock {
   }
 
   /**
-   * Called when the local wall clock is confirmed correct. If timestamps are ahead of it, rewinds them and returns the
-   * excess; otherwise returns 0.
+   * Call when the local wall clock is confirmed correct. If the last timestamp is too far ahead (`isAhead`), rewinds it
+   * and returns the amount, in timestamp units; otherwise returns 0.
    */
   settle(): number {
     if (!this.isAhead(this.#last)) return 0

@@ -10,7 +10,7 @@ export type ClientId = string
  */
 export type Incarnation = number
 
-/** Incarnation values from here up are reserved for the message ids of dead letters. */
+/** Message ids of dead letters carry a synthetic incarnation at or above this value, which no node reaches. */
 export const DEAD_LETTERS_FROM = 8191 * 2 ** 40
 
 /**

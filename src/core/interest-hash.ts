@@ -6,7 +6,7 @@
  * low k bits of the position in any larger one, so a Bloom filter can be widened by repeating it.
  */
 
-/** Positions per topic filter. Fixed by the wire format: a removal has 7 bits to flag counters that hit zero. */
+/** Bloom filter positions per topic filter. Fixed by the wire format, which has one bit for each in a removal. */
 export const HASH_POSITIONS = 7
 /** log2 of the positions per segment (4 KiB of bits). A segment is the unit of checksums and repair. */
 export const SEGMENT_BITS = 15
@@ -76,12 +76,12 @@ export class TopicHasher {
   }
 }
 
-/** All positions of a topic filter fall in one block of this size, so a lookup touches one memory page, not seven. */
+/** All Bloom filter positions of a topic filter fall in one block of this size, for memory locality. */
 export const BLOCK_POSITIONS = 1024
 /** Bits in an offset within a block. */
 const OFFSET_BITS = 10
 
-/** Derives a third lane for the offsets that the other two lanes have no bits left for. */
+/** Derives a third 32-bit word from a hash's two lanes, which lack the bits for all seven positions. */
 export function thirdLane(low: number, high: number): number {
   const mixed = Math.imul(low ^ 0x27d4eb2f, 0x9e3779b1) ^ Math.imul(high, 0x85ebca77)
   return mixed ^ (mixed >>> 15)
@@ -104,7 +104,7 @@ export function positionsOf(low: number, high: number, mask: number, into: Uint3
   into[6] = block | ((third >>> (2 * OFFSET_BITS)) & offset)
 }
 
-/** Returns one term of the checksum over a node's wildcards and groups. `members` is 1 for an ordinary wildcard. */
+/** Returns a pattern's term in a node's interest checksum. `members` is 1 for an unshared wildcard filter. */
 export function patternChecksum(hasher: TopicHasher, group: string, filter: string, members: number): number {
   hasher.hash(`${group}/${filter}`)
   return mix32(hasher.low + Math.imul(hasher.high, members))

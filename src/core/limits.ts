@@ -7,18 +7,18 @@ export const limits = {
   clientIdBytesMax: 256,
   /** Size of a CONNECT; a longer one is refused with 0x95 (v5) or 5 (v3.x). Its strings take 640 KiB at their maximum length. */
   connectPacketBytesMax: 1024 * 1024,
-  /** CONNECT bytes of all clients not yet accepted; beyond it a CONNECT is refused as busy. Ordinary-sized ones are exempt. */
+  /** Total CONNECT bytes of clients not yet accepted; beyond it, a CONNECT above the ordinary size is refused. */
   connectBytesTotalMax: 64 * 1024 * 1024,
   ordinaryConnectBytesMax: 4096,
   /** A connection that has not sent a complete CONNECT by then is closed. */
   connectTimeoutMs: 10_000,
-  /** Bytes read ahead from one throttled client. While all clients together exceed the total, each gets only the minimum. */
+  /** Bytes read ahead from a throttled client; the minimum applies once all clients together reach the total. */
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,
   readAheadBytesTotalMax: 64 * 1024 * 1024,
   /**
-   * Log lines about refused or lost connections, and about denied requests, per cause and (usually) per minute: in total, and for one
-   * client. The rest is summarized in one line.
+   * Log lines per cause and logging interval (usually a minute) about ended connections and denied requests: in total,
+   * and for one client. The rest are summarized in one line.
    */
   loggedLinesMax: 30,
   loggedLinesPerClientMax: 5,
@@ -30,7 +30,7 @@ export const limits = {
   loginsWaitingMax: 20_000,
   /** Client ids, users and addresses whose recent connect rate is tracked; up to twice as many are kept. */
   recentClientsMin: 10_000,
-  /** Reconnects of one client id without a pause or DISCONNECT; beyond it the id is banned for `limits.clientHoldMs`. */
+  /** Rapid reconnects of one client id per minute; beyond it the id is banned for the configured `clientHoldMs`. */
   flappingConnectsPerMinuteMax: 300,
   /** Clients, users and addresses that may be banned at one time. */
   bansMax: 10_000,
@@ -71,9 +71,9 @@ export const limits = {
   wildcardVisitsMax: 2048,
   /** Wildcard filters of one shape that a node announces verbatim; further ones are hashed into its Bloom filter. */
   verbatimWildcardsPerShapeMax: 64,
-  /** Wildcard shapes that a node summarizes or packs; each costs a probe per uncached topic. Filters of further shapes stay in the tries. */
+  /** Distinct filter shapes (filter-shape.ts) looked up by hash, at one probe each; further shapes use the trie. */
   wildcardShapesMax: 32,
-  /** Subscriptions of a session that is packed while offline; larger sessions stay unpacked. */
+  /** An offline session with more subscriptions than this is not converted to the compact (packed) form. */
   packedSubscriptionsMax: 128,
   /** Members of a cluster, this node included. Per-member tables are sized for it, and `sim capacity` refuses more. */
   clusterNodesMax: 1024,
@@ -90,7 +90,7 @@ export const limits = {
   peerQueueBytesMax: 32 * 1024 * 1024,
   /** QoS ≥ 1 publications that one peer has not yet accepted; beyond it the node stops reading from their publishers. */
   forwardUnacceptedMax: 65_536,
-  /** Publication ids kept per incarnation for deduplication, in order and out of order each; an older duplicate is delivered. */
+  /** Message ids kept per origin incarnation for deduplication; as many again for ids that arrive out of order. */
   seenNumbersMax: 65_536,
   /** Incarnations whose publication ids are kept; beyond it the least recently active one is evicted. */
   seenIncarnationsMax: 256,
@@ -102,14 +102,14 @@ export const limits = {
   /** Refused shared-subscription publications remembered per peer, so that a resend after a link loss is refused too. */
   refusalsMax: 1024,
   /**
-   * Offers of one shared-subscription message to nodes whose group members can take it now; after that, any member will do. The
-   * bound is the larger of the minimum and the per-node figure times the cluster size.
+   * Offers of one shared-subscription message to nodes with a ready group member; later attempts accept any member. The
+   * limit is the larger of `sharedOffersMin` and `sharedOffersPerNode` times the number of nodes.
    */
   sharedOffersMin: 64,
   sharedOffersPerNode: 3,
-  /** Further attempts after the last offer, at least one per node; then the message is dropped (counted). */
+  /** Attempts after the offers run out: this many, or one per node if that is more. Then the message is dropped. */
   sharedFallbackAttemptsMin: 8,
-  /** After a node refuses a shared-subscription message, it is not asked for an available member for this long. */
+  /** How long a node's refusal of a shared-subscription message is remembered when choosing a node for the group. */
   sharedRefusalMs: 100,
   /** Recent messages, per member, over which the unevenness of a shared subscription is measured. */
   sharedTallyPerMemberMax: 128,
@@ -118,7 +118,7 @@ export const limits = {
   /** Publications and bytes of a peer's outbox that are read into memory before the peer accepts them. */
   outboxWindowMessagesMax: 1024,
   outboxWindowBytesMax: 2 * 1024 * 1024,
-  /** Largest difference that is sent to a replica in one batch; during a larger repair the replica is not eligible for failover. */
+  /** Resync changes that a replica applies atomically; a larger resync leaves it ineligible for failover meanwhile. */
   replicaChangesBytesMax: 64 * 1024 * 1024,
   /** Bytes of changes buffered for a lagging replica; beyond it the whole store is compared. */
   replicaBacklogBytesMax: 64 * 1024 * 1024,
@@ -170,18 +170,18 @@ export const limits = {
   /** Rate and burst of repair requests from one peer; beyond it its link is closed. */
   interestPullsPerSecondMax: 1,
   interestPullsBurstMax: 20,
-  /** Wildcard filters and shared subscriptions of one node; a larger interest is rejected and the node stays match-all. */
+  /** Wildcard filters and shared subscriptions accepted from one peer; a peer with more is sent every message. */
   interestPatternsMax: 2_000_000,
   /** Size on disk of an offline node's last interest; a larger one is kept only in memory. */
   offlineInterestBytesMax: 32 * 1024 * 1024,
-  /** Subscriptions waiting for their barrier on one node; later ones fail at once. */
+  /** Subscriptions on one node whose SUBACK waits for other nodes to confirm them; later ones fail at once. */
   barrierWaitsMax: 250_000,
   /** How long a SUBACK waits at the `settled` barrier before it is sent without every node's confirmation. */
   settledMs: 200,
 
   /** Size of a value in the coordination store; larger writes are refused. */
   coordinationValueBytesMax: 64 * 1024,
-  /** Size of an interest value in the coordination store; larger ones are split. */
+  /** Size of one interest record in the coordination store; a larger value is split into several records. */
   routeValueBytesMax: 32 * 1024,
   /** Changes, and bytes, in one transaction that writes interest to the coordination store. */
   routeWriteChangesMax: 96,
@@ -195,30 +195,30 @@ export const limits = {
   coordinationTransactionOpsMax: 128,
   /** Past events an embedded coordination store keeps for watchers that start from an older revision. */
   coordinationHistoryEventsMax: 100_000,
-  /** Claims in flight to the coordination store (several full batches); later ones wait. */
+  /** Session ownership claims in flight to the coordination store; later ones wait. */
   claimsInFlightMax: 1024,
-  /** Claims waiting for their turn; later ones are refused as unavailable. */
+  /** Session ownership claims waiting to be sent; later ones are refused as unavailable. */
   claimsWaitingMax: 250_000,
   /** Queued ownership releases; a release beyond it leaves its record, which the next claim takes over. */
   releasesWaitingMax: 250_000,
   /** Size of a frame that requests a session from another node; a longer one closes the link. */
   sessionFrameBytesMax: 4096,
-  /** Rate and burst of session frames from one member, enough for 10,000 migrations; beyond it its link is closed. */
+  /** Rate and burst of session migration frames from one member; beyond it its link is closed. */
   sessionFramesPerSecondMax: 20_000,
   sessionFramesBurstMax: 200_000,
-  /** Rate and burst, in bytes, of unsolicited session frames that carry messages. */
+  /** Rate and burst, in bytes, of unsolicited session migration frames from one member that carry messages. */
   sessionBytesPerSecondMax: 128 * 1024 * 1024,
   sessionBytesBurstMax: 2 * 1024 * 1024 * 1024,
   /** Session data per migration frame, unless a single message is larger. */
   transferFrameBytes: 48 * 1024,
-  /** Data per frame of a migration tail; the next frame is sent once the new owner has stored the previous one. */
+  /** Data per frame of the queue remainder (tail) that follows a migrated session; one frame is in flight at a time. */
   tailFrameBytes: 96 * 1024,
   /** Queued messages, and bytes, that migrate before the client is served; the rest follows in the tail. */
   snapshotMessagesMax: 256,
   snapshotBytesMax: 256 * 1024,
   /** Timeout for a migrating session to arrive. */
   transferMs: 20_000,
-  /** Previous owners that may still send a tail for one session; beyond it the oldest one's messages are refused. */
+  /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped. */
   tailMarksMax: 8,
   /**
    * Ids kept per session, and per node, to deduplicate messages that arrive both directly and from an old owner. Beyond either limit
@@ -245,8 +245,8 @@ export const limits = {
    */
   gapsMax: 255,
   /**
-   * Orphaned shared-subscription messages handed to other group members: per event-loop turn, and per ended session before waiting for
-   * acceptance.
+   * Shared-subscription messages of ended sessions that are redistributed to other group members: per event-loop turn,
+   * and per session before waiting for their acceptance.
    */
   orphanedMessagesPerTurnMax: 256,
   orphanedPageMessagesMax: 64,
@@ -254,7 +254,7 @@ export const limits = {
   recentWillIdsMax: 128,
   /** Concurrent session requests made through the coordination store to unlinked owners; later ones fail at once. */
   handoffsInFlightMax: 64,
-  /** Sessions that a draining node offers at once, and consecutively to one member. */
+  /** Concurrent migration offers of a draining node, and consecutive offers to the same member. */
   drainOffersInFlightMax: 256,
   /** Sessions that one rebalance request migrates, or clients that it disconnects. */
   rebalanceStepMax: 500,
@@ -273,7 +273,7 @@ export const limits = {
   traceClientsMax: 10,
   /** Size of a trace frame between nodes; a longer one closes the link, and a span that does not fit is omitted. */
   traceFrameBytesMax: 128 * 1024,
-  /** Topic tree, per node: filters (the least recently read is evicted); per filter, topics and messages examined per second. */
+  /** Topic sampling: filters per node (LRU); topics kept per filter; messages examined per filter and second. */
   sampledFiltersMax: 4,
   sampledTopicsMax: 1000,
   sampledPerSecondMax: 5000,

@@ -22,8 +22,8 @@ export interface MessageId {
 }
 
 /**
- * First message number reserved for wills, which any node may publish at any time. At a million messages per second,
- * ordinary numbers would reach it after nine years.
+ * Message numbers from this value up are reserved for wills, which any node may publish at any time. At a million
+ * messages per second, ordinary numbers would reach it after about nine years.
  */
 export const RESERVED_FROM = 2 ** 48
 
@@ -57,15 +57,15 @@ export interface Publication {
   readonly retain: boolean
   /**
    * The MQTT 5 properties that travel with the message (payload format, content type, response topic, correlation data,
-   * user properties), encoded as on the wire, in the order received [MQTT-3.3.2-18], without their length prefix. Validated
-   * at ingress: other code copies them and never looks inside. Undefined when there are none.
+   * user properties), encoded as on the wire, in the order received [MQTT-3.3.2-18], without their length prefix. They
+   * are validated at ingress. Undefined when there are none.
    */
   readonly properties: Uint8Array | undefined
   /** Expiry time on this node's timeline (timeline.ts); undefined if the message never expires. */
   readonly expiresAtMs: number | undefined
   /** Id of the publishing client. Empty if the message came from the broker itself, or from a node that did not send the id. */
   readonly publisher: string
-  /** Number of queue partition changes in effect on the node that routed the message; absent means none. */
+  /** The latest queue resize number (`QueueDeclaration.growth`) in effect on the node that routed the message. */
   readonly growth?: number | undefined
   /**
    * A 32-bit key that stands in for the publisher's client id on another node. Set only when the message was forwarded

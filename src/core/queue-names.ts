@@ -8,7 +8,7 @@ import type { ClientId } from './ids.ts'
 const PREFIX = '$queue/'
 /** A subscription with this prefix reads a queue without consuming from it. */
 const STREAM_PREFIX = '$stream/'
-/** Marks the id of a queue's session. No client id can contain this character [MQTT-1.5.4-2]. */
+/** Prefix of the id of the session that stores a queue. No client id can contain U+0000 [MQTT-1.5.4-2]. */
 const SESSION_PREFIX = '\u0000'
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 const GROUP_MARK = '@'
@@ -55,7 +55,7 @@ export function topicAckOf(topic: string): 'ack' | 'nack' | 'reject' | undefined
   return last === '$ack' ? 'ack' : last === '$nack' ? 'nack' : last === '$reject' ? 'reject' : undefined
 }
 
-/** Returns the control topic on which a node tells a queue's partitions that it has switched to the newest generation. */
+/** Returns the control topic on which a node tells a resized queue that it now publishes to the new partitions. */
 export function resizeMarkerTopic(name: string): string {
   return `${queuePrefix(name)}${RESIZE_MARKER}`
 }
@@ -87,7 +87,7 @@ export function withOption(filter: string, option: string): string {
   return filter + OPTION_MARK + option
 }
 
-/** Returns the filter as the client sent it. */
+/** Returns the filter without the suffix that `withOption` appended. */
 export function withoutOption(filter: string): string {
   return filter.split(OPTION_MARK, 1)[0] as string
 }
@@ -103,7 +103,7 @@ export interface QueueFilter {
   readonly sinceMs?: number | undefined
 }
 
-/** Parses `$queue/<name>`, `$queue/<name>/#` or `$queue/<name>/<filter>`, and the same with `$stream/`. */
+/** Parses `$queue/<name>[/<filter>]` or `$stream/<name>[/<filter>]`. Returns undefined for any other text. */
 export function parseQueueFilter(text: string): QueueFilter | undefined {
   if (!isQueueFilter(text)) return undefined
   const isStream = isStreamFilter(text)

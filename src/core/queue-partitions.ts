@@ -66,7 +66,7 @@ export function queueOfPartition(name: string): string {
   return name.split(MARK, 1)[0] as string
 }
 
-/** No shared-subscription group name can contain this character [MQTT-4.8.2-2]. */
+/** Prefix of a `partitionRoute`. No shared-subscription group name can contain `#` [MQTT-4.8.2-2]. */
 const ROUTE_MARK = '#'
 
 /**

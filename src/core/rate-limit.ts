@@ -1,6 +1,6 @@
 import type { Clock } from './ports/clock.ts'
 
-/** Maximum deficit, as a multiple of the burst size. */
+/** How far `spend` may overdraw the bucket, as a multiple of the burst size. */
 const DEFICIT_BURSTS_MAX = 10
 
 /** A token bucket: `perSecond` is the average rate and `burst` the capacity. */

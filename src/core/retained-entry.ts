@@ -9,7 +9,7 @@ export function isAbsent(publication: Publication): publication is AbsentEntry {
   return (publication as RetainedEntry).absentBytes !== undefined
 }
 
-/** Returns the message with its payload, or undefined if the payload must be read from the journal or another node. */
+/** Returns the message with its payload, or undefined if the payload must be read from disk or another node. */
 export function wholeOf(publication: Publication): Publication | undefined {
   const { absentBytes, storedBytes, whole } = publication as RetainedEntry
   return absentBytes === undefined && storedBytes === undefined ? publication : whole

@@ -11,7 +11,7 @@ import { TopicHasher } from './interest-hash.ts'
 const MARK = 2 ** 52
 const INCARNATIONS = 2 ** 12
 
-/** Builds origins, reusing one hasher to avoid an allocation per message. */
+/** Builds `RetainedStamp.origin` values, reusing one hasher to avoid an allocation per message. */
 export class RetainedOrigins {
   readonly #hasher = new TopicHasher('')
 

@@ -1,8 +1,4 @@
-/**
- * How nodes describe the members of a shared subscription to each other: eligibility levels and member counts.
- *
- * Pure definitions, used by the announcing, the selecting and the selected node.
- */
+/** How nodes describe the members of a shared subscription to each other: eligibility levels and member counts. */
 
 /** Levels of eligibility to receive a message. Each level includes the previous ones. */
 export const eligibility = {
@@ -31,7 +27,7 @@ export function announcedMembers(count: number): number {
   return (count >>> shift) << shift
 }
 
-/** No topic can contain U+0000 [MQTT-1.5.4-2], so a node unaware of this prefix sees a filter that matches nothing. */
+/** Prefix of `offlineFilter`. No topic contains U+0000 [MQTT-1.5.4-2], so older nodes never match such a filter. */
 const OFFLINE_MARK = '\0/'
 
 /** Returns the filter under which a node announces a shared subscription whose members are all offline. */

@@ -14,7 +14,7 @@ import type { TimelineMemory } from './ports/storage/timeline-memory.ts'
 /** Cap on elapsed time inferred from a wall clock alone. A larger gap may mean the clock was wrong earlier. */
 export const WALL_CLOCK_GAP_MS_MAX = 30 * 24 * 3_600_000
 const SAVE_INTERVAL_MS = 60_000
-/** Short, because a timestamp issued between a system resume and the next check is early by the suspend time. */
+/** Interval between checks for system suspend. Short, because `now` lags by the suspend time until the next one. */
 const CHECK_INTERVAL_MS = 100
 /** Shorter reported suspends are measurement noise. */
 const SUSPEND_MS_MIN = 100
@@ -27,7 +27,7 @@ export class Timeline {
   #suspendedMs: number
   #downtimeMs = 0
   #memory: TimelineMemory | undefined
-  /** Last wall clock time saved by the previous incarnation. A clock that shows less has not been set yet. */
+  /** Lower bound for saved wall times: the one saved before the restart. An earlier reading means an unset clock. */
   #wallMinMs = -Infinity
   #savedAtMs = 0
   #savedWallMs = 0
@@ -94,7 +94,7 @@ export class Timeline {
     if (passedMs >= SAVE_INTERVAL_MS || Math.abs(jumpMs) > CLOCK_JUMP_MS_MIN) this.#save()
   }
 
-  /** Also called right after a wall clock change, so that a restart does not mistake the jump for elapsed time. */
+  /** Saves the mark. Also called after a wall clock jump, so that a restart does not mistake the jump for downtime. */
   #save(): void {
     this.#savedAtMs = this.now()
     this.#savedWallMs = this.#clock.wallNow()

@@ -23,7 +23,7 @@ function commonFault(text: string, levelsMax: number): TopicFault | undefined {
   return undefined
 }
 
-/** Returns why the topic name of a PUBLISH or will is invalid, or undefined if it is valid. */
+/** Returns why a topic name is invalid, or undefined. Its length is checked in UTF-16 code units, not in bytes. */
 export function topicNameFault(topic: string, levelsMax: number): TopicFault | undefined {
   const fault = commonFault(topic, levelsMax)
   if (fault !== undefined) return fault

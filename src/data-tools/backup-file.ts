@@ -1,13 +1,13 @@
 /*
  * The backup file: one gzip stream, whose checksum and length detect corruption and truncation. It contains
  *
- *   the line "grapevine backup 1"
- *   a frame with the header, as JSON
- *   a section with the cluster's settings: bans and queue declarations, under their keys in the coordination store
- *   a section per worker with the rows of its local store, unchanged
+ * - the line "grapevine backup 1"
+ * - a frame with the header, as JSON
+ * - a section with the cluster's bans and queue declarations, under their keys in the coordination store
+ * - a section per worker with the rows of its local store, unchanged
  *
- * A frame is a length (4) and that many bytes. A section is any number of frames with rows, then an empty frame. A row is a key and
- * a value, each preceded by its length (4). Numbers are big-endian.
+ * A frame is a 4-byte length and that many bytes. A section is any number of frames with rows, then an empty frame. A
+ * row is a key and a value, each preceded by its 4-byte length. Numbers are big-endian.
  */
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
@@ -30,7 +30,7 @@ export interface BackupHeader extends DataDirIdentity {
 const SIGNATURE = 'grapevine backup '
 const FIRST_LINE = `${SIGNATURE}1\n`
 const LENGTH_BYTES = 4
-/** Sanity limit. A frame ends with the row that fills it, and no row is much larger than MQTT's largest packet. */
+/** Sanity limit on frame size. It leaves room for a row that holds an MQTT packet of the maximum size, 256 MiB. */
 const FRAME_BYTES_MAX = 300 * 2 ** 20
 const END_OF_SECTION = Buffer.alloc(LENGTH_BYTES)
 
@@ -118,8 +118,8 @@ export class FrameReader {
 }
 
 /**
- * An open backup file. Read `header.members.length + 1` sections and call `verify`; nothing read can be trusted before that.
- * Every method rejects with BACKUP_INVALID.
+ * An open backup file. Read `header.members.length + 1` sections, then call `verify`; nothing read can be trusted
+ * before that. `section` and `verify` fail with BACKUP_INVALID.
  */
 export interface BackupReader {
   readonly header: BackupHeader

@@ -99,7 +99,7 @@ async function registerWorker(
   const state = await readMember(context, worker.member)
   context.checkMember(state, worker)
   const hasPeers = (await context.store.range(context.keys.members)).entries.length > 0
-  // Keep the retained messages unless running members that knew this node can tell which were deleted since.
+  // Keep the retained messages, unless this is a former member whose running peers know which were deleted since.
   if (context.isStandalone || state.last === undefined || !hasPeers)
     await preserveRetainedMessages(context, worker)
   return registerDirectory(context, state, { dataDirId: await dataDirId(worker.dir), epoch })
@@ -143,8 +143,8 @@ async function claimSessions(
 }
 
 /**
- * Returns the store's epoch. An empty store gets the epoch after the data's, which makes all new tokens and incarnations higher than
- * the stored ones. `isUnrelated` is true if the store may issue the stored ones again.
+ * Returns the store's epoch, first setting it above the imported data's if the store has none. `isUnrelated` is true if
+ * the store already had an epoch and may reissue tokens and incarnations that occur in the imported data.
  */
 async function settleEpoch(
   { store, keys, isStandalone }: ImportContext,
@@ -164,7 +164,7 @@ async function settleEpoch(
   return { epoch, isUnrelated: isStandalone || isBehind }
 }
 
-/** Moves the downtime into the node's timeline, so that the node does not discard its retained messages as outdated (PROTOCOL 10.2). */
+/** Advances the saved timeline by the downtime, so the node keeps its retained messages (PROTOCOL 10.2). */
 async function preserveRetainedMessages(
   { clock, logger }: ImportContext,
   { store }: WorkerStore,

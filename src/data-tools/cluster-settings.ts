@@ -19,7 +19,7 @@ export interface SettingsPlan {
   readonly bans: number
 }
 
-/** Key suffix of the counter of partition changes, which is stored among the queues. */
+/** Key suffix of the cluster-wide queue resize counter, which is stored under the prefix of the queues. */
 const GROWTH = '#growth'
 const WRITES_PER_TRANSACTION = 50
 
@@ -51,7 +51,7 @@ export async function planSettings(
       const isConflict = id !== undefined && id !== theirId && (theirId !== undefined || former.includes(id))
       if (isConflict) conflictingQueues.push(key.slice(keys.queues.length))
       else if (id !== undefined) queues++
-      // A declaration replaces the tombstone of another queue.
+      // An imported declaration overwrites the tombstone of a different queue with the same name.
       isWritten ||= id !== undefined && theirId === undefined && !isConflict
     }
     if (isWritten) writes.push({ key, value, atRevision: theirs?.modRevision ?? 0 })

@@ -69,7 +69,7 @@ export async function registerDirectory(
       ? { generation, disks: withDisk(disks, disk) }
       : { generation: generation + 1, disks: [disk] }
   const incarnation = incarnationAt(epoch, revision)
-  // Replacing a node's data declares that its earlier processes have ended, so no witness has to confirm it (PROTOCOL 3.6).
+  // Importing data implies that the member's earlier processes have exited; `overUpTo` records that (PROTOCOL 3.6).
   const value = encodeIncarnation({ nonce, epoch, incarnation, dataDirId, overUpTo: incarnation })
   const outcome = await store.transact({
     compare: unchanged,

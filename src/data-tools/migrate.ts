@@ -1,8 +1,8 @@
 /**
  * Converts the data directory of a stopped node from the embedded coordination store to etcd.
  *
- * From the first change until the last, the directory's marker says `migrating`, which no version starts on. The embedded store's
- * records are deleted only after that, so an interrupted migration can be repeated.
+ * During the import the directory's marker file says `migrating`, so no node starts on it. The embedded store's records
+ * are deleted only once the marker says `etcd`, so an interrupted migration can be repeated.
  */
 import { rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
@@ -25,7 +25,7 @@ import { rewriteRows } from './stored-sessions.ts'
 import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 
 export interface MigrateOptions {
-  /** Keep the cluster's sessions and queues, and discard this node's of the same name. */
+  /** If true, a session or queue that also exists in the cluster is discarded here instead of failing the migration. */
   readonly discardConflicts: boolean
   /** Only check, and report what would be migrated. */
   readonly isDryRun: boolean
@@ -91,7 +91,7 @@ async function convert(
   const disks = new Map<string, string | undefined>()
   for (const { dir } of workers) disks.set(dir, (await dataDirId(dir)).split('.')[0])
   const checkMember = ({ member, isRunning, last }: MemberState, { dir }: WorkerStore): void => {
-    // An interrupted migration has registered this same directory.
+    // The id is also free if an interrupted migration has already registered this directory under it.
     const isFree = last === undefined || last.isRetired || last.dataDirId?.split('.')[0] === disks.get(dir)
     if (isFree && !isRunning) return
     throw new GrapevineError(

@@ -1,8 +1,8 @@
 /**
  * Produces the backup of a running node.
  *
- * Each worker pauses its writes from its own snapshot until every worker has one. Nothing that is acknowledged, or committed after
- * one snapshot, can therefore influence another, and together they equal the disks after a crash of the whole node.
+ * Each worker pauses its writes from the moment of its own snapshot until every worker has taken one. The snapshots
+ * therefore form a consistent cut: together they equal the disks after a crash of the whole node.
  */
 import { pipeline, Readable } from 'node:stream'
 import { createGzip } from 'node:zlib'
@@ -24,7 +24,7 @@ import { fetchSnapshot, serveSnapshots, type WorkerSnapshot } from './worker-sna
 
 interface NodeBackupContext {
   readonly config: NodeConfig
-  /** The id under which this process joined. */
+  /** The member id under which this process joined the cluster. */
   readonly member: NodeId
   readonly disk: Pick<LevelStore, 'snapshot'>
   readonly coordinationStore: CoordinationStore

@@ -1,8 +1,8 @@
 /**
  * Restores a backup into an empty data directory, and registers that directory in the configured coordination store.
  *
- * Until the end, the directory's marker says `restoring`, which no version starts on and which lets a repeated restore clear it. The
- * coordination store is not written before the whole file has been verified.
+ * During the restore the directory's marker file says `restoring`: no node starts on it, and a repeated restore may
+ * clear it. The coordination store is not written before the whole file has been verified.
  */
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
@@ -25,7 +25,7 @@ import { readMember, type MemberState } from './member-records.ts'
 import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 
 export interface RestoreOptions {
-  /** Restore although another node holds a replica of this one, and discard that replica. */
+  /** If true, restores even if another node holds a replica of this one, and discards that replica. */
   readonly discardReplica: boolean
   /** False if `node.id` was left at its default, in which case the node id from the backup is used. */
   readonly isNodeIdConfigured: boolean
@@ -37,7 +37,7 @@ export interface RestoreReport extends ImportReport {
   readonly header: BackupHeader
 }
 
-/** Rejects with a `GrapevineError` on failure, after deleting what it has restored. */
+/** Restores the backup in `file`. On failure, deletes the restored files and rejects. */
 export async function restore(
   file: string,
   config: NodeConfig,

@@ -54,8 +54,8 @@ export async function observe(
 }
 
 /**
- * Makes `member` the owner of the sessions that no other node owns, and returns the rest. `rows` must have distinct client ids.
- * Rejects with COORDINATION_UNAVAILABLE.
+ * Claims the sessions for `claimant.member`, unless another node or a worker with a newer copy owns them. Returns those
+ * that other nodes own. `rows` must have distinct client ids. Rejects with COORDINATION_UNAVAILABLE.
  */
 export function claim(
   context: ClusterContext,
@@ -77,7 +77,7 @@ export function claim(
   })
 }
 
-/** A session that was migrating between two workers is on both disks. The active copy with the newer token wins. */
+/** True if this import has already claimed the session and `row` is staged or has no newer token than the claim. */
 function isSuperseded({ row, record }: ObservedSession, { incarnations }: Claimant): boolean {
   if (record === undefined || record.incarnation !== incarnations.get(record.node)) return false
   return row.staged !== undefined || compareTokens(record.token, row.session.token) >= 0

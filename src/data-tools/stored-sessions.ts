@@ -23,7 +23,7 @@ const SESSION_ROW = /^session\/[^/]*\/~*0$/
 /** Matches no ownership record, because a store's first revision is never a claim. */
 const VOID_TOKEN: FencingToken = { epoch: 0, revision: 1 }
 
-/** Yields the sessions that this store may own: not those that have ended, or that it has handed to another member. */
+/** Yields the store's sessions in batches, except those that have ended or were handed to another member. */
 export async function* sessionBatches(store: Store): AsyncGenerator<readonly SessionRow[]> {
   let batch: SessionRow[] = []
   for await (const page of pagesOf(store, SESSIONS_PREFIX)) {
@@ -47,10 +47,11 @@ export function voidSession(store: Store, { key, session, staged }: SessionRow):
 }
 
 /**
- * Prepares a store for a cluster whose revisions are unrelated to those that the store has seen. Safe to interrupt and repeat.
+ * Prepares a local store for a cluster whose coordination store revisions are unrelated to those in its data. Safe to
+ * interrupt and repeat.
  *
- * Fencing tokens move to epoch 0, below every token that the cluster can issue. Message ids are removed: they contain incarnations,
- * which are revisions too, so a member's new messages could be mistaken for duplicates of old ones and dropped.
+ * Fencing tokens move to epoch 0, below every token that the cluster can issue. Message ids are removed: they contain
+ * incarnations, which are revisions too, so new messages could be mistaken for duplicates.
  */
 export async function detachFromRevisions(store: Store): Promise<void> {
   await rewriteRows(store, SESSIONS_PREFIX, detached)

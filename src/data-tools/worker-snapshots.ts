@@ -21,7 +21,7 @@ const SIGNAL = Buffer.of(1)
 const socketName = (index: number): string => `.backup-${index}`
 
 export interface WorkerSnapshot extends StoreSnapshot {
-  /** The id under which the worker joined, and so owns its sessions. It changes when the node is replaced during a failover. */
+  /** The worker's member id, which owns its sessions. It differs from the configured id after a failover. */
   readonly member: NodeId
 }
 
@@ -43,7 +43,7 @@ export async function serveSnapshots(
     }
   }
   const server = createServer(socket => {
-    // The first worker reports every failure: it sees the connection close before the section ends.
+    // Ignore errors: the first worker sees the connection close early and reports the failure.
     socket.on('error', () => undefined)
     send(socket).catch(() => socket.destroy())
   })

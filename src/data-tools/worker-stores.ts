@@ -10,7 +10,7 @@ import { workerConfig } from '../workers/worker-plan.ts'
 export interface WorkerStore {
   /** The worker's data directory. */
   readonly dir: string
-  /** The id in the directory's marker. */
+  /** The node id in the data directory's marker file. */
   readonly nodeId: NodeId
   /** The id under which the worker joins the cluster. */
   readonly member: NodeId

@@ -43,9 +43,9 @@ export type NodeEvent<Name extends NodeEventName = NodeEventName> = {
 
 export type NodeEventListener<Name extends NodeEventName> = (event: NodeEvent<Name>) => unknown
 
-/** The events of one node. Listeners are called in order after the event, and are not awaited; their errors are logged. */
+/** The events of one node. Listeners run asynchronously, in order, and are not awaited; their errors are logged. */
 export interface NodeEventSource {
-  /** Adds a listener, unless it is already there. Throws a `TypeError` for an unknown event name. */
+  /** Adds a listener; adding the same one twice has no effect. Throws a `TypeError` for an unknown event name. */
   on<Name extends NodeEventName>(name: Name, listener: NodeEventListener<Name>): this
   off<Name extends NodeEventName>(name: Name, listener: NodeEventListener<Name>): this
 }

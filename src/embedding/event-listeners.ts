@@ -41,7 +41,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     })
   }
 
-  /** Called just before `createNode` resolves. */
+  /** Schedules delivery of the buffered membership events. Called just before `createNode` resolves. */
   start(): void {
     this.#ports.clock.defer(() => {
       for (const emit of this.#early ?? []) emit()

@@ -38,7 +38,7 @@ interface Delivery {
 
 const RESUBSCRIBE_DELAY_MS = 1000
 const STALL_CHECK_INTERVAL_MS = 500
-/** A handler that finishes no message for this long no longer pauses publishers: it may never return. */
+/** Once a handler has made no progress for this long, its backpressure on publishers is lifted. */
 const STALL_MS = 1000
 const STALL_WARNING_MS = 60_000
 
@@ -66,7 +66,7 @@ export class HandlerSubscription {
   #progressAtMs = 0
   #stallCheck: Timer | undefined
   #resubscribe: Timer | undefined
-  /** False until SUBACK. Earlier messages are buffered without pausing the connection, which would hold SUBACK back. */
+  /** False until SUBACK. Messages before it are buffered without pausing the connection, so SUBACK can arrive. */
   #isSubscribed = false
   #isClosed = false
 
@@ -103,7 +103,7 @@ export class HandlerSubscription {
       const detail = REFUSALS[reasonCode] ?? `reason code 0x${reasonCode.toString(16)}`
       throw new GrapevineError('SUBSCRIPTION_REFUSED', `the broker refused the subscription with ${detail}`)
     }
-    // The caller gets its `Subscription` before the first message.
+    // Deferred, so that `node.subscribe()` resolves before the handler is first called.
     this.#ports.clock.defer(() => {
       this.#isSubscribed = true
       if (client.isClosed) this.#scheduleResubscribe()
@@ -136,7 +136,7 @@ export class HandlerSubscription {
     this.#runningCount++
     this.#progressAtMs = clock.now()
     this.#stallCheck ??= clock.schedule(STALL_CHECK_INTERVAL_MS, () => this.#checkStall(false))
-    // An error thrown synchronously must also wait for a microtask, or `#dispatch` would recurse once per message.
+    // The async wrapper turns a synchronous throw into a rejection, so `#dispatch` does not recurse per message.
     const reasonCode = await (async () => handler(message))().then(
       () => reason.success,
       (error: unknown) => {

@@ -1,7 +1,7 @@
 import type { QoS } from '../core/qos.ts'
 import type { OutgoingMessage, ReceivedMessage } from '../mqtt/in-process/messages.ts'
 
-/** The message is acknowledged when the handler returns or its promise resolves. An error is logged, and a durable queue retries. */
+/** Handles one message, which is acknowledged on success. An error is logged, and a durable queue then retries. */
 export type MessageHandler = (message: ReceivedMessage) => unknown
 
 export interface SubscribeOptions {
@@ -12,7 +12,7 @@ export interface SubscribeOptions {
 }
 
 export interface Subscription {
-  /** The handler is not called again. Running calls are not awaited, and their messages are not acknowledged. Idempotent. */
+  /** Ends the subscription. Running handler calls are not awaited, and their messages not acknowledged. Idempotent. */
   unsubscribe(): Promise<void>
 }
 

@@ -24,8 +24,8 @@ const REFUSALS: Readonly<Record<number, string>> = {
 }
 
 /**
- * Implements `Messaging` with in-process clients: one for all publishes, and one per subscription, so that a slow handler delays nothing
- * else. None exists until it is needed.
+ * Implements `Messaging` with in-process MQTT clients, created on demand: one for all publishes, and one per
+ * subscription, so that a slow handler does not block other subscriptions.
  */
 export class NodeMessaging implements Messaging {
   readonly #ports: SubscriptionPorts
@@ -103,7 +103,7 @@ export class NodeMessaging implements Messaging {
   }
 }
 
-/** Returns why the broker would close the connection for this filter, if it would. */
+/** Returns why the filter is malformed, or undefined. The broker would close the connection for such a filter. */
 function filterFault(filter: string): string | undefined {
   if (typeof filter !== 'string') return 'must be a string'
   if (Buffer.byteLength(filter) > FILTER_BYTES_MAX) return 'is too long'

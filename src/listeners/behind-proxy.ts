@@ -6,8 +6,8 @@ import { remoteOf, setRemote } from './remote-address.ts'
 import { TrustedProxies } from './trusted-proxies.ts'
 
 /**
- * Returns a connection handler that requires a PROXY header from `proxies` (addresses or CIDR networks) before calling
- * `serve`, and closes the connection without one. Any other peer is treated as a direct client and served immediately.
+ * Returns a connection handler that reads a PROXY header from peers in `proxies` (addresses or CIDR networks) before
+ * calling `serve`, and closes the connection if there is no valid header. Other peers are served at once.
  */
 export function afterProxyHeader(
   proxies: readonly string[],

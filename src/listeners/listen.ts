@@ -44,7 +44,7 @@ async function tlsOptions(
     noDelay: true,
     handshakeTimeout: limits.connectTimeoutMs,
     requestCert: tls.clientCaFile !== undefined,
-    // An invalid optional certificate is reported at CONNECT instead.
+    // If the certificate is optional, an invalid one passes the handshake and is reported at CONNECT.
     rejectUnauthorized: tls.requiresCertificate === true,
     ...(await readTlsFiles(tls, components)),
   }

@@ -10,7 +10,7 @@ import { runInNewContext } from 'node:vm'
 export const GROWTH_PERCENT_MIN = 20
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
 
-/** V8's young generation. */
+/** V8's young generation. `empty` runs a minor collection. */
 export interface Nursery {
   /** True during incremental marking, when a minor collection would force V8 to finish marking in one pause. */
   readonly isHeapMarked: boolean

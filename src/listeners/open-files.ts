@@ -25,7 +25,7 @@ export function openFilesMax(): number {
   }
 }
 
-/** Returns a handler that calls `serve` while descriptors are available and otherwise closes the connection. */
+/** Returns a handler that calls `serve`, or closes the connection if only reserved descriptors are left. */
 export function withDescriptorReserve(
   { ended }: Pick<ListenerComponents, 'ended'>,
   serve: (socket: Socket) => void,

@@ -18,7 +18,7 @@ interface Presented {
 }
 
 const presented = new WeakMap<Socket, Presented>()
-/** Client certificates with their chains, until the handshake has ended. */
+/** Certificate chains saved by `captureChain`, kept until `inspect` reads them after the handshake. */
 const captured = new WeakMap<Socket, X509Certificate | undefined>()
 
 /** The client's certificate, valid or not, checked against the current CRLs. Cheap, because a reload calls it for every connection. */
@@ -31,7 +31,7 @@ export function certificateOf(socket: Socket): PeerCertificate | undefined {
     : certificate
 }
 
-/** Records each client's certificate before the server's handlers see the connection, and closes it if a required one is invalid. */
+/** Records each client's certificate before other handlers run; closes the socket if a required one is invalid. */
 export function screenCertificates(
   server: Server,
   isRequired: boolean,
@@ -96,8 +96,8 @@ function commonNameOf(socket: TLSSocket): string | undefined {
 }
 
 /**
- * Node formats the names as `DNS:device-1, URI:urn:x`, with JSON quoting where needed. It prints a marker such as `<unsupported>` for a
- * name that it cannot format; using that would make different clients one user.
+ * Returns the first subject alternative name. Node formats them as `DNS:device-1, URI:urn:x`, with JSON quoting where
+ * needed. A placeholder such as `<unsupported>` yields undefined, because different clients would share it.
  */
 function firstAlternativeName({ subjectAltName = '' }: X509Certificate): string | undefined {
   const [, quoted, plain] = /^[^:]+:(?:("(?:[^"\\]|\\.)*")|([^,]*))/.exec(subjectAltName) ?? []

@@ -26,7 +26,7 @@ export function parseProxyHeader(bytes: Buffer): ProxyHeader | string | undefine
   return start === START_2 ? parseBinary(bytes) : parseText(bytes)
 }
 
-/** `PROXY TCP4 <source> <destination> <source port> <destination port>`. */
+/** Parses a version 1 header: `PROXY TCP4 <source> <destination> <source port> <destination port>`. */
 function parseText(bytes: Buffer): ProxyHeader | string | undefined {
   const end = bytes.subarray(0, BYTES_MAX_1).indexOf('\r\n')
   if (end === -1) return bytes.length < BYTES_MAX_1 ? undefined : MALFORMED
@@ -38,7 +38,7 @@ function parseText(bytes: Buffer): ProxyHeader | string | undefined {
   return { byteCount, client: `${source}:${Number(port)}` }
 }
 
-/** After the signature: version and command, family and transport, length, addresses, ports, ignored TLVs. */
+/** Parses a version 2 header: signature, version and command, family, length, addresses, ports, TLVs (ignored). */
 function parseBinary(bytes: Buffer): ProxyHeader | string | undefined {
   if (bytes.length < 16) return undefined
   const [command, family] = [bytes.readUInt8(12), bytes.readUInt8(13)]

@@ -15,9 +15,9 @@ const FREED_BYTES_MIN = 8 * 1024
 /**
  * Frees the read buffers of one listener's connections promptly.
  *
- * The buffers live outside V8's heap and are freed by minor collections, which large packets trigger far too rarely. V8
- * would otherwise run a major collection, a hundred times as slow, every few hundred packets. Unreferenced buffers are
- * freed immediately.
+ * The buffers live outside V8's heap and are freed by minor collections, which large packets trigger too rarely, so V8
+ * would run frequent, much slower major ones. This class frees large unreferenced buffers directly and forces a minor
+ * collection every `BYTES_PER_COLLECTION`.
  */
 export class ReadBuffers {
   readonly #nursery: Nursery
@@ -31,7 +31,7 @@ export class ReadBuffers {
   read(chunk: Uint8Array, isFree: boolean): void {
     const { buffer, length } = chunk
     if (isFree && length >= FREED_BYTES_MIN && length === buffer.byteLength && buffer instanceof ArrayBuffer)
-      buffer.transfer(0) // frees the memory immediately, offsetting the copy that was made of it
+      buffer.transfer(0) // detaching frees the memory without waiting for a collection
     this.#bytes += length
     if (this.#bytes < BYTES_PER_COLLECTION) return
     if (this.#nursery.isHeapMarked && this.#bytes < BYTES_WHILE_MARKING) return

@@ -40,7 +40,7 @@ const DIGESTS: Readonly<Record<string, string | null>> = {
   '608648016503040203': 'sha512',
 }
 
-/** Names are in the canonical form of `nameOf`, and the serial number is hexadecimal. */
+/** Identifies a certificate. `issuer` and `subject` are normalized by `nameOf`; `serial` is hexadecimal. */
 export interface CertificateId {
   readonly issuer: string
   readonly serial: string
@@ -97,7 +97,7 @@ export class RevocationList {
     return true
   }
 
-  /** False for a delta CRL, a CRL with an unknown critical extension, and a partition that the certificate does not point to. */
+  /** False for a delta CRL, a CRL with an unknown critical extension, or a CRL whose scope excludes the certificate. */
   isCompleteFor(certificate: X509Certificate): boolean {
     return this.#extensions.every(extension => {
       const fields = children(extension)
@@ -114,7 +114,7 @@ export class RevocationList {
   }
 }
 
-/** Like OpenSSL, ignores the string type, ASCII case and redundant spaces of a distinguished name. */
+/** Normalizes a distinguished name for comparison, ignoring string type, ASCII case and redundant spaces. */
 function nameOf(name: Element | undefined): string {
   const attributes = children(name).flatMap(children).map(children)
   return JSON.stringify(

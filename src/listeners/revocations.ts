@@ -8,7 +8,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { certificateId, type CertificateId, type RevocationList } from './revocation-list.ts'
 
-/** Bounds the signature checks that one client can cause. */
+/** Maximum intermediate certificates examined per client, which bounds the signature checks that it can cause. */
 const SENT_CERTIFICATES_MAX = 10
 
 interface ChainCertificate extends CertificateId {
@@ -42,7 +42,7 @@ export class Revocations {
     return this.#lists.some(list => ids.some(id => list.revokes(id)))
   }
 
-  /** Checks a client certificate that OpenSSL has accepted. Its `issuerCertificate` links are the other certificates that the client sent. */
+  /** Checks the revocation of a client certificate that OpenSSL has accepted, and of the chain that the client sent. */
   check(leaf: X509Certificate, nowMs: number): ChainCheck {
     const candidates = [...this.#authorities]
     let sent = leaf.issuerCertificate
@@ -68,11 +68,11 @@ export class Revocations {
 
   #isIssuer(candidate: ChainCertificate, { issuer, certificate }: ChainCertificate): boolean {
     if (candidate.subject !== issuer || !certificate.checkIssued(candidate.certificate)) return false
-    // The signature matters only where the issuer's key decides whether a CRL counts.
+    // Verify the signature only if this class, rather than OpenSSL, validates CRLs against the issuer's key.
     return this.coversWholeChains || certificate.verify(candidate.certificate.publicKey)
   }
 
-  /** The issuer of the client's own certificate must have a CRL. A CA above it need not, but a CRL that it has must be usable. */
+  /** Returns an OpenSSL code if the issuer's CRLs are unusable. A missing CRL is an error only for the leaf. */
   #listFault(
     { issuer, certificate }: ChainCertificate,
     issuers: readonly ChainCertificate[],

@@ -57,14 +57,14 @@ export class SocketStream implements ByteStream {
     const builtInListeners = socket.listeners('end') as (() => void)[]
     socket.push = pushDirectly
     socket.on('data', onData).on('drain', onDrain).on('end', onEnd)
-    // Node's handler only makes later writes fail, which `end` already covers. A second handler would cost an array per
-    // client.
+    // Remove Node's own 'end' listener: it only makes later writes fail, which `end()` covers, and a second listener
+    // would allocate an array per client.
     for (const listener of builtInListeners) socket.off('end', listener)
   }
 
   write(bytes: Uint8Array): boolean {
     if (this.deadline !== undefined) return false
-    // Nagle's algorithm never delays the first write, and many clients only ever receive CONNACK.
+    // Disable Nagle's algorithm lazily: it never delays the first write, and many clients only receive CONNACK.
     if (this.#writes < 2 && ++this.#writes === 2) this.#socket.setNoDelay(true)
     return this.#socket.write(bytes)
   }
@@ -93,7 +93,7 @@ export class SocketStream implements ByteStream {
   }
 }
 
-/** Replaces `push`. A flowing stream with an empty buffer would only emit the chunk, and then schedule a tick to ask for more. */
+/** Replaces `socket.push`: delivers a chunk directly if the stream is flowing and empty, which saves a tick. */
 function pushDirectly(this: ClientSocket, chunk: Uint8Array | null): boolean {
   if (chunk === null || this.readableFlowing !== true || this.readableLength > 0)
     return Socket.prototype.push.call(this, chunk)

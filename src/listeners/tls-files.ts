@@ -119,7 +119,7 @@ function authoritiesOf(pem: string): X509Certificate[] {
   )
 }
 
-/** Splits the file, because Node loads only the first CRL of a PEM string. A damaged CRL fails the whole file. */
+/** Parses each CRL separately, because Node loads only the first of a PEM string. Throws if any is damaged. */
 function parseCrls(files: TlsFiles, pem: string): { crl: Buffer[]; lists: RevocationList[] } {
   const blocks = pem.match(/-----BEGIN X509 CRL-----[^-]*-----END X509 CRL-----/g) ?? []
   const markerCount = pem.match(/X509 CRL-/g)?.length ?? 0

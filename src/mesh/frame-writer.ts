@@ -5,7 +5,7 @@ const NO_BYTES = new Uint8Array(0)
 
 /** Sized so that a chunk plus its yamux header fits in one Noise message (65,519 bytes of plaintext). */
 const CHUNK_BYTES = 65_504
-/** Size limit of a frame built by `pushPiece`: it amortizes the head, yet rarely arrives split across reads. */
+/** Size up to which `pushPiece` extends a frame: large enough to amortize the head, yet rarely split across reads. */
 const PIECES_BYTES_MAX = 16 * 1024
 /** Size of the first chunk. Each further chunk doubles, so a quiet stream uses little memory. */
 const FIRST_CHUNK_BYTES = 4_094
@@ -13,8 +13,8 @@ const FIRST_CHUNK_BYTES = 4_094
 /**
  * Queues a stream's outgoing frames, length-prefixed, in chunks that are sent as large contiguous writes.
  *
- * A frame of pieces stays open until anything else is pushed or `flush` is called. Its pieces are copied lazily, and
- * those adjacent in their source in one operation.
+ * A frame begun by `pushPiece` stays open until another frame begins or `flush` is called. Its pieces are copied
+ * lazily, and those adjacent in their source in one operation.
  *
  * After the sink returns false, nothing is written until `resume`; the queue is bounded by `limits.peerQueueBytesMax`.
  * Bytes passed to the sink are never overwritten, so the sink may keep a reference.

@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
 
-/** A TCP connect takes about a millisecond within a site, and less than this between continents. */
+/** Long enough for a TCP connect between continents; within a site it takes about a millisecond. */
 const CONNECT_TIMEOUT_MS = 300
 
 /**

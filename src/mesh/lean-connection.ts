@@ -1,5 +1,5 @@
 /**
- * Wraps Noise and yamux to make fewer, larger writes. Used with nodes that lack TLS (tls-encrypter.ts).
+ * Wraps Noise and yamux to make fewer, larger writes, for peers that lack mesh TLS (tls-encrypter.ts).
  *
  * A small message would otherwise cost two system calls (Noise writes its length and ciphertext separately) and two
  * more for the window update in response. The wire format is unchanged, so the peer needs no support for this.

@@ -35,8 +35,8 @@ const SILENT_BEATS_MAX = 5
 type FrameListener = (from: PeerAddress, frame: Uint8Array) => void
 
 /**
- * Implements `PeerTransport` over a libp2p host, and over Unix sockets for siblings. It owns neither: `close` only
- * closes the links.
+ * Implements `PeerTransport` over a libp2p host, and over Unix sockets for peers on the same machine. `close` closes
+ * only the links, not the host or the socket server.
  */
 export class Libp2pPeerTransport implements PeerTransport {
   readonly stats: MeshStats = { dials: 0, dialsFailed: 0, linksLost: 0 }

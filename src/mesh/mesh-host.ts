@@ -42,7 +42,7 @@ export interface MeshHostOptions<Pubsub> {
   readonly logger: Logger
 }
 
-/** More connections than any cluster needs. With libp2p's default limits, members that start together are dropped. */
+/** Raises libp2p's connection limits, whose defaults drop connections when many members start together. */
 const CONNECTIONS_MAX = 4096
 
 /**

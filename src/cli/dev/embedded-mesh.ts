@@ -38,7 +38,7 @@ export async function startEmbeddedMesh(
   }
 }
 
-/** Rejects when a node fails before it was ready, or when the last node fails. Other failures are only logged. */
+/** Rejects when a node fails before it is ready, or when the last running node fails. Logs other failures. */
 async function failureOf(nodes: readonly GrapevineNode[], logger: Logger): Promise<never> {
   return await new Promise((_, reject) => {
     let running = nodes.length

@@ -2,13 +2,13 @@ import { spawn } from 'node:child_process'
 import { settledWithin } from '../waiting.ts'
 import { findOnPath } from './find-on-path.ts'
 
-/** The first message to the guard: the program to run. Any later message requests a stop. */
+/** The parent's first IPC message: the program that the guard runs. Any later message requests a stop. */
 export interface ToEtcdGuard {
   readonly program: string
   readonly args: readonly string[]
 }
 
-/** Time for the nodes to leave the cluster before etcd is stopped, after their parent was killed. */
+/** How long etcd keeps running after the `dev` process has died, so that the nodes can leave the cluster. */
 const ORPHAN_GRACE_MS = 1500
 const STOP_WITHIN_MS = 5000
 const NOT_STARTED = 127
@@ -18,7 +18,7 @@ const NOT_STARTED = 127
  * if that is killed. Returns the program's exit code.
  */
 export async function runEtcdGuard(): Promise<number> {
-  // The guard must not exit before its program.
+  // Ignore termination signals: the guard must not exit before etcd does.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => undefined)
   const firstMessage = await nextMessage()
   if (firstMessage === undefined) return 0
@@ -44,7 +44,7 @@ export async function runEtcdGuard(): Promise<number> {
   return await exited
 }
 
-/** Resolves with undefined if the parent has exited. */
+/** Resolves with the parent's next IPC message, or with undefined if the IPC channel is closed. */
 function nextMessage(): Promise<unknown> {
   return new Promise(resolve => {
     process.once('message', resolve)

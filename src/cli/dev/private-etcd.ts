@@ -77,7 +77,7 @@ function etcdArguments(dataDir: string, clientUrl: string): string[] {
   ].flat()
 }
 
-/** The guard has its own process group, so Ctrl-C does not reach it. It stops etcd when this process exits. */
+/** Runs etcd under a guard process that stops it if this process exits. Ctrl-C does not reach the guard. */
 function spawnGuarded(program: string, args: readonly string[], logFile: string): ProcessHandle {
   const log = openSync(logFile, 'w')
   const guard = spawn(process.execPath, [process.argv[1] ?? '', 'dev-etcd-guard'], {

@@ -61,7 +61,7 @@ export async function runMesh(
   }
 }
 
-/** Starts a cluster and stops its parts in reverse order, even if the start is incomplete. */
+/** One `dev` cluster. `stop` shuts its components down in reverse start order, even during startup. */
 class MeshRun {
   readonly #plan: MeshPlan
   /** Cleanup steps, run in reverse order. */
@@ -164,7 +164,7 @@ class MeshRun {
       const answers = await this.#ask(mesh)
       const gaps = meshGaps(answers)
       if (gaps.length === 0) return
-      // Details are only useful once the start is taking unusually long.
+      // List the unready nodes and missing links only if startup is taking unusually long.
       const isLate = performance.now() - startedAtMs > DETAILS_AFTER_MS
       const ready = Array.from(answers.values()).filter(status => status?.ready === true).length
       this.#waitingFor = isLate ? gaps.join(', ') : `the mesh: ${ready} of ${answers.size} nodes are ready`

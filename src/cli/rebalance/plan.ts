@@ -21,9 +21,9 @@ export function sum<T>(items: readonly T[], of: (item: T) => number): number {
   return items.reduce((total, item) => total + of(item), 0)
 }
 
-/** Returns the kinds of load that need rebalancing, the less disruptive one first. */
+/** Returns the kinds of load that need rebalancing; `offline` comes first because it disconnects no client. */
 export function unevenKinds(nodes: readonly NodeLoad[]): LoadKind[] {
-  // A few unevenly spread offline sessions do not matter next to many connected ones.
+  // Offline sessions also count as balanced if the totals of offline and connected sessions are balanced.
   const areSessionsEven =
     isEven(nodes, node => node.offline) || isEven(nodes, node => node.offline + node.connected)
   const kinds: LoadKind[] = areSessionsEven ? [] : ['offline']
@@ -58,7 +58,7 @@ export function planTransfers(nodes: readonly NodeLoad[], kind: LoadKind, limit 
   return transfers.filter(({ count }) => count > 0)
 }
 
-/** True if every node is within `TOLERANCE` of its share: the mean per worker times its number of workers. */
+/** True if each node deviates from its worker-weighted share by at most `TOLERANCE` or by less than 1. */
 function isEven(nodes: readonly NodeLoad[], countOf: (node: NodeLoad) => number): boolean {
   const mean = sum(nodes, countOf) / sum(nodes, ({ workers }) => workers.length)
   return nodes.every(node => {

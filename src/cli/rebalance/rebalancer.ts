@@ -8,11 +8,11 @@ import type { LoadKind } from '../../core/ports/operator/rebalancing.ts'
 import { planTransfers, sum, unevenKinds, type NodeLoad, type Transfer } from './plan.ts'
 
 const ROUND_SECONDS = 10
-/** In a large cluster, the effect of a smaller round would be lost among ordinary connects and disconnects. */
+/** Minimum round size as a fraction of the total load. Normal client churn would mask a smaller round's effect. */
 const ROUND_SHARE_MIN = 0.01
 const RECONNECT_TIMEOUT_MS = 30_000
 const RECONNECT_POLL_MS = 500
-/** A random balancer over n nodes misses the emptier one 10 n times in a row with a probability below 0.0001. */
+/** A random load balancer over n nodes misses a given node 10 × n times in a row with probability below 0.0001. */
 const ATTEMPTS_PER_NODE = 10
 
 export interface Survey {
@@ -70,7 +70,7 @@ export class Rebalancer {
     this.#survey = survey
   }
 
-  /** Describes the cluster as of the latest count. */
+  /** Builds the report from the latest survey. */
   report(): RebalanceReport {
     const { nodes, skipped } = this.#survey
     const uneven = unevenKinds(nodes)
@@ -112,8 +112,8 @@ export class Rebalancer {
   }
 
   /**
-   * Runs rounds until the load is even. It terminates because every round either sets a new minimum of the surplus or
-   * adds to `attempts`.
+   * Runs rounds until the load is even or an obstacle is found. The loop terminates because every round either lowers
+   * `lowestSurplus` or increases `attempts`, which is bounded.
    */
   async #balance(kind: LoadKind, ratePerSecond: number): Promise<void> {
     const surplus = (): number => sum(planTransfers(this.#survey.nodes, kind), ({ count }) => count)
@@ -131,7 +131,7 @@ export class Rebalancer {
       await this.#recount()
       if (kind === 'connected' && !(await this.#awaitReconnects(total, done))) return
       attempts += Math.max(1, done)
-      // A round-robin balancer sends one in `nodes.length` clients to the emptier node; a quarter of that is progress.
+      // Round-robin sends 1 in n reconnects to an underloaded node; a quarter of that rate counts as progress.
       if (lowestSurplus - surplus() >= attempts / (4 * nodes.length)) {
         lowestSurplus = surplus()
         attempts = 0
@@ -142,7 +142,7 @@ export class Rebalancer {
     }
   }
 
-  /** Takes the transfers in turn, in steps of at most one second's worth. Returns how many sessions were affected. */
+  /** Runs the transfers round-robin, at most `ratePerSecond` sessions per step. Returns the number affected. */
   async #execute(round: readonly Transfer[], ratePerSecond: number): Promise<number> {
     const pending = [...round]
     let total = 0
@@ -160,8 +160,8 @@ export class Rebalancer {
   }
 
   /**
-   * Returns false if most of the disconnected clients stay away. Continuing would lower the mean with every round, until
-   * all clients are disconnected.
+   * Returns false if more than half of the disconnected clients have not reconnected by the timeout. Continuing would
+   * lower the mean with every round, until all clients are disconnected.
    */
   async #awaitReconnects(totalBefore: number, disconnected: number): Promise<boolean> {
     const missing = (): number => totalBefore - this.#total('connected')

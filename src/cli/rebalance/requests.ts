@@ -1,4 +1,4 @@
-/** The admin requests of a rebalance. They all go through the member proxy of the node named by `--admin`. */
+/** The admin requests of a rebalance. The node named by `--admin` proxies them to the other members. */
 import type { NodesView } from '../../admin/routes/control-schemas.ts'
 import type { RebalanceLoad } from '../../core/ports/operator/rebalancing.ts'
 import { UnknownRouteError, type AdminClient } from '../admin/admin-client.ts'

@@ -28,7 +28,7 @@ function cell({ copy }: Members[number], nowMs: number): string {
   return copy.at === null ? 'none' : `${copy.at}, lagging ${duration(nowMs - copy.behindSinceMs)}`
 }
 
-/** Returns one line for each failover, lagging replica and offline node; none if the cluster is healthy. */
+/** Returns warning lines for failovers in progress, nodes without an in-sync replica, and offline nodes. */
 export function replicationLines(members: Members, gone: ClusterStatusView['gone'] = []): string[] {
   return [
     ...members.flatMap(({ nodeId, copy, standIn, load }) => {

@@ -20,7 +20,7 @@ export function printable(text: string): string {
   )
 }
 
-/** Formats a duration with its two largest units. */
+/** Formats a duration like `2d 3h`, `5m 10s` or `42s`, rounding down. */
 export function duration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000))
   const [days, hours, minutes] = [

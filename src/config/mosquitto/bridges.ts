@@ -1,4 +1,4 @@
-/** Converts `connection` blocks to connectors. A bridge that cannot be converted is left out with a note, which grants no access. */
+/** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it only gets a note. */
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { Values } from './listener-keys.ts'
@@ -139,7 +139,7 @@ class BridgeConverter {
     }
   }
 
-  /** Returns the name of the secret file that replaces the option, and tells the operator to create it. */
+  /** Returns the name of the secret file that replaces the option, and adds a note on how to create that file. */
   #secret(name: string, suffix: string, instruction: string): string | undefined {
     const directive = this.#options.get(name)
     if (directive === undefined) return undefined
@@ -151,7 +151,7 @@ class BridgeConverter {
   }
 }
 
-/** Mosquitto's default port is 1883 even with TLS, and it writes an IPv6 address without brackets. */
+/** Builds a bridge URL. Mosquitto defaults to port 1883 even with TLS, and writes IPv6 without brackets. */
 function urlOf(address: string, isTls: boolean): string {
   const [, host = address, port = '1883'] = /^(.+):(\d+)$/.exec(address) ?? []
   const isBareIpv6 = host.includes(':') && !host.startsWith('[')

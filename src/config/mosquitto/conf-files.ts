@@ -11,7 +11,7 @@ export interface ConfLine {
   /** Line number, starting at 1. */
   readonly line: number
   readonly text: string
-  /** The files that an `include_dir` line of the main file stands for. */
+  /** For an `include_dir` line of the main file: the files that it includes. */
   readonly included?: readonly ConfFile[]
 }
 
@@ -20,14 +20,14 @@ export interface ConfFile {
   readonly lines: readonly ConfLine[]
 }
 
-/** Throws CONFIG_FILE_UNREADABLE, also for a missing include directory: its files may hold restrictions. */
+/** Throws CONFIG_FILE_UNREADABLE, even for a missing `include_dir`, whose files might restrict access. */
 export async function readConf(file: string): Promise<ConfFile> {
   let bytesLeft = CONF_BYTES_MAX
   const read = async (path: string): Promise<ConfFile> => {
     const bytes = await readBounded(path, bytesLeft)
     if (bytes === undefined)
       throw new Error(`${path} exceeds the limit of 1 MiB for a mosquitto.conf and its included files`)
-    // Counting empty files too bounds the work for a directory that is included many times.
+    // Each file counts as at least 256 bytes, which also limits the number of empty files that are read.
     bytesLeft -= Math.max(bytes.length, 256)
     if (bytesLeft < 0 && bytes.length === 0) throw new Error('too many files are included')
     return splitLines(path, bytes)
@@ -60,7 +60,7 @@ export function splitLines(file: string, bytes: Uint8Array): ConfFile {
   return { file, lines: texts.flatMap((text, index) => (text === '' ? [] : { line: index + 1, text })) }
 }
 
-/** Lists the `.conf` files in Mosquitto's order, upper case before lower case: Ab.conf, aa.conf, B.conf. */
+/** Lists the `.conf` files in Mosquitto's order: by letter, then upper case first (Ab.conf, aa.conf, B.conf). */
 async function confFilesIn(directory: string): Promise<string[]> {
   const names = (await readdir(directory)).filter(name => name.endsWith('.conf') && name !== '.conf')
   const sortKey = (name: string): Buffer =>

@@ -1,4 +1,4 @@
-/** Converts a `mosquitto.conf`. The result never grants access that Mosquitto refuses: where it would, the conversion fails. */
+/** Converts a `mosquitto.conf`. The conversion fails rather than grant access that Mosquitto would refuse. */
 import { stat } from 'node:fs/promises'
 import { readBounded } from '../read-bounded.ts'
 import { setBridges } from './bridges.ts'
@@ -22,7 +22,7 @@ export interface Conversion {
 export async function convertConf(file: ConfFile): Promise<Conversion> {
   const report = new Report()
   const conf = parseConf(file, report)
-  // A line that was not understood would cause misleading faults in the lines around it.
+  // Stop at parse errors: a skipped line would cause misleading errors about other lines.
   report.throwFaults()
   const endpoints = endpointsOf(conf, { file: file.file, line: 1, name: '' }, report)
   const values: Values = new Map()

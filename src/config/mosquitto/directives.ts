@@ -10,7 +10,7 @@ export type Rule = { readonly syntax: Syntax } & (
   | { readonly kind: 'harmless'; readonly why: string }
   /** A bridge option, valid only after a `connection` line. bridges.ts converts it. */
   | { readonly kind: 'bridge' }
-  /** Restricts access and has no equivalent, unless `isNeutral` accepts its value. */
+  /** An access restriction without an equivalent. It fails the conversion unless `isNeutral` accepts its value. */
   | { readonly kind: 'restricting'; readonly why: string; readonly isNeutral: (value: Value) => boolean }
 )
 
@@ -42,7 +42,7 @@ const LOGGING = 'Grapevine logs to standard output; see log.level and log.format
 const STORAGE = 'Grapevine always persists to node.dataDir and does not read Mosquitto’s database'
 const TUNING = 'Grapevine has no such setting'
 
-/** The rule for each directive. `plugin_opt_*` and `auth_opt_*` are not listed: their plugin handles them. */
+/** The rule for each directive, except `plugin_opt_*` and `auth_opt_*`, which parse-conf.ts matches by prefix. */
 export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
   ...converted('structure', text, 'listener include_dir bind_address'),
   ...converted('structure', text, 'plugin auth_plugin global_plugin plugin_load plugin_use'),

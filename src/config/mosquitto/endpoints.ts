@@ -42,8 +42,8 @@ export interface Endpoint extends BindAddress, Admission {
 }
 
 /**
- * Returns the configuration's listeners with their settings resolved. Faults of a listener that no line declares are
- * reported at `start`.
+ * Returns the configuration's listeners with their settings resolved. `start` is the position that is reported for a
+ * default listener that has no line in the file.
  */
 export function endpointsOf(conf: Conf, start: Place, report: Report): Endpoint[] {
   const isLocalOnly = conf.listeners.length === 0 && conf.defaultListener.at === undefined
@@ -70,7 +70,7 @@ function activeListeners(conf: Conf, isLocalOnly: boolean, report: Report): read
     return [{ ...defaultListener, host: '127.0.0.1' }]
   }
   if (defaultListener.at !== undefined) return [defaultListener, ...listeners]
-  // Mosquitto would apply such an option to an implicit listener on port 1883 or to none, depending on its version.
+  // Depending on its version, Mosquitto ignores options before the first listener or applies them to port 1883.
   const misplaced =
     'precedes the first listener line of its file; move it below the listener that it is meant for'
   for (const option of options) {
@@ -186,7 +186,7 @@ export function onlyFile(files: readonly Directive[], report: Report): Directive
   return first
 }
 
-/** Merges `0.0.0.0` and `::` listeners that are otherwise identical, and reports addresses that Grapevine cannot bind. */
+/** Merges `0.0.0.0` and `::` listeners with equal settings. Reports other IPv6-only `::` ones and port clashes. */
 function withDualStack(endpoints: readonly Endpoint[], report: Report): Endpoint[] {
   const settings = (endpoint: Endpoint): unknown => {
     const { passwordFile, aclFile } = endpoint
@@ -220,7 +220,7 @@ function withDualStack(endpoints: readonly Endpoint[], report: Report): Endpoint
   return result
 }
 
-/** Drops listeners that refuse every client, with which Grapevine would not start. If all do, all are kept. */
+/** Drops listeners that refuse every client, since Grapevine rejects them. Keeps all if none is usable. */
 function withoutUnusable(endpoints: readonly Endpoint[], report: Report): Endpoint[] {
   const usable = endpoints.filter(({ source, anonymous }) => anonymous || source !== 'none')
   const outcome =

@@ -25,7 +25,7 @@ export function setListeners(values: Values, endpoints: readonly Endpoint[], rep
   const main = plain.find(({ source }) => source === 'passwordFile') ?? plain[0]
   const shared = main ?? NOBODY
   values.set('auth.anonymous', shared.anonymous)
-  // The order cannot be empty. `certificate` admits nobody on a port without client certificates.
+  // `auth.order` cannot be empty, so list `certificate`, which accepts no client on a port without mTLS.
   if (shared.source === 'none' && values.has('auth.passwordFile')) values.set('auth.order', ['certificate'])
   if (isAllProxied) values.set('mqtt.proxyProtocol', [...ANY_ADDRESS])
   if (main === undefined) {
@@ -84,7 +84,7 @@ function listenerOf(
   }
 }
 
-/** Moves the admin and mesh ports out of the way of client listeners; 8080 is a common WebSocket port. */
+/** Moves the admin and mesh ports if a client listener uses their default; 8080 is a common WebSocket port. */
 function moveOwnPorts(values: Values, endpoints: readonly Endpoint[], report: Report): void {
   const defaults = configSchema.parse({})
   const taken = new Set(endpoints.map(({ port }) => port))

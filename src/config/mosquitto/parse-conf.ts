@@ -17,7 +17,7 @@ export interface Directive extends Place {
   readonly value: Value
 }
 
-/** Mosquitto's own plugins that wrap a file Grapevine can read. */
+/** A loaded `mosquitto_password_file` or `mosquitto_acl_file` plugin. Grapevine can read the file it names. */
 export interface FilePlugin {
   readonly at: Place
   readonly option: 'password_file' | 'acl_file'
@@ -196,7 +196,7 @@ class ConfParser implements Conf {
   #applyPlugin(directive: Directive, state: FileState): void {
     const { name } = directive
     const value = String(directive.value)
-    // Ignore the plugin's options until this line has been accepted, so that they add no faults if it is not.
+    // If this line is rejected, the plugin stays 'ignored', so that its options cause no further errors.
     state.plugin = 'ignored'
     if (name === 'plugin_load') {
       const [alias = ''] = words(value)

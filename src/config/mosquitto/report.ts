@@ -10,7 +10,7 @@ export interface Place {
   readonly name: string
 }
 
-/** Collects the findings of one conversion. A note describes a difference that grants no access; a fault fails the conversion. */
+/** Collects a conversion's notes (differences that grant no extra access) and faults (which fail it). */
 export class Report {
   readonly #notes = new Set<string>()
   readonly #faults = new Set<string>()

@@ -25,7 +25,7 @@ export function text(rest: string): string {
   return rest.trim()
 }
 
-/** Parses the first word; as with numbers and keywords, Mosquitto ignores the rest of the line. */
+/** Parses the first word as a boolean. Like Mosquitto, ignores the rest of the line. */
 export function boolean(rest: string): boolean {
   const [word] = words(rest)
   if (word === 'true' || word === '1') return true
@@ -41,7 +41,7 @@ export function oneOf(...choices: readonly string[]): Syntax {
   }
 }
 
-/** Reads the leading digits, as Mosquitto 2.0 does: `10k` is 10. */
+/** Returns a parser that reads a word's leading digits, as Mosquitto 2.0 does: `10k` is 10. */
 export function integer(min = -INT_MAX, max = INT_MAX): (rest: string) => number {
   return rest => {
     const [word = ''] = words(rest)

@@ -13,8 +13,8 @@ export interface FileValue {
 }
 
 /**
- * Reads a YAML file and flattens the mappings for which `isSection` is true. A section that is not a mapping is
- * returned as one value. Throws CONFIG_FILE_UNREADABLE if the file cannot be read or parsed.
+ * Reads a YAML file and flattens the mappings for which `isSection` is true. An empty section is skipped, and any other
+ * section that is not a mapping is returned as one value. Throws CONFIG_FILE_UNREADABLE.
  */
 export async function readConfigFile(
   file: string,

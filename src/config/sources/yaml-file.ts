@@ -28,7 +28,7 @@ export async function readYamlFile(file: string, what: string): Promise<YamlFile
   return parseYaml(text, file)
 }
 
-/** Throws CONFIG_FILE_UNREADABLE with the first faults and their lines. `name` says where the text comes from. */
+/** Throws CONFIG_FILE_UNREADABLE for invalid YAML or an exceeded limit. `name` labels the text in messages. */
 export function parseYaml(text: string, name: string): YamlFile {
   const refuse = ({ offset, message }: YamlFault): never => {
     const line = text.slice(0, offset).split('\n').length
@@ -44,7 +44,7 @@ export function parseYaml(text: string, name: string): YamlFile {
   const options = { lineCounter: lines, prettyErrors: false, stringKeys: true, uniqueKeys: false }
   const document = parseDocument(text, options)
   const found = [...document.errors, ...document.warnings]
-  // The narrowest error on a line is the most precise; later ones are usually its consequences.
+  // Report only the first error of each line; later ones are usually its consequences.
   found.sort(({ pos: a }, { pos: b }) => a[0] - b[0] || a[1] - b[1])
   const faults = new Map<number, string>()
   for (const { pos, message } of found) {

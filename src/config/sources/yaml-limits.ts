@@ -17,7 +17,7 @@ const DEPTH_MAX = 32
 const ALIASES_MAX = 200
 /** Maximum number of values in a document, counted with all aliases expanded. */
 const VALUES_MAX = 50_000
-/** A long string counts as one value per this many characters. */
+/** A scalar counts toward `VALUES_MAX` as one additional value per this many characters. */
 const VALUE_LENGTH = 64
 
 const TOO_DEEP = `values are nested more than ${DEPTH_MAX} levels deep`
@@ -27,7 +27,7 @@ export interface YamlFault {
   readonly message: string
 }
 
-/** Checks the limits that must hold before a document can safely be built from `text`. */
+/** Checks the nesting depth and token count of `text` before a document is built from it. */
 export function sourceFault(text: string): YamlFault | undefined {
   const parser = new Parser()
   let tokens = 0

@@ -9,7 +9,7 @@ import { clientIdOf, propertiesOf } from './message-fields.ts'
 import { readTls } from './read-tls.ts'
 import type { HttpSink } from './sink-types.ts'
 
-/** These limits keep a body, with base64 and the other fields, below the common limit of 1 MiB. */
+/** Batch limits, chosen so that a typical request body stays below 1 MiB after base64 and JSON encoding. */
 const limits = { batchMessagesMax: 1000, batchBytesMax: 512 * 1024, batchesMax: 1, inflightMax: 1000 }
 /** HTTP statuses that are caused by the request's content, so a retry would fail too. */
 const REJECTED: readonly number[] = [400, 413, 422]
@@ -55,7 +55,7 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
       if (isSuccess(status)) return 'accepted'
       const error = `${caller.name} responded with ${explain(status)}`
       if (!REJECTED.includes(status)) throw new Error(error)
-      // Many receivers also respond to a wrong signature with 400, which must not discard the backlog.
+      // Many receivers return 400 for a wrong signature too. The probe then throws, so the message is not dropped.
       if (batch.length === 1) await probe()
       return { outcome: 'reject', error }
     },

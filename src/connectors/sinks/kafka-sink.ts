@@ -6,11 +6,11 @@ import { clientIdOf, propertiesOf } from './message-fields.ts'
 import { readTls } from './read-tls.ts'
 import type { KafkaSink } from './sink-types.ts'
 
-/** These limits keep a batch, with its headers, below Kafka's default `message.max.bytes`. */
+/** Batch limits, chosen so that a typical batch with its headers fits Kafka's default `message.max.bytes`. */
 const limits = { batchMessagesMax: 2000, batchBytesMax: 640 * 1024, batchesMax: 1, inflightMax: 2000 }
 /** Kafka errors that are caused by a record, so a retry would fail too. */
 const REJECTED = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD']
-/** Retries within the producer keep their sequence numbers, so a leader change causes no duplicates. The sender retries after that. */
+/** Retries inside the Kafka producer. They keep their sequence numbers, so a leader change causes no duplicates. */
 const RETRIES = 3
 const RETRY_DELAY_MS = 250
 
@@ -96,7 +96,7 @@ function recordOf(message: ConnectorMessage, topic: string): MessageToProduce {
     add('mqtt.content-type', properties.contentType)
     add('mqtt.response-topic', properties.responseTopic)
     add('mqtt.correlation-data', properties.correlationData, 'base64')
-    // A publisher must not be able to forge the headers above.
+    // Rename user properties that start with `mqtt.`, so that a publisher cannot forge the headers above.
     for (const [name, value] of properties.userProperties ?? [])
       add(name.startsWith(OWN_PREFIX) ? `mqtt.user.${name}` : name, value)
   }

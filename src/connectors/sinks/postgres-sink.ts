@@ -1,4 +1,4 @@
-/** Inserts each batch with one statement. A unique id in the table turns replays into no-ops. */
+/** Inserts each batch with one statement. A unique constraint on `id` makes redelivered messages no-ops. */
 import pg from 'pg'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import type {
@@ -67,7 +67,7 @@ export async function open(
   }
 }
 
-/** Sets every option for which `pg` would otherwise read a PG… environment variable or ~/.pgpass to connect. */
+/** Builds the client options. Host, user, password and TLS come from the sink, not PG… variables or ~/.pgpass. */
 async function clientConfig(sink: PostgresSink, context: DriverContext): Promise<pg.ClientConfig> {
   const { passwordFile, tls, timeoutMs } = sink
   const url = new URL(sink.url)
@@ -85,7 +85,7 @@ async function clientConfig(sink: PostgresSink, context: DriverContext): Promise
     connectionTimeoutMillis: timeoutMs,
     // A statement that waits for a lock outlives its socket, so each retry would leave a server process behind.
     statement_timeout: timeoutMs,
-    // Ends `open` if the server stops responding; the sender has no destination to close yet.
+    // Client-side timeout. Without it, `open` would hang on a server that stops responding.
     query_timeout: 2 * timeoutMs,
     keepAlive: true,
   }
@@ -118,7 +118,7 @@ function byteaArray(values: readonly Uint8Array[]): Buffer {
   return bytes
 }
 
-/** True if the content of a row caused the error. Errors that every row would cause are retried, so that nothing is dropped. */
+/** True if a row's content caused the error. False for errors that any row would cause, which must be retried. */
 function isCausedByRow(error: unknown): boolean {
   if (!(error instanceof pg.DatabaseError)) return false
   const { code = '', constraint, routine } = error

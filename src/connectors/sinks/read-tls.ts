@@ -4,7 +4,7 @@ import type { DriverContext } from '../../core/ports/connectors.ts'
 
 type TlsFiles = Readonly<Partial<Record<'caFile' | 'certFile' | 'keyFile', string | undefined>>>
 
-/** Reads and checks a sink's TLS files. A driver would report a bad one from a socket callback, or not at all. */
+/** Reads and validates a sink's TLS files, because client libraries report invalid ones late or not at all. */
 export async function readTls(
   files: TlsFiles,
   context: DriverContext,

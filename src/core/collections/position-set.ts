@@ -1,6 +1,6 @@
 /**
  * A set of message positions, stored as ranges. Positions are mostly added in ascending order and removed from the
- * front, so millions of them take no more memory than one.
+ * front, so a set of millions usually consists of a single range.
  */
 export class PositionSet {
   /** Alternating start (inclusive) and end (exclusive) of each range, ascending. No two ranges are adjacent. */

@@ -1,7 +1,7 @@
 /** Above this size a `Map` lookup is faster than a linear scan. */
 const LIST_ENTRIES_MAX = 16
 
-/** A string-keyed map that uses a third of a `Map`'s memory when small. Meant for use in millions of instances. */
+/** A string-keyed map that stores few entries in a flat array, to save memory across millions of instances. */
 export class ShortMap<V> {
   /** Alternating keys and values in insertion order, or a `Map` once the list is too long. */
   #entries: readonly (string | V)[] | Map<string, V> = NOTHING

@@ -76,7 +76,7 @@ export class ConnectionEndLog {
     this.#logger = logger
   }
 
-  /** Returns the total since the node started. */
+  /** Returns how many connections have ended for this cause since the node started. */
   count(cause: EndCause): number {
     return this.#counts.get(cause) ?? 0
   }

@@ -27,7 +27,7 @@ export type Verdict =
 
 /** What a successful authentication yields besides the user name. */
 export interface Grant {
-  /** When the client is disconnected, in ms since the epoch; undefined means never. */
+  /** When the credentials expire and the client must be disconnected, in Unix ms; undefined means never. */
   readonly expiresAtMs?: number | undefined
   /** The per-client ACL, combined with the global ACLs. `any` marks a superuser, who bypasses them all. */
   readonly rules?: PerClientAcl | 'any' | undefined
@@ -59,13 +59,13 @@ export interface RuleSource {
   mayReadSome(client: AccessClient, filter: string): boolean
 }
 
-/** `if-readable`: accepted only if `mayReadSome` of some source is true for the filter. */
+/** An ACL's decision on a subscription filter. `if-readable` accepts it if some rule source's `mayReadSome` does. */
 export type FilterVerdict = 'accepted' | 'refused' | 'if-readable'
 
 export interface PerClientAcl extends RuleSource {
   /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
   judgeFilter(filter: string): FilterVerdict
-  /** True if both consist of the same rules. */
+  /** True if `other` has the same rules as this ACL. */
   equals(other: PerClientAcl): boolean
 }
 

@@ -44,7 +44,7 @@ export interface BridgeTopic {
   readonly remotePrefix: string
 }
 
-/** `name` is the name of the remote cluster. */
+/** A link to another Grapevine cluster. `name` is the name of that cluster. */
 export interface LinkDefinition extends RemoteDefinition {
   readonly acceptUser?: string | undefined
   readonly interest: boolean

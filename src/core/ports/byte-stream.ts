@@ -43,10 +43,10 @@ export interface PeerCertificate {
 export interface ByteStreamListener {
   /** The listener takes ownership of the chunk. */
   onData(chunk: Uint8Array): void
-  /** Read after `onData`. True if nothing references the chunk any more, so its memory can be freed. */
+  /** Checked after `onData`: true if the listener keeps no reference to the chunk, so its memory can be freed. */
   readonly hasCopied?: boolean
   onDrain(): void
-  /** The peer has closed its sending side and may still be reading. The listener must call `end`; without this method the stream does. */
+  /** The peer has half-closed. The listener must call `end`; if this method is absent, the stream ends itself. */
   onEnd?(): void
   /** Called once. `error` is a one-line reason if the close was not orderly. */
   onClose(error: string | undefined): void

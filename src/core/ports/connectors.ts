@@ -1,4 +1,4 @@
-/** Connectors send messages out of the cluster. A connector is a durable queue of the same name, plus one sender per partition on its owner. */
+/** A connector exports messages: a durable queue of the same name, plus a sender on each partition's owner node. */
 import type { NodeId } from '../ids.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { QoS } from '../qos.ts'
@@ -72,7 +72,7 @@ export type SendVerdict = 'accepted' | SendFailure
  */
 export type SendResult = SendVerdict | readonly SendVerdict[]
 
-/** A batch holds at least one message, however large. */
+/** A destination's limits on batches. A single message above `batchBytesMax` is still sent, in its own batch. */
 export interface SendLimits {
   readonly batchMessagesMax: number
   /** Counts topics, payloads and properties. */
@@ -102,14 +102,14 @@ export interface DestinationEvents {
   lost(error: string): void
 }
 
-/** Serves one partition while it is open on this node. An update of the definition replaces the driver. */
+/** Connects one partition to its destination while this node owns it. A changed definition gets a new driver. */
 export interface ConnectorDriver {
   /**
    * Connects, and checks as much as possible without sending a message. Rejects with an error for the operator; the sender retries with
    * backoff and keeps one destination open at all times. Read secrets here, so that rotated files take effect on reconnect.
    */
   open(events: DestinationEvents): Promise<Destination>
-  /** Returns false to keep a message out of the queue; skipped while the driver loads. Do not keep `publication`. */
+  /** Returns false to keep a message out of the queue. Must not keep a reference to `publication`. */
   wants?(publication: Publication): boolean
   /** Sends the partition's retained messages again, for `grapevine connectors resync`. */
   resync?(): void
@@ -125,7 +125,7 @@ export interface DriverContext {
   readonly logger: Logger
   /** `label` is unique among the connector's partitions, including the old ones during a resize. */
   readonly partition: { readonly index: number; readonly count: number; readonly label: string }
-  /** True for `grapevine connectors test`, which only opens and closes. It must not disturb the running connector, such as by using its client id. */
+  /** True for `grapevine connectors test`: the driver must not disturb the running connector or use its client id. */
   readonly isTest: boolean
   /** Reads a file in `node.secretsDir`, without its final newline. The sender removes the contents from error texts. */
   readSecret(file: string): Promise<string>
@@ -169,7 +169,7 @@ export interface SenderStatus {
   readonly inflight: number
 }
 
-/** One partition of a connector on its owner. The counters start when the owner opens it. */
+/** The status of one partition of a connector. Its counters start at 0 when the owner node opens the partition. */
 export interface ConnectorStatus extends SenderStatus {
   readonly queue: QueueStatus
   /** The partition's share of `ConnectorDefinition.maxBytes`. */
@@ -193,6 +193,6 @@ export interface ConnectorControl {
   ): Promise<'created' | 'updated' | 'unchanged' | ConnectorRefusal>
   /** Opens and closes the destination from this node. Resolves to the error, or to undefined on success. */
   test(definition: ConnectorDefinition): Promise<string | undefined>
-  /** Starts `ConnectorDriver.resync` on this node's partitions. Returns how many have started it. */
+  /** Calls `ConnectorDriver.resync` on this node's partitions of a connector. Returns how many began a resync. */
   resync(name: string): number
 }

@@ -80,8 +80,8 @@ export interface CoordinationWatcher {
   /** Delivers events in revision order, in whole transactions, each exactly once between two `onReset` calls. */
   onEvents(events: readonly CoordinationEvent[], revision: number): void
   /**
-   * The watch lost continuity (reconnect, compaction). Everything known under the prefix is replaced by `entries`,
-   * read at `revision`; later events continue from there. Always called once first, with the state at the start.
+   * Replaces the watcher's view of the prefix with `entries`, read at `revision`; later events continue from there.
+   * Called first with the initial state, and again whenever the watch loses continuity (reconnect, compaction).
    */
   onReset(entries: readonly CoordinationEntry[], revision: number): void
 }

@@ -13,7 +13,7 @@ import type { ProofValidator } from './access-policy.ts'
 export interface AuthenticationMethod extends ProofValidator {
   /** The Authentication Method that clients send, compared by code point. Unique among a node's methods. */
   readonly name: string
-  /** Starts a single-use exchange. Must be cheap: unauthenticated clients trigger it. `clientId` may be assigned. */
+  /** Starts a single-use exchange. Must be cheap: unauthenticated clients trigger it. The id may be broker-assigned. */
   begin(clientId: ClientId): AuthenticationExchange
 }
 

@@ -20,8 +20,8 @@ export interface InterestRecordWatcher {
 }
 
 /**
- * Stores each incarnation's interest under `routes/` in the coordination store, for other nodes to read. The records
- * are deleted when the incarnation's lease ends.
+ * Stores the subscriptions (interest) of each node incarnation under `routes/` in the coordination store, for other
+ * nodes to read. The records are deleted when the incarnation's lease ends.
  */
 export interface InterestRecords {
   /**

@@ -10,16 +10,16 @@ export interface LeaseCover {
   readonly leaseId: string
   readonly firstInMs: number
   readonly intervalMs: number
-  /** Renewals stop this long after the call of `cover`. */
+  /** Renewals stop this long after the call to `LeaseStandby.cover`. */
   readonly forMs: number
 }
 
 /** Renews a lease while the event loop is too slow to do so (PROTOCOL 3.9). It may fail silently, and never reports an expired lease. */
 export interface LeaseStandby {
-  /** Schedules renewals, replacing those scheduled before. Undefined only cancels. */
+  /** Replaces the renewal schedule with `cover`, or cancels it if `cover` is undefined. */
   cover(cover: LeaseCover | undefined): void
   /** Sets the only listener. */
   onRenewed(listener: (renewal: LeaseRenewal) => void): void
-  /** Calls the listener now for the renewals that the event loop has not delivered yet. */
+  /** Synchronously passes to the `onRenewed` listener any renewals that it has not received yet. */
   poll(): void
 }

@@ -4,8 +4,8 @@
 export interface LoadShedding {
   /** Await between steps of background work. The wait is bounded, so the work still ends on a node that stays overloaded. */
   backgroundTurn(): Promise<void>
-  /** Slows background work for a moment even without an overload, because a client is waiting for other work. */
+  /** Briefly slows background work, even without overload, because a client is waiting for foreground work. */
   noteUrgentWork(): void
-  /** Returns false if the client's CONNECT must wait. `continueReading` is then called later, and must ask again. */
+  /** Returns false if the CONNECT must wait. The caller must then retry when `continueReading` is called. */
   admitsConnect(client: { continueReading(): void }): boolean
 }

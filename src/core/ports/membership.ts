@@ -14,7 +14,7 @@ export interface MemberLoad {
 export interface MemberReplica {
   /** The current or intended replica host; absent if no host is available. */
   readonly at?: NodeId
-  /** Wall clock ms since which no replica is in sync, so sessions are on one disk only; absent while in sync. */
+  /** When the replica fell out of sync, in wall clock ms; absent while it is in sync. */
   readonly behindSinceMs?: number
   /** True if durable writes are not acknowledged while the replica is out of sync (`sessions.copiesMin`). */
   readonly isAwaited?: boolean
@@ -33,9 +33,9 @@ export interface MemberDescription {
   readonly adminUrl: string
   /** Process start time, wall clock ms. */
   readonly startedAtMs: number
-  /** Identifies the data directory, its host and its lock. An earlier incarnation with this id cannot be running. */
+  /** Identifies the locked data directory and its host, so an earlier incarnation with the same id must have exited. */
   readonly dataDirId?: string
-  /** The epoch in which this node last claimed all its sessions; absent if not reported. */
+  /** The `FencingToken.epoch` in which this node last claimed all its sessions; absent if not reported. */
   readonly claimedEpoch?: number
   /**
    * The member's load as reported a few seconds ago. A change of load alone does not trigger a membership notification.
@@ -45,7 +45,7 @@ export interface MemberDescription {
   readonly health?: string
   /** Digest of the node's users and ACL; absent if not reported. */
   readonly access?: string
-  /** For a worker, or a member with a failover suffix, the node it belongs to. Used to place redundant data on different machines. */
+  /** For a worker, or a member with a failover suffix: the id of its node. Used for replica placement. */
   readonly machine?: NodeId
   /** Failure domain: machines in one zone may fail together. Absent if not configured. */
   readonly zone?: string
@@ -58,8 +58,8 @@ export interface MemberDescription {
 }
 
 /**
- * Version of the failover protocol. From 2 on, a member waits for the replica of a promoted replica (PROTOCOL 16.6),
- * resolves configured ids (16.7), and spreads its workers' replicas over several machines.
+ * Version of the failover protocol. From version 2, a promoted replica can itself fail over (PROTOCOL 16.6), members
+ * are found by their configured ids (16.7), and a node's workers may use different replica hosts.
  */
 export const FAILOVER_VERSION = 2
 
@@ -81,12 +81,12 @@ export function configuredIdOf({ nodeId, machine }: Pick<Member, 'nodeId' | 'mac
   return machine + nodeId.slice(machine.length).replace(/\.\d+$/, '')
 }
 
-/** Returns the running node or worker with this configured id. A promoted replica is neither. */
+/** Returns the member whose `configuredIdOf` is `id`, ignoring promoted replicas. */
 export function findConfigured(members: readonly Member[], id: NodeId): Member | undefined {
   return members.find(member => member.standIn === undefined && configuredIdOf(member) === id)
 }
 
-/** The first worker (0) has the node's id; the configured ids of the others end in their number. */
+/** Returns a member's worker number: 2 for `a.w2`, and 0 for the first worker, which uses the node's id. */
 export function workerNumberOf(member: Pick<Member, 'nodeId' | 'machine'>): number {
   return Number(/\d+$/.exec(configuredIdOf(member).slice(machineOf(member).length))?.[0] ?? 0)
 }

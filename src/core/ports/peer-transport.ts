@@ -24,7 +24,7 @@ export const peerFeatures = {
   hold: 1,
   /** The node can host durable queues and handle requests for them (coordination/WIRE.md). */
   queues: 2,
-  /** The node sends and handles notices that every node routes to a migrated session (coordination/WIRE.md). */
+  /** The node exchanges notices that all nodes now route to a migrated session's new owner (coordination/WIRE.md). */
   routed: 4,
   /** The node has the `copies` channel, which carries replication. */
   copies: 8,
@@ -32,7 +32,7 @@ export const peerFeatures = {
   partitions: 16,
   /** The node's consumer groups ignore a dead letter that is redriven to another queue of the same name. */
   redrive: 32,
-  /** The node applies every updated queue option. The same release introduced `redrive`, so they share a bit. */
+  /** The node can apply updates to all options of an existing queue. Shares a bit with `redrive` (same release). */
   queueUpdates: 32,
   /** As a replica host, the node postpones failover while the `restarting/<node>` key exists. */
   restartNotice: 64,

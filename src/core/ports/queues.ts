@@ -47,7 +47,7 @@ export interface QueueDeclaration {
   readonly retired?: QueueCounters | undefined
 }
 
-/** This node's cache of the declarations. */
+/** This node's cache of the cluster's durable queue declarations. */
 export interface QueueDeclarations {
   /** All partitions by name. An unpartitioned queue is its own only partition. */
   readonly parts: ReadonlyMap<string, QueueDeclaration>
@@ -66,9 +66,9 @@ export interface QueueCounters {
 export interface QueueGeneration {
   readonly partitions: number
   readonly growth: number
-  /** Partitions that may still hold messages, which precede all messages of the new partitions. */
+  /** Indexes of the partitions that may still hold messages, which precede all messages of the new partitions. */
   readonly open: readonly number[]
-  /** Partitions that may still receive messages from a node that is down. */
+  /** Indexes of the partitions that may still receive messages from a node that is down. */
   readonly kept: readonly number[]
 }
 
@@ -81,7 +81,7 @@ export interface QueuePart {
   readonly index: number
   readonly count: number
   readonly growth: number
-  /** The partition takes messages from nodes whose latest known resize number is in [`from`, `to`). */
+  /** The partition takes a message if the latest resize number (`growth`) its sender knew is in [`from`, `to`). */
   readonly from: number
   readonly to: number
   /** True while delivery is paused until the older partitions are drained. */
@@ -101,7 +101,7 @@ export type QueueChanges = {
     QueueOptions[Name] | (undefined extends QueueOptions[Name] ? null : undefined)
 }
 
-/** `fixed`: the option can never be updated. `unsupported`: not with the current members. `invalid`: the options would contradict each other. */
+/** `fixed`: the option is immutable. `unsupported`: a member cannot apply it. `invalid`: the options would conflict. */
 export interface QueueUpdateRefusal {
   readonly refusal: 'fixed' | 'unsupported' | 'invalid'
   readonly message: string
@@ -167,8 +167,8 @@ export interface QueueControl {
   /** The queues and partitions that this node owns. */
   here(): readonly QueueStatus[]
   /**
-   * Returns `exists` if a different queue has that name, `full` if `limits.queuesMax` is reached, or the members that
-   * are not known to support partitions.
+   * Creates a queue. Refusals: `exists` (a different queue has that name), `full` (`limits.queuesMax` is reached), or
+   * the list of members that are not known to support partitions.
    */
   declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full' | readonly NodeId[]>
   /**
@@ -190,7 +190,7 @@ export interface QueueControl {
    * republished.
    */
   putBack(name: string, count: number): Promise<number>
-  /** Returns the oldest `count` dead letters of the queue to their source queues. `available`: the queues that every node routes to. */
+  /** Moves the oldest `count` dead letters back to their source queues. `available`: queues that all nodes route to. */
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult>
 }
 
@@ -252,7 +252,7 @@ export interface QueueConsumer {
   requestCredit?(hasPriority: boolean): void
   /** Called when the queue's owner has confirmed the latest credit change, or has become unreachable. */
   creditConfirmed?(): void
-  /** For readers: the partition has no further message now. Future messages have offsets above `watermarkUs`, if that is given. */
+  /** Tells a stream reader that it is at the partition's end. Later offsets exceed `watermarkUs`, if it is given. */
   caughtUp?(watermarkUs: number | undefined): void
 }
 
@@ -264,7 +264,7 @@ export interface OpenPartition {
   /** Called when the consumer's credit has changed. */
   creditChanged(consumer: QueueConsumer): void
   settle(consumer: QueueConsumer, message: MessageRef, outcome: Outcome): void
-  /** A last delivery never reached its consumer and must not count. `consumer` is undefined if it has already detached. */
+  /** Undoes the count of an `isLast` delivery that never reached its consumer (undefined if it has detached). */
   declined(consumer: QueueConsumer | undefined, message: MessageRef): void
   /** Completes a message whose consumer has detached or lost contact with this node. Unknown messages are ignored. */
   finished(message: MessageRef): void
@@ -283,7 +283,7 @@ export interface QueueAttachment {
 export interface PartitionAttachment extends QueueAttachment {
   /** Called when the consumer's credit has changed. */
   creditChanged(): void
-  /** Removes a message that a reader has received from the partition. */
+  /** Deletes from the partition a message that was delivered to this attachment as a stream reader. */
   remove(message: MessageRef): void
 }
 
@@ -311,7 +311,7 @@ interface MessageRefs {
   readonly positions: readonly number[]
 }
 
-/** Frames between a consumer's node, which assigns the `taker` numbers, and the queue's owner. Their names are the wire format. */
+/** Frames between a consumer's node and the queue's owner. `taker` is a consumer id assigned by its node. */
 export type QueueFrame =
   | {
       readonly type: 'attach'
@@ -342,7 +342,7 @@ export type QueueFrame =
   /** The receiving node does not own the queue, or no longer does. */
   | { readonly type: 'gone'; readonly taker: number }
 
-/** Frames arrive in the order sent, while the link is up. */
+/** Carries queue frames between nodes, in order while a link stays up. */
 export interface QueueLinks {
   /** Returns false if there is no link or its send queue is full. */
   send(nodeId: NodeId, frame: QueueFrame): boolean

@@ -10,7 +10,7 @@ export type RetainedEntry = Publication & {
   readonly absentBytes?: number
   /** Payload size, set if the payload is stored in this node's journal. `payload` is then empty. */
   readonly storedBytes?: number
-  /** With `storedBytes`: the complete message, while it is cached in memory. */
+  /** Set only together with `storedBytes`: the entry including its payload, while that is cached in memory. */
   whole?: RetainedEntry | undefined
 }
 
@@ -39,7 +39,7 @@ export interface RetainedIndex {
   delete(topic: string): boolean
   /** May return a new object on each call if the message's payload is not in memory. */
   get(topic: string): Publication | undefined
-  /** Returns the topics of the stamped messages in one bucket (retained-buckets.ts). */
+  /** Returns the topics in one anti-entropy bucket (retained-buckets.ts) whose messages have a `stamp`. */
   topicsOf(bucket: number): readonly string[]
   /** Calls `visit`, which must not modify the index, for each matching message until it returns false. */
   match(filter: string, visit: (publication: Publication) => boolean): void
@@ -57,13 +57,13 @@ export interface RetainedIndex {
 
 /**
  * This node's replica of the cluster's retained messages, as used by anti-entropy. Entries are bucketed by topic hash,
- * and each bucket has a checksum over topics and stamps. Equal checksums mean equal replicas.
+ * and each bucket has a checksum over topics and stamps. Buckets with equal checksums are assumed to be equal.
  */
 export interface RetainedReplica {
   readonly bucketCount: number
   /** Number of entries, including tombstones. */
   readonly entryCount: number
-  /** True if entries were rejected for lack of space and there is still none, so comparing again is pointless. */
+  /** True if entries were rejected for lack of space and space is still short, so anti-entropy would not help. */
   readonly isShort: boolean
   /** Sum of all buckets' checksums, unsigned 32 bits. */
   readonly checksum: number
@@ -90,7 +90,7 @@ export interface RetainedReplica {
 
 /** Placement of large retained payloads. Each is stored on two nodes, which every node can derive from the topic. */
 export interface RetainedPayloads {
-  /** True if this node stores such a payload: all small ones, and the large ones placed on it. */
+  /** True if this node should store the topic's payload: always for a small one, by placement for a large one. */
   keepsHere(topic: string, payloadBytes: number): boolean
   /** Called when an entry is stored here, with or without its payload. Not called for deletions. */
   changed(entry: RetainedEntry): void

@@ -26,9 +26,7 @@ export interface LocalSubscription extends LocalMatch {
   readonly filter: string
   /** Name of the shared subscription's group; undefined for an ordinary one. */
   readonly group: string | undefined
-  /**
-   * Set if the subscription was made while migration tails were pending: messages below this position do not match it.
-   */
+  /** First queue position that matches; set if subscribed while a previous owner was still sending messages. */
   readonly fromPosition?: number | undefined
 }
 
@@ -49,7 +47,7 @@ export interface LocalDelivery {
    * the session journal on return. `from` is the forwarding node, or undefined for a local publication.
    */
   deliver(publication: Publication, match: LocalMatch, from?: NodeId): void
-  /** Like `deliver`, for a repeated publication that the session may have missed by migrating or being resized. */
+  /** Delivers a retransmitted publication only if the session may have missed it in a migration or queue resize. */
   deliverLacking?(publication: Publication, match: LocalMatch, from?: NodeId): void
 }
 
@@ -133,7 +131,7 @@ export interface LocalIndex {
   /** Number of distinct filters. A shared subscription's filter counts once per group. */
   readonly filterCount: number
   readonly subscriptionCount: number
-  /** The part of `subscriptionCount` that is shared subscriptions. */
+  /** Number of shared subscriptions; they are included in `subscriptionCount`. */
   readonly sharedSubscriptionCount: number
 }
 
@@ -167,11 +165,11 @@ export interface RemoteNodeInterest {
   setKnown(known: boolean): void
   /** Replaces the Bloom filter with an empty one of 2^bits positions, and marks the node unknown. */
   begin(bits: number): void
-  /** Sets all positions of a segment from 1,024 words of 32 bits, lowest first. */
+  /** Overwrites one segment of the Bloom filter with 1,024 words of 32 bits, lowest position first. */
   writeSegment(index: number, words: Uint32Array): void
   /** Sets the positions of a topic filter, given its hash. */
   addExact(low: number, high: number): void
-  /** Clears those positions of a topic filter whose bit is set in `fallen`: the ones that no other filter uses. */
+  /** Clears the i-th position of a removed filter if bit i of `fallen` is set, meaning no other filter uses it. */
   removeExact(low: number, high: number, fallen: number): void
   /** Checksum of the set positions per segment. Owned by the index; must not be modified. */
   readonly checksums: Uint32Array
@@ -203,7 +201,7 @@ export interface RemoteIndex {
    * `matchShared` returns undefined. The result is valid until the next change and must not be modified.
    */
   match(topic: string): readonly NodeId[]
-  /** Returns the matching queue partitions by `partitionRoute`, with their nodes, unless `match` already has those nodes. */
+  /** Returns the matching queue partitions with their nodes, except those whose nodes `match` already returns. */
   matchParts(topic: string): readonly RemoteGroup[]
   /**
    * Returns exactly the matching shared subscriptions and their remote members, valid as for `match`. Returns undefined
@@ -245,7 +243,7 @@ export type HeldPublisher = Required<Pick<Acceptance, 'hold' | 'releaseHold'>>
 
 /** Pauses publishers, for a bounded time, while a connected subscriber's queue is at its limit. */
 export interface BackPressure {
-  /** True if the publication just delivered went to a subscriber at its limit. */
+  /** True if the last publication was delivered to a subscriber whose queue is at its limit. */
   readonly isDue: boolean
   /** Pauses the publisher until those subscribers have space or time out. */
   hold(publisher: HeldPublisher): void
@@ -297,8 +295,8 @@ export interface Forwarder {
   /** True if that node is linked and supports rejecting publications to durable queues. */
   hasQueues(nodeId: NodeId): boolean
   /**
-   * Returns the publisher's messages in the outboxes, in publish order per node, or undefined if there are none. If
-   * they exceed `limits`, resolves to an empty list and counts that. Never rejects.
+   * Returns the publisher's messages in the outboxes, in publish order per node, or undefined if there are none.
+   * Resolves to an empty list beyond `limits.pendingForwardsMax` or `pendingForwardBytesMax`. Never rejects.
    */
   pendingForwardsOf(publisher: ClientId): Promise<readonly PendingForward[]> | undefined
   /**
@@ -341,8 +339,8 @@ export interface PublishRouter {
   /** Returns the ids of relayed messages that are above `receivedUpTo`. */
   receivedBeyond(): readonly MessageId[]
   /**
-   * Registers a group member that is migrating away. Until `memberGone`, it still receives messages sent to all groups
-   * here by a node that did not know the groups, unless its group has another local member.
+   * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local
+   * member, it still receives the messages of peers that do not know this node's groups and so address them all.
    */
   memberLeaves(member: LocalSubscription): void
   /** Undoes `memberLeaves`. Unknown subscribers are ignored. */

@@ -18,7 +18,7 @@ export interface ClaimRequest {
   readonly expiryIntervalSeconds: number
   /** Stored in the claim's transaction so that it survives this node. Replaces the client's previous will. */
   readonly will: WillRecord | undefined
-  /** The node that offered the session. The claim is refused if a third node has taken it since, because its client may be there. */
+  /** The node that offered the session. The claim is refused if a third node has taken the session since. */
   readonly offeredBy?: NodeId | undefined
 }
 
@@ -63,17 +63,17 @@ export interface SessionSnapshot {
 export type FreezeAnswer = 'frozen' | 'busy' | 'nothing'
 
 /**
- * The new owner's response to a migration tail: the position received so far, durable once `whenKept` calls back.
- * `later`: the session is migrating in or out, so retry. `gone`: no session here expects the tail.
+ * The new owner's response to a frame of the migration tail (`TailFrame`): the position received so far, durable once
+ * `whenKept` calls back. `later`: the session is migrating, so retry. `gone`: no session here expects the tail.
  */
 export type TailAnswer = { readonly position: number; readonly isRouted: boolean } | 'later' | 'gone'
 
-/** One page of a migration tail. */
+/** One page of a migration tail: the queued messages that follow a session's snapshot to its new owner. */
 export interface TailPage {
   readonly messages: readonly QueuedRecord[]
   /** True if more messages may follow. Any still on disk are loaded during the next round trip to the new owner. */
   readonly hasMore: boolean
-  /** True if the next message is held until it is committed: after a crash its position could be reused. */
+  /** True if the next message is withheld until it is committed, because a crash could reassign its position. */
   readonly isHeld?: boolean
 }
 
@@ -124,7 +124,7 @@ export interface SessionHolder {
    * will.
    */
   willPublished(clientId: ClientId): void
-  /** Yields the stored sessions that this incarnation has not claimed, except those migrating away. */
+  /** Yields the sessions on this node's disk that it has not claimed since it started, except those migrating away. */
   unclaimed(): Iterable<{ readonly clientId: ClientId; readonly token: FencingToken }>
   /** True if `unclaimed` includes the session. */
   isUnclaimed(clientId: ClientId): boolean
@@ -146,13 +146,13 @@ export interface DepartingSessions {
     done: (snapshot: SessionSnapshot) => void,
   ): FreezeAnswer
   /**
-   * True if the session may migrate to a node that saw it owned under `token`. False if it is migrating to another node
-   * or has changed owners since; that node will see either case when it rereads the record.
+   * True if the session may migrate to `to`, which read `token` from the ownership record. False if it is migrating to
+   * another node or has changed owners since; `to` learns of either case when it rereads the record.
    */
   mayBeGiven(clientId: ClientId, token: FencingToken, to: NodeId): boolean
   /** True if the session is still migrating under that token. A claim by this node may have ended the migration. */
   isLeaving(clientId: ClientId, token: FencingToken): boolean
-  /** Called once the record names the new owner. This node must not restore the record if it later goes missing. */
+  /** Called once the ownership record names the new owner. This node must never recreate the record after that. */
   given(clientId: ClientId): void
   /** Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. */
   thaw(clientId: ClientId): void
@@ -212,7 +212,7 @@ export interface ArrivingTails {
   take(clientId: ClientId, from: StagedOrigin, tail: TailFrame): TailAnswer
   /** Calls back, never synchronously, when everything received so far is on disk. */
   whenKept(done: () => void): void
-  /** The listener is called for each old owner of a migrated session, once every node routes to it here. */
+  /** The listener is called once per old owner of a migrated session, when all nodes route the session to this node. */
   onRouted(listener: (clientId: ClientId, from: StagedOrigin) => void): void
   /** Claims the session from its owner although its client is not connected here. Resolves to false on failure. */
   adopt(clientId: ClientId, expiryIntervalSeconds: number, offeredBy: NodeId): Promise<boolean>

@@ -4,13 +4,13 @@ import type { Incarnation, NodeId } from '../ids.ts'
 export type SubscriptionMode = 'gossip' | 'etcd'
 
 /**
- * Phases of a mode switch, in order. `write-both`: every node writes its interest to both feeds. `compare`: every node
- * compares the two feeds of each peer. `cut-over`: every node applies changes from either feed. `stop-old`: every node
- * writes only to the new feed.
+ * Phases of a mode switch, in order. A feed is the channel of one mode. `write-both`: every node writes its interest to
+ * both feeds. `compare`: it compares the two feeds of each peer. `cut-over`: it applies changes from either feed.
+ * `stop-old`: it writes only to the new feed.
  */
 export type SwitchPhase = 'write-both' | 'compare' | 'cut-over' | 'stop-old'
 
-/** The feeds that a node must use in the current mode or switch phase. */
+/** The propagation channels (feeds) that a node must use for subscriptions in the current mode or switch phase. */
 export interface FeedPlan {
   readonly writes: readonly SubscriptionMode[]
   /** The feeds from which peers' interest is read. */

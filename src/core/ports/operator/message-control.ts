@@ -36,7 +36,7 @@ export interface RetainedMessage {
   readonly expiresAtMs: number | undefined
 }
 
-/** `payload` is undefined while no node that stores it is reachable. */
+/** A retained message with its payload, which is undefined if no node that stores it is reachable. */
 export interface WholeRetained extends RetainedMessage {
   readonly payload: Uint8Array | undefined
 }

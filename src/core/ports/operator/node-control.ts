@@ -40,7 +40,7 @@ export interface SessionMessage {
   readonly content: { readonly topic: string; readonly payload: Uint8Array } | undefined
 }
 
-/** The first subscriptions and messages of a session. `LocalSession` has the totals. */
+/** A size-limited sample of a session's subscriptions and messages. `LocalSession` has the totals. */
 export interface SessionContents {
   readonly subscriptions: readonly SessionSubscription[]
   readonly inflight: readonly SessionMessage[]
@@ -105,7 +105,7 @@ export interface DrainOptions {
   readonly ratePerSecond: number
   /** Drain even if no other member is ready to take the sessions; they then stay on this node's disk. */
   readonly isForced: boolean
-  /** `keep`: only disconnect the clients. `yield`: migrate slowly while returning clients ask for their sessions. Default: migrate at full speed. */
+  /** `keep` leaves offline sessions here; `yield` migrates them slowly. By default they migrate at full speed. */
   readonly offlineSessions?: 'keep' | 'yield'
 }
 
@@ -122,7 +122,7 @@ export interface DrainStatus {
   readonly sessions: number
   /** Members that can take sessions. */
   readonly targets: readonly NodeId[]
-  /** Totals since the start: clients disconnected, sessions migrated and session offers refused (each is retried). */
+  /** Totals since the drain began: clients disconnected, sessions migrated, and offers refused (each is retried). */
   readonly clientsAsked: number
   readonly sessionsMoved: number
   readonly offersRefused: number

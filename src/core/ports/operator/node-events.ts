@@ -23,8 +23,8 @@ export interface NodeEvents extends ClientEvents {
   /** Reports that a node has joined or left. `NodeEventReporter` ensures that only one member reports each event. */
   nodeChanged(event: 'node.joined' | 'node.left', nodeId: NodeId): void
   /**
-   * Called for every message that this node accepts from its publisher, before routing. Undefined if the receiver
-   * will never want messages, so that publishing pays nothing.
+   * Called for every message that this node accepts from its publisher, before routing. Undefined if the implementation
+   * never needs messages, which keeps the call off the publish path.
    */
   readonly published?: ((publication: Publication) => void) | undefined
 }

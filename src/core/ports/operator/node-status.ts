@@ -78,9 +78,9 @@ export interface MemberStatus {
 export interface ReplicaStatus {
   /** The current or intended replica host; null if no member on another machine is available. */
   readonly at: NodeId | null
-  /** All replica hosts of a node whose workers use several. `at` is then that of a lagging replica, or else of the first worker. */
+  /** All replica hosts, if the workers use several. `at` is then a lagging one, or else the first worker's. */
   readonly hosts?: readonly NodeId[]
-  /** Wall clock ms since which no replica is in sync, so sessions are on one disk only; null while in sync. */
+  /** When the replica fell out of sync, in wall clock ms; null while it is in sync. */
   readonly behindSinceMs: number | null
   /** True if durable writes are not acknowledged while the replica is out of sync (`sessions.copiesMin`). */
   readonly isAwaited?: boolean
@@ -152,6 +152,6 @@ export interface HistogramReading {
 export interface NodeStatusSource {
   readiness(): readonly ReadinessCheck[]
   clusterStatus(): ClusterStatus
-  /** Call it for each scrape: the metrics of connectors come and go with their partitions. */
+  /** Returns the current metrics. Call it for each scrape: connector metrics change as partitions move. */
   metrics(): readonly Metric[]
 }

@@ -5,7 +5,7 @@ export type LoadKind = 'offline' | 'connected'
 
 /** Current session counts of one member. Durable queues and sessions that are migrating away are not counted. */
 export interface RebalanceLoad extends Readonly<Record<LoadKind, number>> {
-  /** All members of this member's node, itself included. */
+  /** The ids of all workers of the same node, including the queried member. */
   readonly workers: readonly NodeId[]
 }
 

@@ -83,7 +83,7 @@ export interface GroupChoice {
   readonly chosenNode: NodeId | undefined
   /** The selected member, if the selected node is the queried node. */
   readonly chosenClient: string | undefined
-  /** The member that the queried node would select; undefined if it has none or selection is random. */
+  /** The group member that this node would pick among its own clients; undefined if it has none or picks at random. */
   readonly clientHere: string | undefined
   /** Human-readable reason for the selection. */
   readonly because: string

@@ -20,13 +20,13 @@ export interface TopicSample {
 
 export interface TopicSamples {
   readonly topics: readonly TopicSample[]
-  /** True if further topics matched, but did not fit. */
+  /** True if more topics matched than the result may hold. */
   readonly hasMore: boolean
   /** True if messages were skipped because their rate was too high. */
   readonly hasSkipped: boolean
 }
 
-/** The data of the live topic tree. Filters are valid and not shared. */
+/** Supplies the data for the admin API's live topic tree. `filter` must be valid and have no `$share/` prefix. */
 export interface TopicSampling {
   /**
    * Returns up to `limit` matching topics that were published on this node. The first call for a filter starts sampling,

@@ -16,7 +16,7 @@ export interface ReplicaLedger {
   readonly possible: readonly NamedReplica[]
   /** True if the record, as last read or written, names an in-sync replica. */
   readonly hasInSyncReplica: boolean
-  /** Records `copy` as the only in-sync replica, with retries. `possible` keeps earlier ones until that succeeds. */
+  /** Records `copy` (or none) as the in-sync replica, with retries. Until then, `possible` includes earlier ones. */
   want(copy: NamedReplica | undefined): void
   onChanged(listener: () => void): void
 }

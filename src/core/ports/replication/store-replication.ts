@@ -8,11 +8,11 @@ export interface HostedReplica {
   readonly name: string
   /** Identifies the replica's storage location, regardless of its state. */
   readonly disk: string
-  /** `Clock.now` when this process last heard from the replica's owner; undefined if it never has. */
+  /** `Clock.now` when this process last heard from the replicated node; undefined if it never has. */
   readonly heardMs?: number | undefined
-  /** The owner's last reported timeline position (`atMs`), and when the report arrived (`heardMs`). */
+  /** The replicated node's last reported `Timeline` time (`atMs`), and when the report arrived (`heardMs`). */
   readonly line?: { readonly atMs: number; readonly heardMs: number } | undefined
-  /** Multiaddrs on which the owner was listening. */
+  /** Multiaddrs on which the replicated node was listening. */
   readonly addresses?: readonly string[] | undefined
 }
 
@@ -47,7 +47,7 @@ export interface StoreReplication {
 export interface PromotedReplicas {
   /** The nodes whose promoted replicas run here; absent if not reported. */
   readonly nodes?: readonly NodeId[]
-  /** True if the replica owner's process is still running, although it is silent. Never rejects. */
+  /** True if the replicated node's process is still running, although it does not respond. Never rejects. */
   isOwnerRunning(copy: HostedReplica): Promise<boolean>
   /**
    * Promotes the replica. Once its data has migrated, calls `retire` with the last incarnation that ran here, then

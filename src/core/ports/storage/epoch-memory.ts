@@ -18,9 +18,9 @@ export interface EpochMark {
   readonly claimedEpoch?: number
   /** Absent if nothing is known about other nodes. */
   readonly owners?: OwnerClaims
-  /** The latest record that named this disk as the node's primary; absent if unknown. */
+  /** The latest replica record that named this disk as the node's primary; absent if unknown. */
   readonly title?: PrimaryDiskMark
-  /** The latest queue partition change under which this node has published; absent if none. */
+  /** The latest queue resize number (`QueueDeclaration.growth`) under which this node has published, if any. */
   readonly growth?: number
 }
 

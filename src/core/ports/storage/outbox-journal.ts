@@ -6,7 +6,7 @@ export interface OutboxRecord {
   readonly position: number
   /** Expiry time on the node's timeline; undefined if the message never expires. */
   readonly expiresAtMs: number | undefined
-  /** Id of the publishing client; empty if irrelevant. */
+  /** The publisher's client id; may be empty. */
   readonly publisher: ClientId
   /** The frame passed to `put`. Must not be modified. */
   readonly frame: Uint8Array

@@ -1,7 +1,7 @@
 import type { Incarnation } from '../../ids.ts'
 import type { MessageId } from '../../publication.ts'
 
-/** `isRelayed`: the message was not sent by its ingress node, so it implies nothing about lower numbers. */
+/** `isRelayed`: the message came through a node other than its origin, so lower numbers may still be missing. */
 export interface SeenId extends MessageId {
   readonly isRelayed: boolean
 }
@@ -26,7 +26,7 @@ export interface SeenEarlier {
 export interface SeenJournal {
   /** Records the node's current incarnation. */
   begin(incarnation: Incarnation): void
-  /** Returns the sequence that must be committed. */
+  /** Records a delivered id. Returns the journal sequence that must be committed. */
   remember(id: SeenId): number
   /** Like `remember`, for a delivery to a group member. `key` identifies the message and the shared subscription. */
   rememberShared(key: string): number

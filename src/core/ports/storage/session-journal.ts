@@ -17,32 +17,32 @@ export interface DepartureMark {
    * Initially at least `nextPosition`. Absent in marks of an older release, which put the whole queue in the snapshot.
    */
   readonly restTo?: number
-  /** Set once that node or a later one owns the session. Until then the migration may be aborted. */
+  /** Set once ownership has passed to `to` or beyond it. Until then the migration may be aborted. */
   readonly isGiven?: true
 }
 
 /** A previous owner that is still sending its migration tail: the messages that reached it during the migration. */
 export interface TailMark {
   readonly from: NodeId
-  /** That owner's fencing token, which identifies its tail. */
+  /** The fencing token under which `from` owned the session; it identifies the tail. */
   readonly token: FencingToken
   /** The next position expected; all earlier ones have arrived. */
   readonly position: number
-  /** The `restTo` of that owner's `DepartureMark`: messages below it were queued before the session left. */
+  /** `DepartureMark.restTo` on the previous owner: messages below it were queued before the session left. */
   readonly restTo?: number
   /**
-   * That owner's watermarks do not apply to the session: it has added subscriptions since, or it returned to a node
-   * that still expected older messages.
+   * Set if the deduplication watermarks of `from` must be ignored: the session has added subscriptions since, or it
+   * returned to a node that still expected older messages.
    */
   readonly isLoose?: true
-  /** Direct messages no longer wait for that owner: it has caught up, or the wait timed out. */
+  /** Set once newly routed messages no longer wait for this tail: it has caught up, or the wait timed out. */
   readonly isPassed?: true
   /**
-   * Nodes that were down when that owner caught up and may have pending forwards for it. Once one of them returns,
-   * direct messages wait for those forwards.
+   * Nodes that were down when this tail caught up and may still hold messages for `from`. Once one of them returns,
+   * newly routed messages wait for those older ones.
    */
   readonly owing?: readonly NodeId[]
-  /** Set when an `owing` node has returned: new messages are held behind a gap of positions that starts here. */
+  /** Set once an `owing` node has returned: the start of a position gap behind which new messages are held. */
   readonly heldAt?: number
 }
 
@@ -60,7 +60,7 @@ export interface QueueMark {
   readonly declaration: QueueDeclaration
   /** Upper bound, exclusive, of all positions used so far. */
   readonly positionsTo: number
-  /** Written only by releases that did not store enqueue times. In order; the last minute may be missing. */
+  /** Samples in time order, written only by older releases that stored no enqueue times. May lack the last minute. */
   readonly looks?: readonly QueuePositionSample[]
 }
 
@@ -85,13 +85,13 @@ export interface SessionRecord {
   /** Present while previous owners are still sending migration tails. */
   readonly tails?: readonly TailMark[]
   /**
-   * Deduplication watermarks: per incarnation, the message number up to which delivery is assured. Absent if it never
-   * migrated.
+   * Deduplication watermarks: per origin incarnation, the message number up to which the session has received its
+   * messages, except for `gaps`. Absent if the session never migrated.
    */
   readonly floors?: readonly MessageId[]
-  /** Individual messages received above the watermarks. */
+  /** Ids of messages that the session received above its watermarks (`floors`). */
   readonly beyond?: readonly MessageId[]
-  /** Ranges below the watermarks that the session may have missed. */
+  /** Ranges of message numbers below the watermarks (`floors`) that the session may have missed. */
   readonly gaps?: readonly IngressGap[]
   /** Ids of recently received wills, oldest first. */
   readonly hadWills?: readonly MessageId[]
@@ -101,7 +101,7 @@ export interface SessionRecord {
 
 /** Message numbers in (`above`, `upTo`] of one incarnation that a node received before the session migrated to it. */
 export interface IngressGap {
-  /** The old owner, which had not received them. */
+  /** The session's previous owner, which had not received the messages in this range. */
   readonly from: NodeId
   readonly incarnation: Incarnation
   readonly above: number
@@ -114,9 +114,7 @@ export interface SubscriptionRecord {
   readonly noLocal: boolean
   readonly retainAsPublished: boolean
   readonly subscriptionIdentifier: number | undefined
-  /**
-   * Set if the subscription was made while migration tails were pending: messages below this position do not match it.
-   */
+  /** First queue position that matches; set if subscribed while a previous owner was still sending messages. */
   readonly fromPosition?: number | undefined
   /** Marks a shared subscription of a departing session whose group membership has passed to the new owner. */
   readonly isLeft?: true
@@ -157,8 +155,8 @@ export interface ReceivedRecord {
    */
   readonly id: MessageId | undefined
   /**
-   * True if this receipt migrated with the session, so this node's sessions may lack the message. Otherwise they
-   * received it in the same batch.
+   * True if this record arrived with a migrated session, so local subscribers may lack the message. Otherwise the
+   * message was queued for them in the same write as this record.
    */
   readonly isFromElsewhere?: true
 }
@@ -205,7 +203,7 @@ export interface UnloadedMessages {
   readonly last?: Publication
 }
 
-/** A message that was delivered and has left the queue, but that a previous owner may send again. */
+/** The id of a message that was already delivered, kept for deduplication because a previous owner may resend it. */
 export interface KnownRecord {
   readonly id: MessageId
 }
@@ -220,8 +218,8 @@ export type SessionPart =
   | { readonly type: 'will'; readonly will: WillRecord }
   | (KnownRecord & { readonly type: 'known' })
   /**
-   * A message from this client that is still to be forwarded to some node. Not stored, as the old owner keeps its
-   * outbox entry.
+   * A message published by this client that some node has yet to accept. The new owner does not store this part,
+   * because the old owner keeps its outbox entry.
    */
   | { readonly type: 'debt'; readonly debt: PendingForward }
 
@@ -247,7 +245,7 @@ export interface SessionJournal {
    * messages, which can coexist with a later session of the same client id.
    */
   endWithOrphans(record: SessionRecord, positions: readonly number[]): OrphanSetId
-  /** Stores `messages` (at least one) as orphaned messages. The session never queued them and continues to exist. */
+  /** Stores `messages` (at least one) for other shared-subscription members, without changing the session's queue. */
   leave(record: SessionRecord, messages: readonly QueuedRecord[]): OrphanSetId
   /** Removes orphaned messages that were redistributed, and their whole set once it is empty. */
   dequeueOrphans(orphanSet: OrphanSetId, positions: readonly number[]): number

@@ -15,7 +15,7 @@ export type StorePage = readonly (readonly [key: string, value: Uint8Array])[]
 /** Ids that show whether another program or version has had the store open, or whether it was copied or restored. */
 export interface StoreOpenings {
   readonly current: string
-  /** The `current` of the last opening; another value, or undefined, if the store may have been changed since. */
+  /** `current` of the previous opening. A different value or undefined if the store may have been changed since. */
   readonly previous: string | undefined
 }
 
@@ -55,9 +55,9 @@ export interface Store {
   page(from: string, to: string, max: number): Promise<StorePage>
   /** Resolves when everything appended before the call is committed; rejects when the store failed. */
   flush(): Promise<void>
-  /** Absent if the store cannot tell. */
+  /** Absent if the store does not track its openings. */
   readonly openings?: StoreOpenings
-  /** Adds the operations that `trailer` returns to every atomic write. The write holds all batches appended so far, the last being `upTo`. */
+  /** Makes every atomic write end with the operations that `trailer` returns; `upTo` is the write's last sequence. */
   setWriteTrailer?(trailer: (upTo: number) => readonly StoreOperation[]): void
   /** Flushes, then releases files and locks. Idempotent. */
   close(): Promise<void>
