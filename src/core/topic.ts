@@ -17,13 +17,14 @@ function levelCount(text: string): number {
 
 function commonFault(text: string, levelsMax: number): TopicFault | undefined {
   if (text.length === 0) return 'is empty' // [MQTT-4.7.3-1]
-  if (text.length > TOPIC_BYTES_MAX) return 'is too long' // [MQTT-4.7.3-3]
+  // A UTF-16 code unit takes at most three bytes.
+  if (text.length > TOPIC_BYTES_MAX / 3 && new TextEncoder().encode(text).length > TOPIC_BYTES_MAX) return 'is too long' // [MQTT-4.7.3-3]
   if (text.includes('\u0000')) return 'contains U+0000' // [MQTT-4.7.3-2]
   if (levelCount(text) > levelsMax) return 'has too many levels'
   return undefined
 }
 
-/** Returns why a topic name is invalid, or undefined. Its length is checked in UTF-16 code units, not in bytes. */
+/** Returns why a topic name is invalid, or undefined if it is valid. */
 export function topicNameFault(topic: string, levelsMax: number): TopicFault | undefined {
   const fault = commonFault(topic, levelsMax)
   if (fault !== undefined) return fault
