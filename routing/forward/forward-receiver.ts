@@ -287,7 +287,10 @@ export class ForwardReceiver {
   }
 }
 
-/** Proxy for the remote publisher of one publication. A HOLD sent before the ACCEPT also arrives before it. */
+/**
+ * Applies backpressure to the remote publisher of one publication: HOLD pauses it, and GO resumes it. HOLD uses the
+ * same ordered channel as the ACCEPT, which therefore cannot overtake it.
+ */
 class RemotePublisher implements HeldPublisher {
   readonly #transport: ReceiverComponents['transport']
   readonly #nodeId: NodeId

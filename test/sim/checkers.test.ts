@@ -295,7 +295,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run, 'session-present')
     })
 
-    it('allows a missing session ended by an earlier connection whose CONNECT was read late', () => {
+    it('allows Session Present 0 if a delayed CONNECT from an earlier connection may have ended the session', () => {
       const { run, subscriber } = wellBehaved()
       const early = run.connect('sub', 'node-2', 31, {
         ...unanswered,

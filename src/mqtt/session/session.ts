@@ -442,7 +442,10 @@ export class Session implements LocalDelivery {
     if (this.isJournaled && this.tails.length === 0) this.#queue?.unload()
   }
 
-  /** Adds a message from a migration tail, unless the queue is full. If its position is closed, it gets a later one. */
+  /**
+   * Adds a message forwarded by the previous owner, unless the queue is full. If its position is taken or delivery has
+   * passed it, it gets a later one.
+   */
   addTail(record: QueuedRecord): void {
     const queue = this.#messages()
     if (!this.#makeRoom(queue, queuedBytes(record.publication))) return

@@ -15,7 +15,7 @@ describe('IngressGaps', () => {
     assert.deepEqual([lacking, gaps.has(at(2, 9)), gaps.has(at(3, 1))], [[6, 8], false, true])
   })
 
-  it('shrink only when the same old owner reports that its tail is complete up to an id', () => {
+  it('stop covering message ids only when the previous owner that lacked them reports forwarding up to those ids', () => {
     const gaps = new IngressGaps()
     gaps.open('a', [at(1, 5)], [at(1, 8)])
     gaps.shrink('b', [at(1, 8)])

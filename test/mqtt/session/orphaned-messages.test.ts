@@ -14,7 +14,7 @@ const GROUP = 'g t/#'
 const range = (count: number, from = 0): string[] =>
   Array.from({ length: count }, (_, index) => `${from + index}`)
 
-describe('Orphaned shared-subscription messages of an ended session', function () {
+describe('Shared-subscription messages that a session can no longer deliver', function () {
   this.timeout(30_000)
   let cluster: MigrationCluster
   let a: MigrationNode
@@ -224,7 +224,7 @@ describe('Orphaned shared-subscription messages of an ended session', function (
     assert.deepEqual(textsOf(y), range(5))
   })
 
-  it('include migration tail messages for a shared subscription that the client has left', async () => {
+  it('go to another group member if they reach the old owner after the migrated client has unsubscribed', async () => {
     ;(await member(a, 'x')).vanish()
     const y = cluster.acknowledging(await member(c, 'y', 1, {}))
     knows(b, { c: 1 })

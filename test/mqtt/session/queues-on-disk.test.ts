@@ -60,7 +60,7 @@ describe('a long session queue', function () {
 
   const session = () => harness.broker.sessions.sessions.get('s') ?? assert.fail('there is no session')
 
-  it('is on disk only while its client is offline, and is delivered in order together with new messages', async () => {
+  it('keeps no messages in memory while its client is offline, and delivers them before newer ones on reconnect', async () => {
     await start()
     await queued()
     assert.deepEqual([session().queuedCount, session().queue.storedCount], [COUNT, COUNT])
