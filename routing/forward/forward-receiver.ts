@@ -63,7 +63,7 @@ interface Source {
   readonly refused: Set<number>
   /** Refused sequences not yet reported on the current link. */
   unreported: number[]
-  /** The value of `incoming.accepted` last sent on this link. */
+  /** The value of `incoming.accepted` last sent in an ACCEPT or RESUME on this link. */
   reportedAccepted: number
 }
 
@@ -124,7 +124,7 @@ export class ForwardReceiver {
     if (sender?.incoming.incarnation === incarnation) sender.isGreeted = false
   }
 
-  /** Handles a PUBLISH frame from a greeted peer. Returns false if it is malformed. */
+  /** Handles a PUBLISH frame. Returns false if it is malformed or `greet` was never called for the peer. */
   take(from: PeerAddress, frame: Uint8Array, publisher: ClientId): boolean {
     const { nodeId } = from
     const { timeline, journal } = this.#components
@@ -155,7 +155,7 @@ export class ForwardReceiver {
     return true
   }
 
-  /** Handles a PACKETS frame from a greeted peer. Returns false at the first malformed packet; earlier ones are delivered. */
+  /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `greet` never saw the peer. */
   takePackets(nodeId: NodeId, frame: Uint8Array, publisher: ClientId): boolean {
     const { packets, local } = this.#components
     if (!this.#senders.has(nodeId)) return false
@@ -261,7 +261,7 @@ export class ForwardReceiver {
     }
   }
 
-  /** Schedules one cumulative ACCEPT per peer and turn. */
+  /** Schedules one cumulative ACCEPT per peer for the end of the event loop turn. */
   #scheduleAccept(): void {
     if (this.#isAcceptDue) return
     this.#isAcceptDue = true
@@ -287,7 +287,10 @@ export class ForwardReceiver {
   }
 }
 
-/** Proxy for the remote publisher of one publication. A HOLD sent before the ACCEPT also arrives before it. */
+/**
+ * Applies backpressure to the remote publisher of one publication: HOLD pauses it, and GO resumes it. HOLD uses the
+ * same ordered channel as the ACCEPT, which therefore cannot overtake it.
+ */
 class RemotePublisher implements HeldPublisher {
   readonly #transport: ReceiverComponents['transport']
   readonly #nodeId: NodeId

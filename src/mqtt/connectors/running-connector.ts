@@ -106,7 +106,7 @@ export class RunningConnector {
     return type !== 'mqtt' || !hasCrossed('bridge', message)
   }
 
-  /** Settles and returns true for an obsolete message. Rechecks `#exports`, as the definition may have changed. */
+  /** Settles a message that is expired, no longer queued or no longer exported, and returns true for it. */
   #discards(delivery: Delivery): boolean {
     const { dispatcher } = this
     const isExpired = dispatcher.session.isExpired(delivery.publication)
