@@ -241,7 +241,8 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   #notifySoon(): void {
     if (this.#isNotifyScheduled) return
     this.#isNotifyScheduled = true
-    queueMicrotask(() => {
+    // `queueMicrotask` would create an async resource for every claim.
+    void Promise.resolve().then(() => {
       this.#isNotifyScheduled = false
       // If writes are now waiting for the disk, their commit notifies watchers of everything before them.
       if (this.#uncommitted.length === 0) this.#notify(this.#state.revision)

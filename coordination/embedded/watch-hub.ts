@@ -85,10 +85,16 @@ export class WatchHub {
     let events: CoordinationEvent[] | undefined
     for (const change of changes) {
       for (const event of change.events)
-        if (keyOf(event).startsWith(watching.prefix)) (events ??= []).push(event)
+        if (hasPrefix(keyOf(event), watching.prefix)) (events ??= []).push(event)
     }
     if (events !== undefined) watching.watcher.onEvents(events, revision)
   }
+}
+
+/** All keys begin alike, so the last character of the prefix rules out most of them sooner. */
+function hasPrefix(key: string, prefix: string): boolean {
+  const last = prefix.length - 1
+  return (last < 0 || key[last] === prefix[last]) && key.startsWith(prefix)
 }
 
 function keyOf(event: CoordinationEvent): string {

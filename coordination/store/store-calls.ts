@@ -51,6 +51,6 @@ export function isAtRevision(key: string, modRevision: number): CoordinationComp
 
 /** 64 random bits: enough to tell writes of a key apart, and short, since every session record stores one. */
 export function newNonce(random: Random): string {
-  const { buffer, byteOffset, byteLength } = random.bytes(8)
-  return Buffer.from(buffer, byteOffset, byteLength).toString('base64url')
+  // Copying is cheaper than a view, which would move the bytes off V8's heap.
+  return Buffer.from(random.bytes(8)).toString('base64url')
 }

@@ -17,6 +17,8 @@ interface ClientSocket extends Socket {
 export class SocketStream implements ByteStream {
   readonly #socket: Socket
   readonly buffers: ReadBuffers
+  /** Read at once, because the address is unknown after the connection is lost. */
+  readonly remote: string
   listener: ByteStreamListener | undefined
   error: string | undefined
   /** Number of writes so far, capped at two. */
@@ -30,13 +32,9 @@ export class SocketStream implements ByteStream {
     socket[STREAM] = this
     socket.allowHalfOpen = true
     keepFinalInput(socket)
-    remoteOf(socket) // caches the address for logging after the connection is lost
+    this.remote = remoteOf(socket)
     // A socket that is refused before `listen` can still fail, and an unhandled error would end the process.
     socket.on('error', onError).on('close', onClose)
-  }
-
-  get remote(): string {
-    return remoteOf(this.#socket)
   }
 
   get localPort(): number | undefined {

@@ -132,10 +132,10 @@ export function decodeConnect(
       clientId,
       cleanStart,
       keepAliveSeconds,
-      ...properties,
       username,
       password,
       will,
+      ...properties,
     },
   }
 }
