@@ -1,4 +1,6 @@
+import { writeSync } from 'node:fs'
 import { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
 import { systemErrorCode } from '../core/errors.ts'
 import type { ByteStream, ByteStreamListener, PeerCertificate } from '../core/ports/byte-stream.ts'
 import { closeDeadline } from './close-deadline.ts'
@@ -6,6 +8,7 @@ import { keepFinalInput } from './final-input.ts'
 import type { ReadBuffers } from './read-buffers.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import { handleOf } from './socket-handle.ts'
 
 const STREAM = Symbol('stream')
 
@@ -16,6 +19,8 @@ interface ClientSocket extends Socket {
 /** A client's TCP or TLS connection as a `ByteStream`. All sockets share one set of event handlers to save memory. */
 export class SocketStream implements ByteStream {
   readonly #socket: Socket
+  /** The descriptor of an unencrypted socket, or -1. The system reuses it once the socket is destroyed. */
+  readonly #fd: number
   readonly buffers: ReadBuffers
   /** Read at once, because the address is unknown after the connection is lost. */
   readonly remote: string
@@ -28,6 +33,7 @@ export class SocketStream implements ByteStream {
 
   constructor(socket: ClientSocket, buffers: ReadBuffers) {
     this.#socket = socket
+    this.#fd = socket instanceof TLSSocket ? -1 : (handleOf(socket)?.fd ?? -1)
     this.buffers = buffers
     socket[STREAM] = this
     socket.allowHalfOpen = true
@@ -64,7 +70,18 @@ export class SocketStream implements ByteStream {
     if (this.deadline !== undefined) return false
     // Nagle's algorithm never delays the first write, and many clients only ever receive CONNACK.
     if (this.#writes < 2 && ++this.#writes === 2) this.#socket.setNoDelay(true)
-    return this.#socket.write(bytes)
+    const written = this.#writeAtOnce(bytes)
+    return written === bytes.length || this.#socket.write(written === 0 ? bytes : bytes.subarray(written))
+  }
+
+  /** Returns the number of bytes that the kernel took. `socket.write` would allocate a request and schedule a tick for each packet. */
+  #writeAtOnce(bytes: Uint8Array): number {
+    if (this.#fd < 0 || this.#socket.destroyed || this.#socket.writableLength > 0) return 0
+    try {
+      return writeSync(this.#fd, bytes, 0, bytes.length)
+    } catch {
+      return 0 // the kernel's buffer is full, or the connection is broken; `socket.write` handles both
+    }
   }
 
   pause(): void {

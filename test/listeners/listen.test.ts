@@ -109,6 +109,29 @@ describe('listen', () => {
     client.destroy()
   })
 
+  it('does not write to the connection that reuses the descriptor of a destroyed one', async () => {
+    const streams: ByteStream[] = []
+    const listener = await listenTcp(0, stream => {
+      streams.push(stream)
+      stream.listen({ onData: chunk => stream.write(chunk), onDrain: () => {}, onClose: () => {} })
+    })
+    const open = (): Socket => connect(Number(new URL(listener.url).port), '127.0.0.1')
+    const echo = async (client: Socket): Promise<string> => {
+      client.write('echo')
+      return String(await once(client, 'data'))
+    }
+    const first = open()
+    await echo(first)
+    streams[0]?.destroy()
+    await once(first, 'close')
+    const second = open()
+    await echo(second)
+
+    streams[0]?.write(Buffer.from('stale'))
+    assert.equal(await echo(second), 'echo')
+    second.destroy()
+  })
+
   it('survives connections that it closes immediately and the client resets', async () => {
     const listener = await listenTcp(0, stream => {
       stream.write(Buffer.from('x'))
