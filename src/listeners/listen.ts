@@ -11,6 +11,7 @@ import { ThrottledLog } from '../core/logging/throttled-log.ts'
 import { GrapevineError, systemErrorCode } from '../core/errors.ts'
 import { limits } from '../core/limits.ts'
 import type { ByteStream } from '../core/ports/byte-stream.ts'
+import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
 import { isHandedOver, listenerKey } from './handed-sockets.ts'
 import { withDescriptorReserve } from './open-files.ts'
@@ -71,8 +72,11 @@ export async function listen(
   switch (protocol) {
     case 'mqtt': {
       const buffers = new ReadBuffers()
-      const server = createServer(socket => {
-        onConnection(server, new SocketStream(socket, buffers))
+      const batch = new AcceptBatch(components.clock)
+      const server = createServer({ pauseOnConnect: true }, socket => {
+        const stream = new SocketStream(socket, buffers)
+        onConnection(server, stream)
+        batch.add(stream)
       })
       return bind(server, options, components)
     }

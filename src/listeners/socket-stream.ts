@@ -28,6 +28,7 @@ export class SocketStream implements ByteStream {
   error: string | undefined
   /** Number of writes so far, capped at two. */
   #writes = 0
+  #isPaused = false
   /** Set once the connection is closing. From then on writes are refused and only `onClose` is reported. */
   deadline: NodeJS.Timeout | undefined
 
@@ -84,11 +85,18 @@ export class SocketStream implements ByteStream {
     }
   }
 
+  /** Starts a socket that was accepted paused, unless the listener has paused it since. */
+  startReading(): void {
+    if (!this.#isPaused) this.#socket.resume()
+  }
+
   pause(): void {
+    this.#isPaused = true
     this.#socket.pause()
   }
 
   resume(): void {
+    this.#isPaused = false
     this.#socket.resume()
   }
 

@@ -132,6 +132,32 @@ describe('listen', () => {
     second.destroy()
   })
 
+  it('does not read from a connection that was paused as it was accepted', async () => {
+    const received: string[] = []
+    const streams: ByteStream[] = []
+    const listener = await listenTcp(0, stream => {
+      const onData = (chunk: Uint8Array): void => {
+        received.push(String(chunk))
+        stream.end()
+      }
+      stream.listen({ onData, onDrain: () => {}, onClose: () => {} })
+      if (streams.push(stream) === 1) stream.pause()
+    })
+    const send = async (text: string): Promise<{ closed: Promise<unknown> }> => {
+      const client = connect(Number(new URL(listener.url).port), '127.0.0.1').resume()
+      await new Promise(resolve => client.write(text, resolve))
+      return { closed: once(client, 'close') }
+    }
+    const paused = await send('paused')
+    const other = await send('other')
+    await other.closed
+    assert.deepEqual(received, ['other'])
+
+    streams[0]?.resume()
+    await paused.closed
+    assert.deepEqual(received, ['other', 'paused'])
+  })
+
   it('survives connections that it closes immediately and the client resets', async () => {
     const listener = await listenTcp(0, stream => {
       stream.write(Buffer.from('x'))
