@@ -1,5 +1,5 @@
 /**
- * Every node that has been in this cluster, and which of them are retired, so nothing is kept for them (PROTOCOL 7).
+ * Tracks every node that has been in this cluster, and which are retired and need nothing kept for them (PROTOCOL 7).
  *
  * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing or an
  * operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: a node is retired only while its
@@ -144,7 +144,7 @@ export class KnownNodes {
   /** Returns a write that invalidates the node's disks, which a restored store still lists as current. */
   async #invalidateDisks(nodeId: NodeId): Promise<StartWrites> {
     const { store, keys, random } = this.#context
-    const key = keys.copiesOf(nodeId)
+    const key = keys.replicaRecord(nodeId)
     const { entry } = await store.get(key)
     const record = entry && decodeReplicaRecord(entry)
     const compare = [isAtRevision(key, entry?.modRevision ?? 0)]

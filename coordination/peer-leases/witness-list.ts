@@ -2,8 +2,8 @@
  * Maintains this incarnation's witness list (`relies/<node>/<incarnation>`, a JSON list of incarnations).
  *
  * The list makes peer leases effective against nodes this one has never seen: before taking anything from an absent
- * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `relied` includes every
- * witness in any value that others can read, so until a write is confirmed it is the union of the old and new lists.
+ * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `onChanged` reports
+ * every witness that others can read, so until a write is confirmed it reports the union of all lists since the last confirmed one.
  *
  * The key is deleted on leave, by the next incarnation on the same disk, or by the leader once another incarnation of
  * the node has registered. A node that never returns leaves one key of about 30 B per member.
@@ -79,7 +79,7 @@ export class WitnessList {
    */
   async #clear(nodeId: NodeId, isProvenDead: (earlier: IncarnationRef) => boolean): Promise<void> {
     const { store, keys } = this.#context
-    const prefix = keys.reliesOf(nodeId)
+    const prefix = keys.witnessListsOf(nodeId)
     const found = await store.range(prefix).catch(() => ({ entries: [] }))
     const ended = found.entries
       .filter(({ key }) => isProvenDead({ nodeId, incarnation: Number(key.slice(prefix.length)) }))
@@ -93,11 +93,14 @@ export class WitnessList {
     const { store, clock, random, keys } = this.#context
     this.#isWriting = true
     const backoff = new Backoff(clock, random, 100, 3000)
-    while (!this.#isStopped && !areSame(this.#written, this.#wanted)) {
+    // A write whose response was lost may have been applied.
+    let unconfirmed: readonly IncarnationRef[] | undefined
+    while (!this.#isStopped && (unconfirmed !== undefined || !areSame(this.#written, this.#wanted))) {
       const written = this.#written
       const wanted = this.#wanted
+      unconfirmed = union(unconfirmed ?? [], wanted)
       // An extra witness is safe: it can only make this node suspend earlier.
-      if (written.length > 0) this.#onChanged(union(written, wanted))
+      if (written.length > 0) this.#onChanged(union(written, unconfirmed))
       const key = keys.relies(self.nodeId, self.incarnation)
       const outcome = await store.transact({
         compare: [isPresent(keys.member(self.nodeId, self.incarnation))],
@@ -107,6 +110,7 @@ export class WitnessList {
       const isDone = outcome.outcome === 'done' && outcome.result.succeeded
       if (isDone && this.#written === written) {
         this.#written = wanted
+        unconfirmed = undefined
         this.#onChanged(wanted)
       } else {
         await backoff.pause()

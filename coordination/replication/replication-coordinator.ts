@@ -31,7 +31,7 @@ interface ReplicationContext {
 /** Liveness checks and timeouts for failover. */
 type FailoverChecks = Pick<
   FailoverContext,
-  'isMember' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnMs'
+  'isMember' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnGraceMs'
 >
 
 /** How long a starting node retries an unresponsive coordination store. */
@@ -47,18 +47,18 @@ export class ReplicationCoordinator {
 
   constructor(context: ReplicationContext) {
     this.#context = context
-    // A directory that was moved to another place is the same disk.
+    // Drop the suffix that identifies the directory's location: a moved directory still counts as the same disk.
     this.#disk = context.dataDirId?.split('.')[0]
     this.records = new ReplicaRecordWatcher(context, this.#disk)
     this.title = new DiskAuthority({ ...context, disk: this.#disk })
   }
 
   /** True if the node's data now lives elsewhere, so this disk is stale. Rejects with COORDINATION_UNAVAILABLE. */
-  isVoid(): Promise<boolean> {
-    return withRetries(this.#context, READ_TIMEOUT_MS, () => this.title.isVoid())
+  isDiskStale(): Promise<boolean> {
+    return withRetries(this.#context, READ_TIMEOUT_MS, () => this.title.isDiskStale())
   }
 
-  /** Call once registered. Returns undefined without a data directory. Rejects with COORDINATION_UNAVAILABLE. */
+  /** Opens this node's replica record, if it has a disk, once registered. Rejects with COORDINATION_UNAVAILABLE. */
   async openReplicaLedger(registration: Registration): Promise<ReplicaRecordWriter | undefined> {
     if (this.#disk === undefined) return undefined
     const registered = (): ReturnType<Registration['registered']> => registration.registered()
@@ -71,11 +71,11 @@ export class ReplicationCoordinator {
 
   /** Starts failover monitoring; see `Failover`. */
   standIn(
-    signs: FailoverChecks,
+    checks: FailoverChecks,
     held: () => readonly HostedReplica[],
     onSucceeded: (copy: HostedReplica) => void,
   ): void {
-    this.#failover = new Failover({ ...this.#context, ...signs }, held, onSucceeded)
+    this.#failover = new Failover({ ...this.#context, ...checks }, held, onSucceeded)
     this.#failover.start()
   }
 

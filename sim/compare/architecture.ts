@@ -15,10 +15,10 @@ export interface Demand {
   readonly changes: number
 }
 
-/** A number in the property's unit, or a text, each with its origin. A `null` number in JSON means unbounded. */
-export type PropertyValue = Figure | Words
+/** A matrix cell: a number in the property's unit, or a text, each with its origin. In JSON, `null` means unbounded. */
+export type PropertyValue = Figure | TextCell
 
-export interface Words {
+export interface TextCell {
   readonly text: string
   readonly verdict: 'good' | 'warn' | 'bad'
   readonly origin: Origin
@@ -30,7 +30,6 @@ export interface Property {
   readonly unit: 'ms' | '/s' | 'bytes' | 'count' | 'clients' | 'weeks' | 'words'
 }
 
-/** Rows of the matrix, in order. */
 export const properties = {
   spreadP99: { title: 'subscription propagation, P99', unit: 'ms' },
   publishHops: { title: 'network hops per publish', unit: 'count' },
@@ -58,9 +57,9 @@ export function isFigure(value: PropertyValue): value is Figure {
 
 export function words(
   text: string,
-  verdict: Words['verdict'],
+  verdict: TextCell['verdict'],
   origin: Origin,
   ...reasons: readonly [string, ...string[]]
-): Words {
+): TextCell {
   return { text, verdict, origin, reasons }
 }

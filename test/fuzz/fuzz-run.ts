@@ -48,9 +48,7 @@ export class FuzzRun {
     await rm(this.#directory, { recursive: true, force: true })
   }
 
-  /**
-   * Runs connections with seeds from `first` while `isGoingOn`. If the broker fails, rejects with the seeds involved.
-   */
+  /** Runs one connection per seed from `first` while `isGoingOn`. Rejects with the seeds if the broker fails. */
   async fuzz(first: number, isGoingOn: (seed: number) => boolean): Promise<number> {
     let next = first
     const worker = async (): Promise<void> => {
@@ -71,7 +69,7 @@ export class FuzzRun {
   async assertUnharmed(): Promise<void> {
     this.#assertRunning()
     try {
-      await this.#bystanders.goOn()
+      await this.#bystanders.awaitMessages()
       const newcomer = await RawClient.open(this.broker.port, 5)
       const { reasonCode } = await newcomer.connect({ clientId: 'newcomer' })
       assert.equal(reasonCode, 0)

@@ -26,7 +26,7 @@ function other(mode: SubscriptionMode): SubscriptionMode {
   return mode === 'gossip' ? 'etcd' : 'gossip'
 }
 
-/** Starts three nodes with subscription churn, and begins a switch away from `from`. */
+/** Starts three nodes in mode `from`, with subscription churn. */
 async function switching(from: SubscriptionMode, seed = 1): Promise<[ModeWorld, readonly ModeNode[]]> {
   const world = new ModeWorld(seed, from)
   const nodes = await world.start(...NODES)
@@ -98,9 +98,9 @@ describe('switching the subscription mode', () => {
         await assertMode(world, to)
       }).timeout(60_000)
 
-      const fate = phase === 'stop-old' ? 'completes it' : 'aborts it'
+      const fate = phase === 'stop-old' ? 'completes' : 'is aborted'
       for (const who of ['the leader', 'another node'] as const) {
-        it(`${from} → ${to}: ${who} dies in ${phase}, and the cluster ${fate}`, async () => {
+        it(`${from} → ${to}: ${who} dies in the ${phase} phase, and the switch ${fate}`, async () => {
           const [world, [first]] = await switching(from)
           const isLeader = who === 'the leader'
           const victim = world.live.find(({ coordinator }) => coordinator.leadership.isLeading === isLeader)

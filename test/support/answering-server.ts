@@ -59,7 +59,7 @@ export class AnsweringServer {
     return server
   }
 
-  /** Also restarts the server after `stop`. */
+  /** Starts listening on the port, also after `stop`. */
   listen(port: number): Promise<void> {
     return new Promise(resolve => this.#server.listen(port, '127.0.0.1', resolve))
   }
@@ -69,7 +69,7 @@ export class AnsweringServer {
   }
 
   /** Resolves once `count` requests have arrived. */
-  async asked(count: number): Promise<void> {
+  async untilRequests(count: number): Promise<void> {
     while (this.requests.length < count) await new Promise<void>(resolve => (this.#wake = resolve))
   }
 

@@ -11,7 +11,7 @@ import type {
 } from '../../admin/routes/control-schemas.ts'
 import type { PublishedView } from '../../admin/routes/message-schemas.ts'
 import type { ExplanationView, HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
-import type { StoryView } from '../../admin/routes/history-routes.ts'
+import type { ClientHistoryView } from '../../admin/routes/history-routes.ts'
 import type { TracePageView, TraceStart, TraceStartedView } from '../../admin/routes/trace-schemas.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { BanTarget } from '../../core/ports/operator/bans.ts'
@@ -39,6 +39,20 @@ export async function fetchMemberClients(client: AdminClient): Promise<AdminClie
   return nodes
     .filter(({ standIn }) => standIn === undefined)
     .map(({ self, adminUrl }) => (self ? client : client.at(adminUrl)))
+}
+
+/** Reloads every node. A node's own admin URL is its bound address, which on another machine can lead to a different node. */
+export async function reloadAll(client: AdminClient): Promise<PromiseSettledResult<ReloadedView>[]> {
+  const { nodes } = await fetchNodes(client)
+  const reload = async (member: NodesView['nodes'][number]): Promise<ReloadedView> => {
+    const reloaded = await reloadFiles(member.self ? client : await reach(client, member))
+    if (member.self || reloaded.nodeId === member.nodeId) return reloaded
+    throw new GrapevineError(
+      'ADMIN_UNREACHABLE',
+      `${member.nodeId} was not reloaded, because ${member.adminUrl} leads to ${reloaded.nodeId}; run grapevine reload on its machine`,
+    )
+  }
+  return Promise.allSettled(nodes.filter(({ standIn }) => standIn === undefined).map(reload))
 }
 
 export function forgetNode(client: AdminClient, nodeId: string, isForced: boolean): Promise<ForgottenView> {
@@ -94,7 +108,7 @@ export function fetchSession(client: AdminClient, clientId: string): Promise<Ses
   return client.ask({ path: `/api/v1/session?${new URLSearchParams({ clientId })}`, mark: 'owner' })
 }
 
-export function fetchClientHistory(client: AdminClient, clientId: string): Promise<StoryView> {
+export function fetchClientHistory(client: AdminClient, clientId: string): Promise<ClientHistoryView> {
   return client.ask({ path: `/api/v1/story?${new URLSearchParams({ clientId })}`, mark: 'silent' })
 }
 
@@ -137,7 +151,7 @@ export function startTrace(client: AdminClient, body: TraceStart): Promise<Trace
   return client.ask({ path: '/api/v1/traces', method: 'POST', body, mark: 'name' })
 }
 
-/** Fetches the spans after the first `from`. */
+/** Fetches a trace's spans, skipping the first `from`. */
 export function readTrace(client: AdminClient, name: string, from: number): Promise<TracePageView> {
   return client.ask({ path: `/api/v1/traces/${name}?from=${from}`, mark: 'spans' })
 }
@@ -166,7 +180,11 @@ export async function clientOf(client: AdminClient, nodeId: string): Promise<Adm
       'NODE_UNKNOWN',
       `${nodeId} is down and failing over: its replica was promoted on ${member.standIn}; see grapevine status`,
     )
-  const through = client.viaProxy(nodeId)
+  return reach(client, member)
+}
+
+async function reach(client: AdminClient, member: NodesView['nodes'][number]): Promise<AdminClient> {
+  const through = client.viaProxy(member.nodeId)
   const isReachable = await through.ask({ path: '/health', mark: 'status' }).then(
     () => true,
     () => false,

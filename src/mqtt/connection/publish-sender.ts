@@ -36,7 +36,7 @@ export interface PacketOutput {
   readonly outputLength: number
   /** Appends [start, end) of `source`, copying only if necessary. The bytes must not change. */
   appendRun(source: Uint8Array, start: number, end: number): void
-  /** Bytes that have not reached the operating system. */
+  /** Number of bytes written to the stream that have not reached the operating system. */
   readonly pendingBytes: number
   /** Called once the reserved bytes are filled. `isGuarded` marks output that a suspended node must not send. */
   written(isGuarded: boolean): void
@@ -47,7 +47,7 @@ export interface PacketOutput {
   /** Records that a QoS 0 message was dropped for this client. */
   noteDropped(detail: string): void
   takeOver(detail: string): void
-  loseWill(detail: string): void
+  closeWithoutWill(detail: string): void
 }
 
 export class PublishSender implements SessionClient {
@@ -81,8 +81,8 @@ export class PublishSender implements SessionClient {
     return this.#output.username
   }
 
-  /** False for clients: a QoS 1 message may arrive twice, and the duplicate may be out of order [MQTT-4.6.0-6]. */
-  get takesKeptAlone(): boolean {
+  /** False: a client may get a QoS 1 message before its commit, as duplicates may be out of order [MQTT-4.6.0-6]. */
+  get requiresCommit(): boolean {
     return false
   }
 
@@ -179,8 +179,8 @@ export class PublishSender implements SessionClient {
     this.#output.takeOver(detail)
   }
 
-  loseWill(detail: string): void {
-    this.#output.loseWill(detail)
+  closeWithoutWill(detail: string): void {
+    this.#output.closeWithoutWill(detail)
   }
 
   /** True if the packet needs no per-client fields: neither subscription identifiers nor a topic alias. */

@@ -2,8 +2,9 @@
  * Controls how long a migrated session waits for its previous owners. Direct messages are held until those owners have
  * caught up, and message ids are remembered until no tail can repeat them.
  *
- * The wait ends after `HOLD_MS` without progress on a long queue; the remaining tail then arrives out of order, which
- * is counted. Invariant: messages released by a change of the tail marks are sent only after that change is on disk.
+ * The wait times out after `HOLD_MS`, unless a long queue is still arriving; the remaining tail is then delivered out
+ * of order, which is counted. Invariant: messages released by a change of the tail marks are sent only after that
+ * change is on disk.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -12,14 +13,22 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { Session } from '../session/session.ts'
 import { SessionArrival, type IdBudget } from './arrival-state.ts'
-import { awaitsOwed, behind, directFrom, withoutWaits, heldAt, heldFrom, restAtOf } from './tail-marks.ts'
+import {
+  awaitsPendingForwards,
+  positionAfterTail,
+  directFrom,
+  withoutWaits,
+  heldAt,
+  heldFrom,
+  awaitedBacklogPosition,
+} from './tail-marks.ts'
 
 /** Logged when a session may receive messages out of order. */
 export const TAIL_LATE =
   'migrated session may receive messages out of order: those of a previous owner are late'
 /** How long direct messages wait for previous owners to catch up. */
 const HOLD_MS = 2000
-/** How long an ordered queue waits for messages that a node which was down may still have to forward to a previous owner. */
+/** How long an ordered queue waits for the pending forwards that an offline node may have for a previous owner. */
 const ORDERED_HOLD_MS = 10_000
 /** How long ids not covered by the watermarks are remembered after the last tail has ended. */
 const REMEMBER_MS = 60_000
@@ -60,7 +69,7 @@ export class ArrivalWaits {
     session.arrival?.end()
     const arrival = new SessionArrival(this.#budget, () => {
       if (session.waitsForTails)
-        this.#after(ORDERED_HOLD_MS, arrival, () => this.#abandonWait(session, awaitsOwed))
+        this.#after(ORDERED_HOLD_MS, arrival, () => this.#abandonWait(session, awaitsPendingForwards))
       else this.#after(HOLD_MS, arrival, () => this.#abandonWait(session, mark => mark.heldAt !== undefined))
     })
     for (const publication of known) arrival.isRepeated(publication)
@@ -76,10 +85,10 @@ export class ArrivalWaits {
     if (last === undefined) return
     session.queue.holdFrom = heldFrom(session.tails)
     session.queue.skipTo(directFrom(last))
-    let restAt = restAtOf(session.tails)
+    let restAt = awaitedBacklogPosition(session.tails)
     const release = (): void => {
       const before = restAt
-      restAt = restAtOf(session.tails)
+      restAt = awaitedBacklogPosition(session.tails)
       if (restAt !== undefined && restAt !== before) {
         this.#after(HOLD_MS, arrival, release) // a long queue is still making progress
         return
@@ -88,7 +97,7 @@ export class ArrivalWaits {
     }
     this.#after(HOLD_MS, arrival, release)
     for (const { owing = [] } of session.tails) for (const nodeId of owing) arrival.senders.add(nodeId)
-    if (session.waitsForTails ? session.tails.some(awaitsOwed) : heldAt(session.tails) < Infinity)
+    if (session.waitsForTails ? session.tails.some(awaitsPendingForwards) : heldAt(session.tails) < Infinity)
       arrival.onHeld()
   }
 
@@ -96,7 +105,7 @@ export class ArrivalWaits {
   change(session: Session, changed: (mark: TailMark) => TailMark): void {
     session.history.tails = session.tails.map(changed)
     if (heldFrom(session.tails) === Infinity) session.arrival?.senders.clear()
-    session.keepRecord()
+    session.saveRecord()
     // Commit first: after a restart with the old marks, messages already sent would count as held and be given new
     // positions.
     this.#commits.whenCommitted(() => releaseHeld(session))
@@ -149,7 +158,7 @@ export class ArrivalWaits {
     if (!this.#isStopped) arrival.until(this.#services.clock.schedule(ms, task))
   }
 
-  /** Stops waiting for the selected tails after a timeout. */
+  /** Stops waiting for the selected tails, whose timeout has elapsed. */
   #abandonWait(session: Session, isSelected: (mark: TailMark) => boolean): void {
     if (!session.tails.some(isSelected)) return
     this.late(session.clientId)
@@ -160,10 +169,10 @@ export class ArrivalWaits {
 /**
  * Closes the positions of tails that are no longer awaited, so their remaining messages cannot overtake direct ones.
  */
-export function closePassed(session: Session, tails: readonly TailMark[]): void {
+export function closeFinishedTails(session: Session, tails: readonly TailMark[]): void {
   const awaited = tails.findIndex(mark => mark.isPassed !== true)
   const last = (awaited < 0 ? tails : tails.slice(0, awaited)).at(-1)
-  if (last !== undefined) session.queue.pass(behind(last))
+  if (last !== undefined) session.queue.pass(positionAfterTail(last))
 }
 
 /** Sends the held direct messages that no pending tail precedes. */

@@ -10,12 +10,12 @@ export interface SessionClient {
   readonly username: string | undefined
   /** True if the client exceeds its publish rate limit. */
   readonly isLimited: boolean
-  /** QoS ≥ 1 messages the client and the node allow in flight. */
+  /** Maximum number of QoS ≥ 1 messages in flight: the lower of the client's and the node's limit. */
   readonly inflightMax: number
   /**
    * True if even QoS 1 messages must be committed before they are sent, because a crash could lose and republish them.
    */
-  readonly takesKeptAlone: boolean
+  readonly requiresCommit: boolean
   /** Whether QoS ≥ 1 may be sent now: the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
   /**
@@ -28,17 +28,17 @@ export interface SessionClient {
   sendRelease(packetId: number): void
   /** Calls `Session.pump` after the journal's next commit. */
   awaitStore(): void
-  /** Another connection, or another node, takes the session over: ends this one with 0x8E [MQTT-3.1.4-3]. */
+  /** Closes the connection with 0x8E, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void
   /** Closes the connection without a will, because the will has already been published. */
-  loseWill(detail: string): void
+  closeWithoutWill(detail: string): void
 }
 
 /** The messages from durable queues that a client holds. They use the session's packet identifiers, but are not in its queue. */
 export interface QueueDeliveries {
   /** Handles a PUBACK. Returns false if the packet identifier does not belong to a queue message. */
   answered(packetId: number, reasonCode: number): boolean
-  /** Called after an acknowledgement, which may have made room. */
+  /** Sends queue messages that wait for the in-flight window. Called after each acknowledgement. */
   sendWaiting(): void
   /** The messages that await PUBACK, with their packet identifiers. */
   inflightMessages(): Iterable<readonly [packetId: number, message: { readonly publication: Publication }]>

@@ -7,10 +7,10 @@
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 
-/** The smallest window. It is above 0, so that a drain ends even on a node that stays busy. */
+/** The smallest window; above 0, so that a drain ends even on a node that stays busy. */
 const WINDOW_MIN = 4
 const WINDOW_STEP = 16
-/** Runs shorten toward the end, so that every member gets about this many of them and the sessions are spread evenly. */
+/** Runs of offers to one member shorten toward the end, so that each member has about this many runs left. */
 const RUNS_PER_TARGET = 8
 
 export class DrainPace {
@@ -24,14 +24,14 @@ export class DrainPace {
   adjust(isBusy: boolean): void {
     this.window = isBusy
       ? Math.max(WINDOW_MIN, this.window >> 1)
-      : Math.min(limits.drainOffersUnderWayMax, this.window + WINDOW_STEP)
+      : Math.min(limits.drainOffersInFlightMax, this.window + WINDOW_STEP)
   }
 
   /** Returns the member to offer the next session to. `targets` must not be empty. */
   nextTarget(targets: readonly NodeId[], sessionsLeft: number): NodeId {
     if (this.#offeredInRound >= this.#runLength * targets.length) {
       const evenRun = Math.floor(sessionsLeft / (targets.length * RUNS_PER_TARGET))
-      this.#runLength = Math.max(1, Math.min(limits.drainOffersUnderWayMax, evenRun))
+      this.#runLength = Math.max(1, Math.min(limits.drainOffersInFlightMax, evenRun))
       this.#offeredInRound = 0
     }
     return targets[Math.floor(this.#offeredInRound++ / this.#runLength)] as NodeId

@@ -1,12 +1,15 @@
 /**
- * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the remaining sessions.
- * The node is drained when it has no sessions, its peers have accepted all its forwards, and it has answered all of theirs.
+ * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the
+ * remaining sessions. The node is drained when it has no sessions, its peers have accepted all its forwards, and they
+ * have flushed theirs to it.
  *
- * This class only schedules; `SessionOwnership.offer` migrates, and no session is ended. Invariants: a session is offered to one member at
- * a time and never while its client is connected; without a target no client is disconnected, unless the drain is forced.
+ * This class only schedules; `ClusterOwnership.offer` migrates, and no session is ended. Invariants: a session is
+ * offered to one member at a time and never while its client is connected; without a target no client is disconnected,
+ * unless the drain is forced.
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { MemberState } from '../../core/ports/membership.ts'
 import type { DrainAnswer, DrainOptions, DrainStatus } from '../../core/ports/operator/node-control.ts'
@@ -25,7 +28,7 @@ export interface DrainableClients {
   readonly connectionCount: number
   readonly sessionCount: number
   /** True if pending CONNECTs may still bring sessions here. */
-  readonly isExpecting: boolean
+  readonly expectsSessions: boolean
   /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
   held(): Iterator<HeldSession, unknown>
   holds(clientId: ClientId): boolean
@@ -34,7 +37,7 @@ export interface DrainableClients {
   dismiss(count: number): readonly ClientId[]
 }
 
-/** The node's cluster membership, as a drain needs it. */
+/** The cluster membership operations that a drain uses. */
 export interface DrainableMember {
   /** True if the node has joined and is not stopping. */
   isServing(): boolean
@@ -47,7 +50,7 @@ export interface DrainableMember {
   setState(state: MemberState): void
   /** Resigns from leadership. */
   resign(): void
-  /** Stands for leadership again. */
+  /** Makes the node a candidate for leadership again. */
   stand(): void
 }
 
@@ -60,6 +63,7 @@ export interface ForwardBacklog {
 export interface DrainPorts {
   readonly clock: Clock
   readonly logger: Logger
+  readonly shedding?: Pick<LoadShedding, 'noteUrgentWork'> | undefined
   readonly clients: DrainableClients
   readonly member: DrainableMember
   readonly ownership: Pick<ClusterOwnership, 'offer'>
@@ -94,7 +98,7 @@ export class Drain {
   #options: DrainOptions | undefined
   #sinceMs: number | undefined
   #tick: Timer | undefined
-  /** Number of clients that may be disconnected now, including a fraction. */
+  /** Number of clients that may be disconnected now; the fraction carries over between ticks. */
   #allowance = 0
   #isDrained = false
   /** The confirmation requested from the other members once this node was empty. Undefined if none has been requested since. */
@@ -181,8 +185,8 @@ export class Drain {
   }
 
   /**
-   * Calls back once, asynchronously, when the drain completes, is cancelled, or stalls because there is no ready target or it is waiting
-   * for offline nodes.
+   * Calls back once, asynchronously, when the drain completes, is cancelled, or stalls (no ready target, or waiting for
+   * offline nodes). With `offlineSessions: 'keep'`, the drain ends once all clients are disconnected.
    */
   whenEnded(listener: () => void): void {
     this.#onEnded.push(listener)
@@ -190,7 +194,9 @@ export class Drain {
 
   /** Call when another member asks for a session. */
   noteRequest(clientId: ClientId): void {
-    if (!this.#offered.has(clientId)) this.#wasRequested = true
+    if (this.#offered.has(clientId)) return
+    this.#wasRequested = true
+    if (this.#options?.offlineSessions === 'yield') this.#ports.shedding?.noteUrgentWork()
   }
 
   status(): DrainStatus {
@@ -218,7 +224,7 @@ export class Drain {
     const gone = member.promotedNodes()
     if (clients.sessionCount === 0 && gone.length > 0)
       return `the failover of ${gone.join(', ')} to complete on this node`
-    if (clients.sessionCount === 0 && clients.isExpecting) return 'sessions that may still arrive'
+    if (clients.sessionCount === 0 && clients.expectsSessions) return 'sessions that may still arrive'
     const { messagesForMembers } = backlog()
     if (clients.sessionCount === 0 && messagesForMembers === 0)
       return 'members to confirm that no messages are in flight to this node'
@@ -269,8 +275,8 @@ export class Drain {
   /** True if all sessions have been handed over and only offline nodes may still have messages for them. */
   get #awaitsOfflineNodes(): boolean {
     const { clients, member } = this.#ports
-    const haveMoved = this.#stayed === 0 && clients.sessionCount > 0 && !clients.isExpecting
-    return haveMoved && member.absent().length > 0
+    const haveMigrated = this.#stayed === 0 && clients.sessionCount > 0 && !clients.expectsSessions
+    return haveMigrated && member.absent().length > 0
   }
 
   #dismiss(ratePerSecond: number): void {
@@ -368,7 +374,8 @@ export class Drain {
 
   #checkDrained(): void {
     const { clients, backlog, member, logger } = this.#ports
-    const hasSessions = clients.sessionCount > 0 || clients.isExpecting || member.promotedNodes().length > 0
+    const hasSessions =
+      clients.sessionCount > 0 || clients.expectsSessions || member.promotedNodes().length > 0
     const isEmpty = !hasSessions && this.#offered.size === 0 && backlog().messagesForMembers === 0
     if (!isEmpty) this.#confirmation = undefined
     else if (this.#confirmation === undefined) this.#requestConfirmation()

@@ -49,10 +49,10 @@ export async function joiningName(
       { ...context, keys },
       { nodeId: node.id, disk, ...past, patienceMs, ...(onWaiting && { onWaiting }) },
     )
-  // Longer than it takes for a failover to begin.
+  // Two lease TTLs are longer than it takes for a failover to begin.
   const failoverMs = 2 * coordination.leaseTtlMs
   if (mayLackWrites)
-    await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, patienceMs: failoverMs })
+    await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, waitMaxMs: failoverMs })
   const name = await settle(failoverMs, () => {
     logger.info(
       'waiting to join: another process of this node may still be running, or its failover is in progress',
@@ -80,7 +80,7 @@ export async function joiningName(
 
 async function hasOlderMembers(store: CoordinationStore, keys: CoordinationKeys): Promise<boolean> {
   const { entries } = await store.range(keys.members)
-  // The key holds the member's id, which does not matter here.
+  // The member's id is irrelevant here, so a placeholder is passed.
   return entries.some(({ value }) => !supportsCurrentFailover(decodeMember('any', 1, value) ?? {}))
 }
 
@@ -90,7 +90,7 @@ export async function isFailedOver(
   cluster: string,
   { name, ownDirId }: { readonly name: NodeId; readonly ownDirId: string },
 ): Promise<boolean> {
-  const { entry } = await store.get(new CoordinationKeys(cluster).copiesOf(name))
+  const { entry } = await store.get(new CoordinationKeys(cluster).replicaRecord(name))
   const { standIn, disks = [] } = (entry && decodeReplicaRecord(entry)) ?? {}
   return standIn !== undefined && !disks.includes(ownDirId.split('.')[0] ?? '')
 }

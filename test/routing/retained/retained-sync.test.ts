@@ -190,7 +190,7 @@ describe('frames of the retained channel', () => {
     )
   })
 
-  it('round-trip when they concern payloads', () => {
+  it('round-trip for payload fetches, responses and offers', () => {
     const versions = fc.array(fc.record({ topic, stamp }, { noNullPrototype: true }))
     const payload = fc.option(fc.uint8Array(), { nil: undefined })
     fc.assert(
@@ -289,7 +289,7 @@ describe('RetainedSync with a flooding member', () => {
     const unknown = Array.from({ length: 100 }, (_, i) => `${'x'.repeat(10_000)}${i}`)
     const topics = ['topic/0', ...unknown]
     const want = encodeRetainedFrame({ type: 'want', topics })
-    const count = Math.floor(limits.retainedAskedBytesMax / (want.length + 256))
+    const count = Math.floor(limits.retainedRequestedBytesMax / (want.length + 256))
     await flood(want, count)
     assert(victim.transport.isUp('flooder'))
     await flood(want, 2)

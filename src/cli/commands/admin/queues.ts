@@ -20,7 +20,7 @@ interface QueuesArguments extends AdminArguments {
 }
 
 const TEXT = { type: 'string', requiresArg: true } as const
-/** The response arrives only after every message has been moved, or the owners have applied a change. */
+/** Long, because the node responds only after it has moved every message or the owners have applied a change. */
 const ACTION_TIMEOUT_MS = 300_000
 
 export const queuesCommand: CommandModule<object, QueuesArguments> = {
@@ -97,7 +97,8 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       client.ask({ path: `${path}/${action}`, method: 'POST', body, mark, timeoutMs: ACTION_TIMEOUT_MS })
     if (action === 'create') {
       const body = optionsOf({ ...argv }, undefined)
-      print(await client.ask<QueueView>({ path, method: 'PUT', body, mark: 'filters' }), renderQueue)
+      const request = { path, method: 'PUT', body, mark: 'filters', timeoutMs: ACTION_TIMEOUT_MS } as const
+      print(await client.ask<QueueView>(request), renderQueue)
     } else if (action === 'update') {
       const changes = optionsOf({ ...argv }, null)
       if (Object.values(changes).every(value => value === undefined))
