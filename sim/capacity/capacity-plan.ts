@@ -119,7 +119,7 @@ export type MemoryModel = ValuesOf<typeof memoryParameters>
 export interface CapacityPlan {
   /** The workload as requested. */
   readonly asked: Workload
-  /** The workload per cluster member, where every worker counts as a member. */
+  /** `asked`, with every worker counted as a node. */
   readonly workload: Workload
   readonly limits: Limits
   readonly memory: MemoryModel
@@ -133,7 +133,7 @@ export const defaultSizes = '20000000,50000000,100000000'
 /** Parses the flag values in `given`. Throws CONFIG_INVALID listing every error. */
 export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   const faults: string[] = []
-  const workload = readParameters(workloadParameters, given, faults)
+  const workload = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
   const bounds = readParameters(limitParameters, given, faults)
   const memory = readParameters(memoryParameters, given, faults)
   const run = readParameters(runParameters, given, faults)
@@ -152,7 +152,19 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   }
 }
 
-/** Treats each worker as a member. A node-local message is then forwarded unless its subscriber is on the same worker. */
+/** Lowers the default numbers of distinct filters to what a small workload can contain. */
+function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, string>): Workload {
+  const subscriptions = workload.clients * workload.subscriptionsPerClient
+  const fitted = (flag: string, count: number, share: number): number =>
+    given.has(flag) || share === 0 ? count : Math.min(count, Math.max(1, Math.round(subscriptions * share)))
+  return {
+    ...workload,
+    wildcardFilters: fitted('wildcard-filters', workload.wildcardFilters, workload.wildcardShare),
+    sharedGroups: fitted('shared-groups', workload.sharedGroups, workload.sharedShare),
+  }
+}
+
+/** Counts each worker as a node. A message between two workers of one node then counts as crossing nodes. */
 function ofMembers(asked: Workload): Workload {
   const { nodes, workers, crossNodeShare } = asked
   const apart = (1 - crossNodeShare) * (1 - 1 / workers)
@@ -190,7 +202,7 @@ export function contradictions(workload: Workload): string[] {
   for (const [countFlag, count, shareFlag, share] of kinds) {
     const theirs = Math.round(subscriptions * share)
     if (share > 0 && count === 0) faults.push(`--${countFlag}: 0, though --${shareFlag} is ${share}`)
-    else if (share > 0 && count > theirs)
+    else if (share > 0 && count > Math.max(1, theirs))
       faults.push(`--${countFlag}: ${count} exceeds the number of such subscriptions, ${theirs}`)
   }
   return faults
@@ -202,10 +214,10 @@ export interface NodeSubscriptions {
   readonly all: number
   readonly exact: number
   readonly exactFilters: number
-  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` counts their distinct shapes. */
+  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` is their number per client. */
   readonly device: number
   readonly deviceShapes: number
-  /** Distinct filters in the node's Bloom filter: exact ones and summarized wildcards. */
+  /** Distinct filters in the node's Bloom filter: exact ones, and wildcards beyond the number that is sent verbatim. */
   readonly hashedFilters: number
   readonly wildcard: number
   readonly shared: number

@@ -4,7 +4,7 @@ import { capacityPlan, nodeSubscriptions } from '../../../sim/capacity/capacity-
 const plan = (flags: Readonly<Record<string, string>>) => capacityPlan(new Map(Object.entries(flags)))
 
 describe('capacityPlan', () => {
-  it('defaults to the target scale of the project', () => {
+  it('defaults to 20 nodes and 100 million subscriptions', () => {
     const { workload, limits, sizes } = plan({})
     assert.equal(workload.nodes, 20)
     assert.equal(workload.clients * workload.subscriptionsPerClient, 100_000_000)
@@ -14,7 +14,7 @@ describe('capacityPlan', () => {
     assert.deepEqual(sizes, [20_000_000, 50_000_000, 100_000_000])
   })
 
-  it('gives devices only the subscriptions that the other kinds leave', () => {
+  it('limits per-device wildcards to the subscriptions left after the wildcard and shared shares', () => {
     const { device, exact } = nodeSubscriptions(
       plan({ 'wildcard-share': '0.95', 'shared-share': '0' }).workload,
     )
@@ -45,6 +45,7 @@ describe('capacityPlan', () => {
       'wildcard-share': '0.6',
       'shared-share': '0.6',
       'shared-groups': '0',
+      'wildcard-filters': '50000',
     }
     assert.throws(
       () => plan(flags),
@@ -55,6 +56,11 @@ describe('capacityPlan', () => {
         error.message.includes('--shared-groups: 0, though --shared-share is 0.6') &&
         error.message.includes('--wildcard-filters: 50000 exceeds the number of such subscriptions, 24'),
     )
+  })
+
+  it('lowers the default numbers of distinct filters to fit a small workload', () => {
+    const { wildcardFilters, sharedGroups } = plan({ clients: '100000', 'subscriptions-per-client': '3' }).workload
+    assert.deepEqual([wildcardFilters, sharedGroups], [3000, 300])
   })
 
   it('sorts the additional sizes and omits duplicates and the client count of the workload', () => {
