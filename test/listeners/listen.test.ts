@@ -109,6 +109,55 @@ describe('listen', () => {
     client.destroy()
   })
 
+  it('does not write to the connection that reuses the descriptor of a destroyed one', async () => {
+    const streams: ByteStream[] = []
+    const listener = await listenTcp(0, stream => {
+      streams.push(stream)
+      stream.listen({ onData: chunk => stream.write(chunk), onDrain: () => {}, onClose: () => {} })
+    })
+    const open = (): Socket => connect(Number(new URL(listener.url).port), '127.0.0.1')
+    const echo = async (client: Socket): Promise<string> => {
+      client.write('echo')
+      return String(await once(client, 'data'))
+    }
+    const first = open()
+    await echo(first)
+    streams[0]?.destroy()
+    await once(first, 'close')
+    const second = open()
+    await echo(second)
+
+    streams[0]?.write(Buffer.from('stale'))
+    assert.equal(await echo(second), 'echo')
+    second.destroy()
+  })
+
+  it('does not read from a connection that was paused as it was accepted', async () => {
+    const received: string[] = []
+    const streams: ByteStream[] = []
+    const listener = await listenTcp(0, stream => {
+      const onData = (chunk: Uint8Array): void => {
+        received.push(String(chunk))
+        stream.end()
+      }
+      stream.listen({ onData, onDrain: () => {}, onClose: () => {} })
+      if (streams.push(stream) === 1) stream.pause()
+    })
+    const send = async (text: string): Promise<{ closed: Promise<unknown> }> => {
+      const client = connect(Number(new URL(listener.url).port), '127.0.0.1').resume()
+      await new Promise(resolve => client.write(text, resolve))
+      return { closed: once(client, 'close') }
+    }
+    const paused = await send('paused')
+    const other = await send('other')
+    await other.closed
+    assert.deepEqual(received, ['other'])
+
+    streams[0]?.resume()
+    await paused.closed
+    assert.deepEqual(received, ['other', 'paused'])
+  })
+
   it('keeps accepting after clients reset connections that the server is closing', async () => {
     const listener = await listenTcp(0, stream => {
       stream.write(Buffer.from('x'))
