@@ -18,7 +18,8 @@ function levelCount(text: string): number {
 function commonFault(text: string, levelsMax: number): TopicFault | undefined {
   if (text.length === 0) return 'is empty' // [MQTT-4.7.3-1]
   // A UTF-16 code unit takes at most three bytes.
-  if (text.length > TOPIC_BYTES_MAX / 3 && new TextEncoder().encode(text).length > TOPIC_BYTES_MAX) return 'is too long' // [MQTT-4.7.3-3]
+  if (text.length > TOPIC_BYTES_MAX / 3 && new TextEncoder().encode(text).length > TOPIC_BYTES_MAX)
+    return 'is too long' // [MQTT-4.7.3-3]
   if (text.includes('\u0000')) return 'contains U+0000' // [MQTT-4.7.3-2]
   if (levelCount(text) > levelsMax) return 'has too many levels'
   return undefined

@@ -4,7 +4,8 @@ const clientOnly = 'binds the client, and a broker cannot see whether it is foll
 const clientReuse = 'binds the client, whose reuse of an identifier looks like a retransmission to a broker'
 const fullQos = 'binds brokers without QoS 1 or 2; Grapevine has both'
 const oneCopy = 'Grapevine sends one copy with all identifiers, see MQTT-3.3.4-4'
-const bridgeAsClient = 'adds no requirement of its own; bridges act as MQTT clients and are tested against Mosquitto'
+const bridgeAsClient =
+  'adds no requirement of its own; bridges act as MQTT clients and are tested against Mosquitto'
 const wholeSuite = 'adds no requirement of its own: every test here uses only the specified protocol'
 const innerFault = 'a client cannot provoke a transient fault inside the broker'
 

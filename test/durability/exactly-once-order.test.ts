@@ -105,6 +105,9 @@ describe('QoS 2 delivery to a persistent session', () => {
       retain: false,
     })
     await harness.settle()
-    assert.deepEqual(harness.forwarder.forwarded.map(({ acceptance }) => acceptance?.sendAfter ?? 0), [0])
+    assert.deepEqual(
+      harness.forwarder.forwarded.map(({ acceptance }) => acceptance?.sendAfter ?? 0),
+      [0],
+    )
   })
 })

@@ -9,7 +9,7 @@ import { printable } from '../../core/logging/printable.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { DriverContext, ImportCounters } from '../../core/ports/connectors.ts'
 import type { Publication } from '../../core/publication.ts'
-import { isReservedTopic, topicNameFault, type TopicFault } from '../../core/topic.ts'
+import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
 import { InProcessClient } from '../in-process/in-process-client.ts'
 import { reason } from '../reason-codes.ts'
 import { packetType } from '../wire/packet-types.ts'
@@ -73,14 +73,17 @@ export class BridgeImporter {
     }
     const byteCount = packet.bytes.length + OVERHEAD_BYTES
     this.#addWaiting(byteCount)
+    const previous = this.#last
     const settled = this.#local.publish({ ...packet, qos }).then(
-      code => {
+      async code => {
         this.#addWaiting(-byteCount)
         if (code === reason.quotaExceeded)
           return this.#owner.onLost('this node lacks the disk space or memory for an inbound message')
         if (code >= reason.unspecifiedError)
           this.#drop(message, `it was refused with ${describeReason(code)}`)
         else this.#owner.counters.imported++
+        // The acknowledgement of a message dropped just before may still be waiting [MQTT-4.6.0-2].
+        if (qos > 0) await previous
         acknowledge()
       },
       () => undefined, // the local connection has ended, which `onLost` reports
@@ -98,7 +101,7 @@ export class BridgeImporter {
     if (message.qos === 0 && this.#waitingBytes > DROP_BYTES) return 'too many messages are waiting'
     const topic = this.#owner.localTopicOf(message.topic)
     if (topic === undefined) return 'no inbound topic matches; the remote session has an older subscription'
-    const fault = mappedTopicFault(topic, topicLevelsMax)
+    const fault = topicNameFault(topic, topicLevelsMax)
     if (fault !== undefined) return `the local topic ${fault}`
     if (isReservedTopic(topic)) return 'the local topic is below $SYS; set a localPrefix'
     if (declaresUtf8(message) && !isUtf8(message.payload))
@@ -121,11 +124,6 @@ export class BridgeImporter {
     this.#owner.counters.importsDropped++
     this.#dropped.note(`${printable(topic, limits.loggedNameLengthMax)}: ${why}`)
   }
-}
-
-/** Like `topicNameFault`, but also checks the length in bytes, which an added prefix can push over the limit. */
-export function mappedTopicFault(topic: string, levelsMax: number): TopicFault | undefined {
-  return Buffer.byteLength(topic) > 0xffff ? 'is too long' : topicNameFault(topic, levelsMax)
 }
 
 function declaresUtf8({ properties = new Uint8Array(0) }: Publication): boolean {

@@ -7,9 +7,9 @@ import type {
   DestinationEvents,
   DriverContext,
 } from '../../core/ports/connectors.ts'
-import { levelsMatch } from '../../core/topic.ts'
+import { levelsMatch, topicNameFault } from '../../core/topic.ts'
 import { reason } from '../reason-codes.ts'
-import { BridgeImporter, mappedTopicFault } from './bridge-importer.ts'
+import { BridgeImporter } from './bridge-importer.ts'
 import { markCrossed } from './loop-marker.ts'
 import { RemoteBroker, type Translation } from './remote-broker.ts'
 import type { RemoteClient } from './remote-client.ts'
@@ -147,7 +147,7 @@ export class Bridge implements ConnectorDriver {
     const mapped = map(this.#outbound, localTopic)
     if (mapped === undefined) return { outcome: 'reject', error: 'no outbound topic of the bridge matches' }
     const { topic, qos } = mapped
-    const fault = mappedTopicFault(topic, Infinity)
+    const fault = topicNameFault(topic, Infinity)
     if (fault !== undefined) return { outcome: 'reject', error: `the remote topic ${fault}` }
     const properties = markCrossed('bridge', { topic, properties: undefined })
     return { topic, qos, retain: false, properties }

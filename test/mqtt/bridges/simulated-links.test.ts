@@ -83,7 +83,8 @@ describe('links between simulated clusters', () => {
     const reverse = (): object => ({ name: 'eu', type: 'link', urls: eu.urls, filters: ['#'] })
     beforeEach(() => start())
 
-    it("if the URL leads to the link's own cluster", () => refusal({ urls: eu.urls }, /leads to its own cluster/))
+    it("if the URL leads to the link's own cluster", () =>
+      refusal({ urls: eu.urls }, /leads to its own cluster/))
 
     it('if the link is named after its own cluster', async () => {
       const link = connectorSchema.parse(reverse())
@@ -92,7 +93,8 @@ describe('links between simulated clusters', () => {
       assert.match(JSON.stringify(crossFieldFaults(config)), /another node.cluster/)
     })
 
-    it("if the link's name differs from the name of the remote cluster", () => refusal({ name: 'asia' }, /this cluster is us/))
+    it("if the link's name differs from the name of the remote cluster", () =>
+      refusal({ name: 'asia' }, /this cluster is us/))
 
     it("if the link's user is not the remote acceptUser, even after the link has connected", async () => {
       await us.apply({ ...reverse(), acceptUser: 'eu' })

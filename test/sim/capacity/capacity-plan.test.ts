@@ -59,7 +59,10 @@ describe('capacityPlan', () => {
   })
 
   it('lowers the default numbers of distinct filters to fit a small workload', () => {
-    const { wildcardFilters, sharedGroups } = plan({ clients: '100000', 'subscriptions-per-client': '3' }).workload
+    const { wildcardFilters, sharedGroups } = plan({
+      clients: '100000',
+      'subscriptions-per-client': '3',
+    }).workload
     assert.deepEqual([wildcardFilters, sharedGroups], [3000, 300])
   })
 
