@@ -35,6 +35,11 @@ interface ReplicaRecordWriterContext {
   readonly registered: () => readonly CoordinationCompare[]
 }
 
+interface StoredRecord {
+  readonly record: ReplicaRecord | undefined
+  readonly revision: number
+}
+
 export class ReplicaRecordWriter implements ReplicaLedger {
   readonly #context: ReplicaRecordWriterContext
   readonly #onChanged: (() => void)[] = []
@@ -53,7 +58,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
 
   /** Reads the record left by earlier incarnations. Call once registered. Rejects with COORDINATION_UNAVAILABLE. */
   async start(): Promise<void> {
-    await this.#read()
+    this.#adopt(await this.#read())
     const [named] = this.#eligible()
     this.#wanted = named
   }
@@ -137,8 +142,19 @@ export class ReplicaRecordWriter implements ReplicaLedger {
       return true
     }
     if (outcome.outcome !== 'unknown') this.#unsettled = unsettled
-    if (outcome.outcome === 'done') await this.#read()
+    if (outcome.outcome !== 'done') return false
+    const stored = await this.#read()
+    // A promoted replica is no longer listed, but commits must keep waiting for it: later writes would be lost with this disk.
+    if (!this.#isPromotion(stored.record)) this.#adopt(stored)
     return false
+  }
+
+  /** True if `record` shows that one of this incarnation's replicas was promoted. */
+  #isPromotion(record: ReplicaRecord | undefined): boolean {
+    const { epoch, disk } = this.#context
+    if (record?.epoch !== epoch.current || record.disks.includes(disk)) return false
+    const mayBeListed = this.hasInSyncReplica || this.#unsettled.length > 0
+    return mayBeListed && record.generation > (this.#record?.generation ?? 1)
   }
 
   #authority(): Pick<ReplicaRecord, 'generation' | 'disks'> {
@@ -149,11 +165,14 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     return { generation, disks: withDisk(disks, disk) }
   }
 
-  async #read(): Promise<void> {
+  async #read(): Promise<StoredRecord> {
     const { store, keys, nodeId } = this.#context
     const { entry } = await store.get(keys.replicaRecord(nodeId))
-    this.#record = entry && decodeReplicaRecord(entry)
-    const revision = entry?.modRevision ?? 0
+    return { record: entry && decodeReplicaRecord(entry), revision: entry?.modRevision ?? 0 }
+  }
+
+  #adopt({ record, revision }: StoredRecord): void {
+    this.#record = record
     // Writes that compare another revision can no longer be applied.
     if (revision !== this.#revision) this.#unsettled = []
     this.#revision = revision

@@ -75,6 +75,17 @@ describe('replica records and failover', () => {
     assert.deepEqual([recorded(), ledger.possible], [['copy-2'], [other]])
   })
 
+  it('keeps counting a replica that was promoted while the node tried to remove it, so that nothing more is committed', async () => {
+    a.store.setContact('cut')
+    a.setMesh(false)
+    ledger.want(undefined)
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual([promotedNodes, recorded()], [['a'], []])
+    a.store.setContact('open')
+    await cluster.advance(10_000)
+    assert.deepEqual(ledger.possible, [COPY])
+  })
+
   it('promotes the replica once when the node dies, and refuses a restart on the old disk', async () => {
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
