@@ -135,7 +135,7 @@ describe('node.publish() and node.subscribe()', () => {
       [{ ...valid, topic: '' }, 'TOPIC_INVALID', /empty/],
       [{ ...valid, topic: 'a/+' }, 'TOPIC_INVALID', /wildcard/],
       [{ ...valid, topic: '$SYS/brokers/n/clients/c/connected' }, 'TOPIC_INVALID', /reserved/],
-      [{ ...valid, topic: 'ü'.repeat(40_000) }, 'MESSAGE_INVALID', /too long/],
+      [{ ...valid, topic: 'ü'.repeat(40_000) }, 'TOPIC_INVALID', /too long/],
       [{ ...valid, payload: { a: 1 } }, 'MESSAGE_INVALID', /JSON\.stringify/],
       [{ ...valid, payload: Buffer.alloc(100_000) }, 'MESSAGE_INVALID', /mqtt\.packetBytesMax/],
       [{ ...valid, qos: 3 }, 'MESSAGE_INVALID', /qos/],

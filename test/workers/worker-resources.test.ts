@@ -17,11 +17,11 @@ describe('The number of workers', () => {
   it('is refused with advice if memory or open files are insufficient', () => {
     assert.throws(
       () => checkWorkerResources(4, { ...machine, memoryBytes: GIB / 2 }, silentLogger),
-      /4 need 768 MiB .* there are 512 MiB; set 2 or auto/,
+      /4 workers need at least 768 MiB .* has 512 MiB; set 2 or auto/,
     )
     assert.throws(
       () => checkWorkerResources(64, { ...machine, filesMax: 1024 }, silentLogger),
-      /needs 1152 open files .* may have 1024; .*ulimit -n/,
+      /needs at least 1152 open files, but the limit is 1024; .*ulimit -n/,
     )
   })
 
