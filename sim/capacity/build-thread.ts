@@ -2,6 +2,7 @@
  * The worker thread started by build-in-threads.ts. It runs its tasks in order, posts each result and exits. The
  * structures stay in this thread, so its heap measures only them and building does not block the main thread.
  */
+import runtime from 'node:process'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -27,8 +28,8 @@ const meter: Meter = {
 
 /** Returns this thread's CPU time, which excludes other load on the machine. Node before 23.9 falls back to elapsed time. */
 function threadMs(): number {
-  if (typeof process.threadCpuUsage !== 'function') return Number(process.hrtime.bigint()) / 1e6
-  const { user, system } = process.threadCpuUsage()
+  if (typeof runtime.threadCpuUsage !== 'function') return Number(runtime.hrtime.bigint()) / 1e6
+  const { user, system } = runtime.threadCpuUsage()
   return (user + system) / 1000
 }
 
