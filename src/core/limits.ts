@@ -7,12 +7,12 @@ export const limits = {
   clientIdBytesMax: 256,
   /** Size of a CONNECT; a longer one is refused with 0x95 (v5) or 5 (v3.x). Its strings take 640 KiB at their maximum length. */
   connectPacketBytesMax: 1024 * 1024,
-  /** Total CONNECT bytes of clients not yet accepted; beyond it, a CONNECT above the ordinary size is refused. */
+  /** Total CONNECT bytes of clients not yet accepted; beyond it, a CONNECT above `ordinaryConnectBytesMax` is refused. */
   connectBytesTotalMax: 64 * 1024 * 1024,
   ordinaryConnectBytesMax: 4096,
-  /** A connection that has not sent a complete CONNECT by then is closed. */
+  /** A connection that is not established this long after it opened is closed, unless its credentials are being checked. */
   connectTimeoutMs: 10_000,
-  /** Bytes read ahead from a throttled client; the minimum applies once all clients together reach the total. */
+  /** Bytes read ahead from a throttled client: `…Max` normally, and `…Min` once all clients together have reached `…TotalMax`. */
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,
   readAheadBytesTotalMax: 64 * 1024 * 1024,
@@ -107,13 +107,13 @@ export const limits = {
    */
   sharedOffersMin: 64,
   sharedOffersPerNode: 3,
-  /** Attempts after the offers run out: this many, or one per node if that is more. Then the message is dropped. */
+  /** Attempts after a shared-subscription message's offers have run out: this many, or one per node if more. Then it is dropped. */
   sharedFallbackAttemptsMin: 8,
   /** How long a node's refusal of a shared-subscription message is remembered when choosing a node for the group. */
   sharedRefusalMs: 100,
   /** Recent messages, per member, over which the unevenness of a shared subscription is measured. */
   sharedTallyPerMemberMax: 128,
-  /** Messages per member below which no unevenness is reported. */
+  /** Messages per member below which the unevenness of a shared subscription is not reported. */
   sharedTallyPerMemberMin: 16,
   /** Publications and bytes of a peer's outbox that are read into memory before the peer accepts them. */
   outboxWindowMessagesMax: 1024,
@@ -145,7 +145,7 @@ export const limits = {
   retainedFetchBytesMax: 32 * 1024 * 1024,
   /** If a node has not answered a payload fetch within this time, another node is asked as well. */
   retainedFetchHedgeMs: 2000,
-  /** No new round of fetching starts after this time; the message is then not delivered (counted). */
+  /** No new attempt to fetch a retained payload starts after this time; the message is then not delivered (counted). */
   retainedFetchMs: 5000,
   /** Large retained payloads are rebalanced this long after the last membership change, which outlasts a restart. */
   retainedSettleMs: 10_000,
@@ -237,7 +237,7 @@ export const limits = {
    * not heard from are dropped first, and a late duplicate from one of them may be delivered.
    */
   watermarksMax: 256,
-  /** Message ids that a migrated session remembers above its watermarks; beyond it a duplicate is possible. */
+  /** Message ids that a migrated session remembers above its deduplication watermarks; beyond it a duplicate is possible. */
   idsAboveWatermarksMax: 256,
   /**
    * Ranges of message numbers that a migrated session may be missing; beyond it, retransmissions from the oldest incarnations do not
@@ -250,7 +250,7 @@ export const limits = {
    */
   orphanedMessagesPerTurnMax: 256,
   orphanedPageMessagesMax: 64,
-  /** Will ids that a session keeps for deduplication (two leader transactions); an older will may be delivered twice. */
+  /** Will ids that a session keeps for deduplication, as many as two of the leader's transactions hold. Older wills may be repeated. */
   recentWillIdsMax: 128,
   /** Concurrent session requests made through the coordination store to unlinked owners; later ones fail at once. */
   handoffsInFlightMax: 64,

@@ -72,7 +72,7 @@ export interface Publication {
    * for a shared subscription whose strategy selects by publisher.
    */
   readonly publisherKey?: number | undefined
-  /** Undefined at QoS 0, and until the ingress node assigns it. */
+  /** Undefined until the ingress node assigns it. At QoS 0 only a will has one. */
   readonly id?: MessageId | undefined
   /** Set by the ingress node on a message that replaces its topic's retained message. */
   readonly stamp?: RetainedStamp | undefined

@@ -8,7 +8,7 @@
 import type { QueueCounters, QueueDeclaration, QueueGeneration, QueuePart } from './ports/queues.ts'
 
 const MARK = '#'
-/** An upper bound that is greater than any generation. JSON cannot encode Infinity. */
+/** An upper bound that is greater than any resize generation (`growth`). JSON cannot encode Infinity. */
 const ALL = Number.MAX_SAFE_INTEGER
 
 /** Returns a queue's partitions, old generation first. A queue that was never partitioned is its own only partition. */

@@ -50,7 +50,7 @@ export class Timeline {
     return this.#downtimeMs
   }
 
-  /** Resumes from the saved mark and starts saving to `memory`. Call before any timestamp is read or issued. */
+  /** Resumes from the saved `TimelineMark` and starts saving to `memory`. Call before any timestamp is read or issued. */
   async resume(memory: TimelineMemory): Promise<void> {
     const mark = await memory.load()
     if (mark !== undefined) {
@@ -63,7 +63,7 @@ export class Timeline {
     this.#timer = this.#clock.repeat(CHECK_INTERVAL_MS, () => this.#check())
   }
 
-  /** Runs a last check, which may save, and stops the timer. Call while the `TimelineMemory` is still writable. */
+  /** Saves the timeline once more if a save is due, and stops the timer. Call while the `TimelineMemory` is still writable. */
   stop(): void {
     if (this.#memory !== undefined) this.#check()
     this.#timer?.cancel()
@@ -94,7 +94,7 @@ export class Timeline {
     if (passedMs >= SAVE_INTERVAL_MS || Math.abs(jumpMs) > CLOCK_JUMP_MS_MIN) this.#save()
   }
 
-  /** Saves the mark. Also called after a wall clock jump, so that a restart does not mistake the jump for downtime. */
+  /** Saves a `TimelineMark`. Also called after a wall clock jump, so that a restart does not mistake the jump for downtime. */
   #save(): void {
     this.#savedAtMs = this.now()
     this.#savedWallMs = this.#clock.wallNow()

@@ -20,6 +20,6 @@ export interface LeaseStandby {
   cover(cover: LeaseCover | undefined): void
   /** Sets the only listener. */
   onRenewed(listener: (renewal: LeaseRenewal) => void): void
-  /** Synchronously passes to the `onRenewed` listener any renewals that it has not received yet. */
+  /** Synchronously calls the `onRenewed` listener for the renewals that have not been reported yet. */
   poll(): void
 }

@@ -261,7 +261,6 @@ export interface OpenPartition {
   attach(consumer: QueueConsumer): void
   /** The consumer's unacknowledged messages are redelivered to others, without counting an attempt. */
   detach(consumer: QueueConsumer): void
-  /** Called when the consumer's credit has changed. */
   creditChanged(consumer: QueueConsumer): void
   settle(consumer: QueueConsumer, message: MessageRef, outcome: Outcome): void
   /** Undoes the count of an `isLast` delivery that never reached its consumer (undefined if it has detached). */
@@ -281,7 +280,6 @@ export interface QueueAttachment {
 
 /** A consumer's connection to a single partition. */
 export interface PartitionAttachment extends QueueAttachment {
-  /** Called when the consumer's credit has changed. */
   creditChanged(): void
   /** Deletes from the partition a message that was delivered to this attachment as a stream reader. */
   remove(message: MessageRef): void

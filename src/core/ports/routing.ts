@@ -329,14 +329,14 @@ export interface PublishRouter {
    */
   takeOver(publisher: ClientId, debts: readonly PendingForward[], acceptance: Acceptance): void
   /**
-   * Returns the highest unreserved message number received from each recent incarnation: this one first, then the most
+   * Returns the highest message number, not counting wills, received from each recent incarnation: this one first, then the most
    * recently heard. Every lower number routed to this node has arrived, unless the sender still has it in the outbox of
    * an earlier incarnation.
    */
   receivedUpTo(): readonly MessageId[]
-  /** Like `receivedUpTo`, but including relayed messages: this node has received no higher number. */
+  /** Like `receivedUpTo`, but includes messages relayed by a node other than their origin. Lower numbers may therefore be missing. */
   seenUpTo(): readonly MessageId[]
-  /** Returns the ids of relayed messages that are above `receivedUpTo`. */
+  /** Returns the ids above `receivedUpTo` of the messages that were relayed by a node other than their origin. */
   receivedBeyond(): readonly MessageId[]
   /**
    * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local

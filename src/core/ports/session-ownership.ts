@@ -50,7 +50,7 @@ export type ClaimRefusal =
 
 /** The complete state of a migrating session (PROTOCOL 5.2), as of the moment it was frozen. */
 export interface SessionSnapshot {
-  /** The record's departure mark holds the position at which the migration tail starts. */
+  /** `session.departure.nextPosition` is the queue position at which the snapshot ends and the migration tail starts. */
   readonly session: SessionRecord
   /** Subscriptions, then the queue in order of position, then the rest. */
   readonly parts: Iterable<SessionPart>
@@ -137,7 +137,7 @@ export interface DepartingSessions {
   /**
    * Disconnects the client (0x8E Session taken over). Calls `done` with the snapshot once all the client's publications
    * are accepted and the departure is on disk; messages arriving meanwhile are queued durably. If the session is
-   * already migrating to the same node, the migration restarts under the same departure mark.
+   * already migrating to the same node, the migration restarts with the same `DepartureMark`.
    */
   freeze(
     clientId: ClientId,

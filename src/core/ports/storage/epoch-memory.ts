@@ -28,6 +28,6 @@ export interface EpochMark {
 export interface EpochMemory {
   /** Resolves to undefined if nothing was ever saved. */
   load(): Promise<EpochMark | undefined>
-  /** Saves in the background; after a crash an earlier mark may be loaded. */
+  /** Saves in the background; after a crash `load` may return an earlier value. */
   save(mark: EpochMark): void
 }

@@ -42,7 +42,7 @@ export interface TailMark {
    * newly routed messages wait for those older ones.
    */
   readonly owing?: readonly NodeId[]
-  /** Set once an `owing` node has returned: the start of a position gap behind which new messages are held. */
+  /** Set once an `owing` node has returned: the first queue position reserved for its older messages. New messages wait behind those. */
   readonly heldAt?: number
 }
 
@@ -58,9 +58,9 @@ export type QueuePositionSample = readonly [wallMs: number, nextPosition: number
 
 export interface QueueMark {
   readonly declaration: QueueDeclaration
-  /** Upper bound, exclusive, of all positions used so far. */
+  /** Upper bound, exclusive, of all message positions that the queue has used so far. */
   readonly positionsTo: number
-  /** Samples in time order, written only by older releases that stored no enqueue times. May lack the last minute. */
+  /** Position samples in time order, written only by older releases that stored no enqueue times. May lack the last minute. */
   readonly looks?: readonly QueuePositionSample[]
 }
 
@@ -69,7 +69,7 @@ export interface SessionRecord {
   readonly clientId: ClientId
   /** Token under which this node owns it; a record in the coordination store with another token supersedes it. */
   readonly token: FencingToken
-  /** Seconds the session outlives its connection; 0xFFFFFFFF = never expires (MQTT 5 section 3.1.2.11.2). Never 0. */
+  /** Seconds the session outlives its connection; 0xFFFFFFFF = never expires. 0 only if the client of a stored session changed it to 0. */
   readonly expiryIntervalSeconds: number
   /**
    * Disconnect time in ms on the node's timeline; undefined while connected, or if the process died while connected.

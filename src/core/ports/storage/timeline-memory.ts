@@ -6,8 +6,8 @@ export interface TimelineMark {
 
 /** Persists a node's timeline across restarts. */
 export interface TimelineMemory {
-  /** Resolves to undefined if nothing was ever saved. Throws `GrapevineError` STORE_CORRUPT if the mark is corrupt. */
+  /** Resolves to undefined if nothing was ever saved. Throws `GrapevineError` STORE_CORRUPT if the saved value is corrupt. */
   load(): Promise<TimelineMark | undefined>
-  /** Saves in the background; after a crash an earlier mark may be loaded. */
+  /** Saves in the background; after a crash `load` may return an earlier value. */
   save(mark: TimelineMark): void
 }
