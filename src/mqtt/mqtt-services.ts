@@ -138,7 +138,7 @@ export interface MqttStats {
   publishesOverLimit: number
   /** Direct publications to a durable queue that was full or did not exist. */
   publishesUnqueued: number
-  /** PUBLISH packets and wills denied by the ACL. */
+  /** PUBLISH packets and wills denied by the ACL, and PUBLISH packets to reserved `$SYS` topics. */
   publishesDenied: number
   /** Queued messages dropped because the ACL no longer lets their client read them. */
   droppedDenied: number

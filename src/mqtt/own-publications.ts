@@ -32,7 +32,7 @@ export class OwnPublications {
     router.publish(message, message.qos === 0 ? undefined : acceptance)
   }
 
-  /** Resolves after acceptance by peers and the local commit; to false if the target queue is full or unknown. */
+  /** Resolves once the peers have accepted the message and the journal has committed. False means its target queue is full or unknown. */
   publishAndWait(message: Publication): Promise<boolean> {
     return new Promise(resolve => {
       const acceptance = new ClusterAcceptance(this.#services.journal, isQueueFilter(message.topic), resolve)

@@ -20,9 +20,9 @@ export interface QueuePort {
   ): number | undefined
   /** Returns the subscriptions in their stored form, with the requested group or offset appended to queue filters. */
   storedForm(packet: SubscribePacket): readonly RequestedSubscription[]
-  /** Removes the subscription to `filter` with any group or offset, unless it is `kept`. True if one was removed. */
+  /** Returns the SUBACK reason code for refusing a `$queue/…` or `$stream/…` subscription, or undefined to grant it. */
   refusalOf(session: Session, version: number, requested: RequestedSubscription): number | undefined
-  /** Removes subscriptions to `filter` with any group or offset, except `kept`. Returns false if none was removed. */
+  /** Removes the subscription to `filter`, whatever its group or offset, unless its stored form is `kept`. True if one was removed. */
   unsubscribe(session: Session, filter: string, kept?: string): boolean
   /** Delays the session's new consumers until the returned function is called, after SUBACK. */
   holdConsumers(session: Session): () => void

@@ -7,7 +7,7 @@ import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
 
-/** A retained timestamp further ahead of the local clock than this disconnects the sender with a clock-skew error. */
+/** A retained timestamp further ahead of the local clock than this disconnects the sender, once its earlier messages are acknowledged. */
 const CLOCK_WAIT_MS_MAX = 5000
 const CLOCK_RETRY_MS = 100
 

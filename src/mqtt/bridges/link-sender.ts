@@ -96,7 +96,7 @@ export class LinkSender implements ConnectorDriver {
   }
 }
 
-/** Sends every message at QoS 1; the link header carries the original QoS. Only stamped messages are retained. */
+/** Sends every message at QoS 1; the link header carries the original QoS. RETAIN is set only if there is a retained timestamp. */
 function translate(message: ConnectorMessage): Translation {
   const { topic, stamp } = message
   let properties = markCrossed('link', message)

@@ -37,7 +37,7 @@ export class NodeInterest {
   readonly #ports: NodeInterestPorts
   #current = new InterestSummary()
   #rebuild: Rebuild | undefined
-  /** False until `#current` is known to cover the stored sessions. */
+  /** False until `#current` is known to include the subscriptions of the stored sessions. */
   #isComplete: boolean
   #hasRemovals = true
   #encoded: string | undefined

@@ -462,7 +462,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.services.sessions.onConnectionClosed(this, detail, withWill)
   }
 
-  /** Writes the batched output to the stream. Guarded output is withheld while the node may not acknowledge. */
+  /** Writes the batched output to the stream. If it has acknowledgements or QoS ≥ 1 messages, it waits while the node is suspended. */
   #sendOutput(): void {
     const output = this.#output
     if (output === undefined || output.length === 0) return
@@ -542,7 +542,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return isAnswered ? 'continue' : undefined
   }
 
-  /** Called while processing is paused. Keeps reading from a throttled client until its backlog is full. */
+  /** Called while packet processing is paused. Keeps reading a throttled client's socket until its `InputBacklog` is full. */
   #readAhead(): void {
     if (this.state === 'closed') return
     if (this.#backlog === undefined) {

@@ -4,9 +4,9 @@ import type { BufferPool } from './buffer-pool.ts'
 /** Output that reaches this size is flushed without waiting for the end of the tick. */
 export const OUTPUT_CHUNK_BYTES = 64 * 1024
 
-/** A run is sent uncopied only if it is at least 1/4 of its source buffer, all of which a slow client pins. */
+/** A range of another buffer is sent uncopied only if it is at least 1/4 of that buffer, all of which a slow client keeps in memory. */
 const DIRECT_PART = 4
-/** A run shorter than this is copied if it follows other output, which is cheaper than a separate write. */
+/** A range of another buffer that is shorter than this is copied if it follows other output, which is cheaper than a separate write. */
 const DIRECT_BYTES_MIN = 16 * 1024
 
 /**
@@ -45,7 +45,7 @@ export class OutputBuffer {
     this.reserve(bytes.length).set(bytes, at)
   }
 
-  /** True if appending this range would force a long run to be copied, so flushing first is cheaper. */
+  /** True if appending this range would force a long range from an earlier `appendRun` to be copied, so flushing first is cheaper. */
   wouldCopy(source: Uint8Array, start: number): boolean {
     const isNext = source === this.#runSource && start === this.#runEnd
     return !isNext && this.#runEnd - this.#runStart >= DIRECT_BYTES_MIN

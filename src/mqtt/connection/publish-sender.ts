@@ -81,7 +81,7 @@ export class PublishSender implements SessionClient {
     return this.#output.username
   }
 
-  /** False: a QoS 1 message may be sent before it is committed, since duplicates may be reordered [MQTT-4.6.0-6]. */
+  /** Always false: a client may get a QoS 1 message before it is committed, since duplicates may be reordered [MQTT-4.6.0-6]. */
   get requiresCommit(): boolean {
     return false
   }

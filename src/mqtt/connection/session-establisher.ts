@@ -3,7 +3,7 @@
  *
  * `SessionOwnership` decides who owns a client id. This class stores no sessions and serves none before its claim has
  * succeeded. Invariants: at most one claim per client id is in progress, and it serves the latest CONNECT; CONNACK for
- * a journaled session is sent only after its commit; Session Present is 1 only if the complete state is on this node
+ * a journaled session is sent only after its commit; Session Present is 1 only if the session is on this node or has migrated here
  * [MQTT-3.2.2-2].
  */
 import { NEVER_EXPIRES } from '../../core/limits.ts'
@@ -155,7 +155,7 @@ export class SessionEstablisher {
     this.#services.ownership.setExpiry(clientId, token, expiryIntervalSeconds)
   }
 
-  /** Completes a claim without a client: keeps a resumable session, creates a queue session, or releases it. */
+  /** Completes a claim without a client: keeps a resumable session, creates a queue's session, or else releases the ownership. */
   #finishClaimWithoutClient(clientId: ClientId, token: FencingToken, isResumable: boolean): void {
     const session = this.#held.get(clientId)
     if (session === undefined || !isResumable) {

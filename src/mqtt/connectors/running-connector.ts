@@ -98,7 +98,7 @@ export class RunningConnector {
     this.dispatcher.detach(this.#consumer)
   }
 
-  /** Prevents loops: a bridge skips what a bridge has imported. */
+  /** Prevents loops: false for a message from a link, unless `includeRemote` is set, and on a bridge for a message from a bridge. */
   #exports({ topic, properties }: Publication): boolean {
     const { name, type, includeRemote = false } = this.definition
     const message = { topic: publishedTopic(topic, name), properties }

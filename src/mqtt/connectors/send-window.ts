@@ -12,7 +12,7 @@ import { keyOf } from '../queues/key-order.ts'
 
 const BYTES_MAX = 16 * 1024 * 1024
 const INFLIGHT_MAX = SENDER_MESSAGES_MAX / 2
-/** A message must have closed the connection this often, sent alone, before a probe may overtake it. */
+/** A message must have closed the connection this often, sent alone, before another is sent ahead of it to probe the destination. */
 const DISCONNECTS_BEFORE_PROBE = 3
 
 export interface Entry {
@@ -36,7 +36,7 @@ export class SendWindow {
   #inFlightCount = 0
   #bytes = 0
   #sequence = 0
-  /** Limit on messages in flight. Halves a rejected batch, drops to 1 on a `suspect` result, and grows on success. */
+  /** Limit on messages in flight. It is set to half the size of a rejected batch, or to 1 on a `suspect` result, and grows on success. */
   #limit = INFLIGHT_MAX
   #isProbeDue = false
   /** The message that an accepted probe has overtaken. It is rejected if it closes the connection once more. */

@@ -54,7 +54,7 @@ export class SessionArrival {
   forgetCovered(floors: DedupWatermarks, gaps: IngressGaps | undefined): void {
     for (const [incarnation, numbers] of this.#ids) {
       const upTo = floors.upTo(incarnation)
-      // Usually all ids are covered, so building a new set is cheaper than deleting them.
+      // Usually all ids are at or below the watermark, so building a new set is cheaper than deleting them.
       const left = new Set<number>()
       for (const number of numbers)
         if (number > upTo || gaps?.has({ incarnation, number }) === true) left.add(number)

@@ -4,7 +4,7 @@
  *
  * The wait times out after `HOLD_MS`, unless a long queue is still arriving; the remaining tail is then delivered out
  * of order, which is counted. Message ids are remembered until no tail can repeat them. Invariant: messages released by
- * a change of the tail marks are sent only after that change is on disk.
+ * a change of `Session.tails` are sent only after that change is on disk.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -33,7 +33,7 @@ const ORDERED_HOLD_MS = 10_000
 /** How long message ids above the deduplication watermarks are remembered after the last migration tail has ended. */
 const REMEMBER_MS = 60_000
 /**
- * Timeout of one routing barrier attempt, and the pause between attempts. The old owner stays in the routes until one
+ * Timeout of one wait for all nodes to apply a migrated session's routes, and the pause between waits. The old owner stays routed until one
  * succeeds.
  */
 const BARRIER_MS = 5000
@@ -101,12 +101,12 @@ export class ArrivalWaits {
       arrival.onHeld()
   }
 
-  /** Applies `changed` to each tail mark. After the commit, releases the messages that no longer have to wait. */
+  /** Applies `changed` to each of `session.tails`. After the commit, releases the messages that no longer have to wait. */
   change(session: Session, changed: (mark: TailMark) => TailMark): void {
     session.history.tails = session.tails.map(changed)
     if (heldFrom(session.tails) === Infinity) session.arrival?.senders.clear()
     session.saveRecord()
-    // Commit first: after a restart with the old marks, messages already sent would count as held and be given new
+    // Commit first: after a restart with the old `tails`, messages already sent would count as held and be given new
     // positions.
     this.#commits.whenCommitted(() => releaseHeld(session))
   }

@@ -2,8 +2,8 @@
  * Deduplication watermarks of a migrated session: per incarnation, the message number up to which it has received
  * everything.
  *
- * Messages of one incarnation reach a node in order, so the old owner's highest number is sufficient. Reserved numbers
- * and shared subscriptions are unordered and not covered. Invariant: watermarks only rise; beyond `limits.watermarksMax`
+ * Messages of one incarnation reach a node in order, so the old owner's highest number is sufficient. Wills
+ * and shared subscriptions are unordered, so watermarks skip them. Invariant: watermarks only rise; beyond `limits.watermarksMax`
  * incarnations, the least recently raised are dropped.
  */
 import type { Incarnation } from '../../core/ids.ts'

@@ -91,7 +91,7 @@ export class SessionHistory {
     return true
   }
 
-  /** Removes a received message from the gaps. */
+  /** Removes a received message from the ranges that the session may have missed (`gaps`). */
   fillGap(id: MessageId): void {
     if (this.gaps?.has(id) !== true) return
     this.gaps.fill(id)

@@ -92,7 +92,7 @@ export class SessionTails implements ArrivingTails {
     return this.#components.establisher.claimUnattended(clientId, expiryIntervalSeconds, offeredBy)
   }
 
-  /** Inserts the messages at their positions and returns the updated mark. */
+  /** Inserts a tail's messages at their queue positions. Returns `mark`, advanced to the next position expected from that owner. */
   #follow(session: Session, mark: TailMark, entries: readonly QueuedRecord[]): TailMark {
     const last = entries.at(-1)
     if (last === undefined || last.position < mark.position) return mark

@@ -24,7 +24,7 @@ export function directFrom(mark: TailMark): number {
 }
 
 /**
- * Returns a queue position beyond every message of the mark's tail. It adds only half the gap, because a mark from an
+ * Returns a queue position beyond every message of a migration tail. It adds only half of `GAP`, because a `TailMark` from an
  * older release has no `restTo`, so its `tailFrom` advances as the tail arrives.
  */
 export function positionAfterTail(mark: TailMark): number {
@@ -55,7 +55,7 @@ export function endOfGap(position: number): number {
   return position + GAP
 }
 
-/** Returns the mark with all waits ended, both for its previous owner and for pending forwards to that owner. */
+/** Returns a copy of the `TailMark` that no longer delays delivery, either for the previous owner or for pending forwards to it. */
 export function withoutWaits({ owing: _owing, heldAt: _heldAt, ...mark }: TailMark): TailMark {
   return { ...mark, isPassed: true }
 }

@@ -21,7 +21,7 @@ export class TailMerger {
   #waiting: Map<string, QueuedRecord> | undefined
 
   /**
-   * `mark` is the previous owner's mark, positioned at its next message; undefined if there is no tail. An instance is
+   * `mark` describes the previous owner's tail, and `mark.position` is its next message; undefined if there is no tail. An instance is
    * valid for one event loop turn.
    */
   constructor(session: Session, mark: TailMark | undefined) {

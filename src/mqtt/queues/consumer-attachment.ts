@@ -88,7 +88,7 @@ export class ConsumerAttachment implements QueueAttachment {
     for (const [share, credit] of credits) share.change(Math.floor((credit * this.#credit) / total) - credit)
   }
 
-  /** Lets the consumer hold only one message on its last allowed delivery, so that one crash cannot exhaust several. */
+  /** Lets the consumer hold only one message on its last allowed delivery, so that one consumer crash cannot dead-letter several. */
   #admit({ isLast, queueId, position }: Delivery): boolean {
     if (isLast !== true) return true
     const nowMs = this.#ports.clock.now()

@@ -71,7 +71,7 @@ export class KeyOrder<Item> {
   /** Number of messages that wait behind another message of their key. */
   blockedCount = 0
 
-  /** Appends the item to its key. Returns false if it has to wait behind others. */
+  /** Appends the item to the list for `key`. Returns false if it has to wait behind earlier items with that key. */
   join(key: string, item: Item): boolean {
     const sameKey = this.#byKey.get(key)
     if (sameKey === undefined) {

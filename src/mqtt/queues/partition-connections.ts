@@ -164,7 +164,7 @@ export class PartitionConnections implements PartitionConnector {
     else attachment.creditConfirmed()
   }
 
-  /** Passes the outcome to the owner. Only `done` is resent after a link failure, which redelivers the rest anyway. */
+  /** Passes the outcome to the owner. After a link failure only `done` is resent; the owner redelivers the other messages anyway. */
   #settle(
     number: number,
     { name, consumer, owner }: Attachment,

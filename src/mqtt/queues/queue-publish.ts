@@ -58,7 +58,7 @@ export function handleTopicAck(
   return reason.success
 }
 
-/** Lets a queue refuse the PUBLISH, except in MQTT 3 (no reason codes) or if retained (not only for the queue). */
+/** Lets a queue refuse the PUBLISH. Not in MQTT 3, which has no reason codes, nor with RETAIN, since the message is retained anyway. */
 export function allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void {
   const { version, services, session } = connection
   if (version < 5 || services.decoder.retain || !isQueueFilter(topic)) return

@@ -221,7 +221,7 @@ export class QueueSession extends Session {
     this.queue.skipTo(this.#mark?.positionsTo ?? 0)
   }
 
-  /** True if the message fits, is not for this partition, or is addressed to all consumer groups and this is one. */
+  /** True if the message fits or is for another partition. A consumer group's queue refuses only messages addressed to it alone. */
   override hasRoomFor(publication: Publication): boolean {
     if (isResizeMarkerTopic(publication.topic)) return true
     if (!this.#isForThisPartition(publication)) return true

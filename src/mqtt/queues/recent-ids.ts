@@ -2,7 +2,7 @@ import { evictOldest } from '../../core/collections/evict-oldest.ts'
 import { limits } from '../../core/limits.ts'
 import type { MessageId } from '../../core/publication.ts'
 
-/** Ids of a queue's current and recent messages, for deduplication. The oldest are evicted. */
+/** A bounded set of message ids, with which a queue detects duplicates. The oldest are evicted. */
 export class RecentIds {
   readonly #keys = new Set<string>()
 

@@ -83,7 +83,7 @@ export class DeliveryQueue {
   /** True once the session has ended. */
   isOver = false
 
-  /** Number of distinct in-flight keys. Positions that are equal modulo this cannot be in flight together. */
+  /** Positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
   readonly #span: number
   /** Packet identifiers in use by durable-queue deliveries, which bypass this queue. */
   reservedPacketIds: Pick<ReadonlySet<number>, 'has' | 'size'> | undefined
@@ -264,7 +264,7 @@ export class DeliveryQueue {
     return this.#waiting[this.#indexOf(position)]?.position !== position
   }
 
-  /** Returns the lowest position from `position` on that follows all sent messages and all waiting below `end`. */
+  /** Returns the lowest position, from `position` on, that is after every sent message and after every waiting message below `end`. */
   openFrom(position: number, end: number): number {
     const last = this.#waiting[this.#indexOf(end) - 1]?.position ?? -1
     return Math.max(position, this.#passed + 1, last + 1, (this.#stored?.lastBelow(end) ?? -1) + 1)

@@ -8,7 +8,7 @@ import type { AccessPolicy, ClientRights, Grant } from '../../core/ports/access-
 import type { QoS } from '../../core/qos.ts'
 
 export class SessionRights {
-  /** For a new session, whose identity is not known yet. */
+  /** The rights of a session whose identity is not known yet. They restrict nothing. */
   static readonly unidentified = new SessionRights(undefined, undefined, undefined)
   /** Shared by all anonymous clients when no ACL is configured. */
   static readonly #anonymous = new SessionRights('', undefined, undefined)

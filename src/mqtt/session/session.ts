@@ -70,7 +70,7 @@ export class Session implements LocalDelivery {
   /** Set while the session is migrating away; deliveries are then queued for the new owner. */
   departure: DepartureMark | undefined
   #history: SessionHistory | undefined
-  /** This node's previous incarnation, if the session was here then and so received all that it published. */
+  /** This node's previous incarnation, if the session was already here and so missed no message published through that incarnation. */
   outlived: Incarnation | undefined
   /** The will of the current connection, or of the last one while its delay runs. */
   will: Will | undefined
@@ -176,7 +176,7 @@ export class Session implements LocalDelivery {
     return undefined
   }
 
-  /** Number of distinct in-flight keys in the delivery queue; for a client, the number of packet identifiers. */
+  /** Queue positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
   protected get positionsInFlight(): number {
     return PACKET_IDS
   }
@@ -453,7 +453,7 @@ export class Session implements LocalDelivery {
     this.insert(place === record.position ? record : { ...record, position: place })
   }
 
-  /** Moves a waiting message forward to the position it has in a migration tail, if an earlier position is open. */
+  /** Moves a waiting message forward to the position it has in a migration tail, if it can still be inserted earlier than it is. */
   advance(waiting: QueuedRecord, position: number): void {
     const place = this.#placeFor(position)
     if (place === undefined || place >= waiting.position) return
@@ -462,7 +462,7 @@ export class Session implements LocalDelivery {
     this.insert({ ...waiting, position: place })
   }
 
-  /** Returns `position` if it is open, else a position in the gap reserved for pending forwards, else undefined. */
+  /** Returns `position` if a message can still be inserted there, else one that is reserved for pending forwards, else undefined. */
   #placeFor(position: number): number | undefined {
     const queue = this.#messages()
     if (queue.isOpen(position)) return position

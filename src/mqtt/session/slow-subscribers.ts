@@ -2,8 +2,8 @@
  * Backpressure for sessions that have reached their queue limit.
  *
  * A full session with a connected client may exceed its limit for a while, and its publishers are held: they are
- * neither acknowledged nor read. A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total until it has caught up. After
- * that, and while its client is offline, it drops messages instead. Invariant: a held publisher is released once for
+ * neither acknowledged nor read. A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets that time. Once
+ * the time is used up, and while its client is offline, it drops messages instead. Invariant: a held publisher is released once for
  * each session that held it.
  */
 import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
@@ -16,7 +16,7 @@ import { printable } from '../../core/logging/printable.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { ClientId } from '../../core/ids.ts'
 
-/** Total time for which one subscriber may hold publishers before it has caught up. */
+/** Total time for which one slow subscriber may pause publishers. It starts afresh once the subscriber has caught up. */
 export const BACKPRESSURE_TIMEOUT_MS = 10_000
 
 /** The part of a session that backpressure needs. */
