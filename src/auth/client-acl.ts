@@ -94,7 +94,7 @@ export class ClientAcl implements PerClientAcl {
     if (exact.length === 0) return 'accepted'
     const first = this.#rules.find(rule => appliesToFilter(rule, filter) && covers(rule.levels, levels))
     if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
-    // No rule covers this filter. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
+    // No single rule matches all of this filter's topics. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
     if (/[+#]/.test(filter) && exact.some(rule => !rule.isAllowed)) return 'refused'
     return exact.some(rule => rule.isAllowed) ? 'if-readable' : 'accepted'
   }

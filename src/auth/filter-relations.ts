@@ -22,7 +22,7 @@ export function covers(wide: readonly string[], narrow: readonly string[]): bool
   }
 }
 
-/** A leading wildcard does not match topics that begin with $ [MQTT-4.7.2-1]. */
+/** True if one filter's first level is a wildcard and the other's begins with $, which such a wildcard never matches [MQTT-4.7.2-1]. */
 function isHidden(wildcard: string | undefined, level: string | undefined): boolean {
   return (wildcard === '#' || wildcard === '+') && level?.startsWith('$') === true
 }

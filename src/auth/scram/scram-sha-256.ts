@@ -61,7 +61,7 @@ export class ScramSha256 implements AuthenticationMethod {
     return known === undefined ? { verifier: decoy, isKnown: false } : { verifier: known, isKnown: true }
   }
 
-  /** A decoy that is stable for each name, with the iteration count and salt length of some real user. */
+  /** Returns a fake verifier for an unknown user. It is stable for each name, with the iteration count and salt length of some real user. */
   #decoyVerifier(username: string): ScramVerifier {
     const length = 4 + SCRAM_SALT_BYTES_MAX + 2 * SCRAM_KEY_BYTES
     const bytes = Buffer.from(
