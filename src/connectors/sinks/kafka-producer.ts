@@ -15,7 +15,7 @@ type Options = Partial<CreateRecordsBatchOptions>
 /** The producer has assigned a partition to each record, and the sink sets the other fields. */
 type KafkaRecord = Required<MessageRecord>
 
-/** These versions share one request format. Older brokers get the client's encoder. */
+/** These versions of the Produce API share one request format. Older brokers get the client's encoder. */
 const VERSIONS = [kafka.produceV9, kafka.produceV10, kafka.produceV11]
 const MAGIC = 2
 
