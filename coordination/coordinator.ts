@@ -55,7 +55,7 @@ export interface CoordinatorListener {
   onSuspended?(reason: string): void
   /**
    * Called when this node may acknowledge again. The listed sessions were taken over meanwhile and have been
-   * surrendered.
+   * surrendered. `wasAway` is true if the node had to re-register.
    */
   onResumed?(lostClientIds: readonly ClientId[], wasAway: boolean): void
   /** Called when another process has taken this node's id. This process stays suspended permanently and should stop. */
@@ -220,7 +220,7 @@ export class Coordinator implements SessionOwnership {
     this.promises.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#store, this.#registration.key)
-    // Started after membership, so a node that joins between the two reads briefly counts as absent.
+    // Known nodes are read after the members, so a node that joins between the two reads briefly counts as absent.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.copies.records.start()

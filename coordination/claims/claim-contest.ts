@@ -53,7 +53,7 @@ export interface ContestContext {
   isHeld(clientId: ClientId): boolean
   /** True if the coordination store is too full for new persistent sessions. */
   isNearlyFull(): boolean
-  /** True if the complete session state, as just sent by its owner, is staged here. */
+  /** True if the session's complete state has arrived from its owner and is stored here, but not yet activated. */
   isStaged(clientId: ClientId): boolean
   ask(
     owner: IncarnationRef,
@@ -299,7 +299,7 @@ export class ClaimContest {
     return kind !== 'dead' || owner === undefined || this.#context.mayTakeFrom(owner.node, owner.incarnation)
   }
 
-  /** False after the store was replaced: earlier reads are invalid, and existing owners reclaim first. */
+  /** False if the store was replaced since this claim began: its reads are then invalid, and existing owners must reclaim first. */
   #isOfThisEpoch(): boolean {
     return this.#context.self().epoch === this.#epoch
   }

@@ -14,7 +14,7 @@ export interface ClaimStats {
   racesLost: number
   /** Sessions taken from a dead owner with loss of state (`sessions.onOwnerLost: fresh`). */
   sessionsLost: number
-  /** Store transactions sent by the claim batcher; the next two count their operations and the full batches. */
+  /** Store transactions sent by `ClaimBatcher`. `batchedOperations` counts their operations, `fullBatches` those that hit a size limit. */
   batches: number
   batchedOperations: number
   fullBatches: number

@@ -103,7 +103,7 @@ export class OwnershipCheck {
     this.#publishedWills = []
   }
 
-  /** Returns the superseded sessions. If a dead incarnation on this disk reclaimed one, its newer token is adopted. */
+  /** Returns the superseded sessions. If an earlier incarnation on this disk claimed one again, its newer token is adopted instead. */
   async #readBack(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
     const { registration } = this.#components
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>

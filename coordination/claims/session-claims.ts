@@ -53,7 +53,7 @@ interface ClaimsContext extends Pick<ContestContext, 'ask' | 'isStaged' | 'mayTa
   readonly isSettling?: () => boolean
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
   readonly isAwaitingOwners?: () => boolean
-  /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). Optional. */
+  /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). If omitted, no node is either. */
   readonly fateOf?: ContestContext['fateOf']
   /** True if the node's replica has been promoted but there is no link to it yet. If omitted, always false. */
   readonly isArriving?: ContestContext['isArriving']
@@ -366,7 +366,7 @@ export class SessionClaims {
 
   /**
    * Stores a new expiry interval. The write is awaited only if the record has expiry 0: if this node then died, another
-   * could start the session afresh, although the client was told that it persists.
+   * node could start the session afresh, although the client was told that it persists.
    */
   async #changeExpiry(clientId: ClientId, owned: OwnedRecord, seconds: number): Promise<boolean> {
     if (seconds === this.#rewrites.expiryOf(clientId, owned)) return true

@@ -19,7 +19,7 @@ import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 export type MigrationOutcome =
   { readonly outcome: 'kept' | 'ended' | 'unknown' } | { readonly outcome: 'moved'; readonly to: NodeId }
 
-/** `how` values of a migrated session's record; `reconnect` if the client reconnected before activation. */
+/** Origins in the record of a session that migrated here. It is `reconnect` if claimed again while its state was still staged. */
 const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
 
 interface OutcomePorts {

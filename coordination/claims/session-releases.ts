@@ -27,7 +27,7 @@ export interface Release {
 }
 
 const BATCH_MAX = 100
-/** Delay before sending, so that a client that reconnects immediately saves the delete and the new claim. */
+/** Delay before sending, so that the delete can still be cancelled if the client reconnects immediately. */
 const DELAY_MS = 50
 const CLOSE_MS = 2000
 
@@ -159,7 +159,7 @@ export class SessionReleases {
     }
   }
 
-  /** Retries at the new revision if the record was rewritten under the same token. Any other token is a new owner's. */
+  /** Retries a failed delete at the new revision if the record was rewritten under the same token. Any other token is a new owner's. */
   #onAnswer(clientId: ClientId, release: Release, answer: CoordinationOperationResult | undefined): void {
     if (answer?.type !== 'transaction' || answer.result.succeeded) return
     const [found] = answer.result.results

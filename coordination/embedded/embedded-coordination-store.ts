@@ -46,7 +46,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   /** Sequence number of the last batch appended to the local store. */
   #appended = 0
   readonly #uncommitted: { sequence: number; revision: number }[] = []
-  /** Revision up to which changes have been passed to the disk image. */
+  /** Revision up to which changes have been passed to `DiskImage.follow`. */
   #followedRevision: number
   #expiry: Timer | undefined
   #isNotifyScheduled = false

@@ -91,7 +91,7 @@ export class WatchHub {
   }
 }
 
-/** All keys begin alike, so the last character of the prefix rules out most of them sooner. */
+/** Like `startsWith`, but checks the prefix's last character first: all keys share their beginning, so that rejects most keys sooner. */
 function hasPrefix(key: string, prefix: string): boolean {
   const last = prefix.length - 1
   return (last < 0 || key[last] === prefix[last]) && key.startsWith(prefix)

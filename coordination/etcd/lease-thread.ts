@@ -28,7 +28,7 @@ interface LeaseThreadContext {
 /** Protobuf field number of the TTL in a LeaseKeepAliveResponse. The field is absent if the lease has expired. */
 const TTL_FIELD = 3
 
-/** Renews the lease from a worker thread, which starts with the first `cover` and connects only to renew. */
+/** Renews the lease from a worker thread while the event loop is stalled. The thread starts on first use and connects only to renew. */
 export class LeaseThread implements LeaseStandby {
   readonly #context: LeaseThreadContext
   #thread: { readonly worker: Worker; readonly port: MessagePort } | undefined

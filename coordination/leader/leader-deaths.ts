@@ -25,7 +25,7 @@ export interface DeathRecord extends IncarnationRef {
   readonly modRevision: number
   /** When the death was noticed, by the recorder's wall clock. Comparable with times in that incarnation's records. */
   readonly atMs: number
-  /** `atMs` converted to this node's timeline, as an estimate. Will delays and session expiry are counted from it. */
+  /** Estimated time of the death, by this node's `Timeline.now`. Will delays and session expiry are counted from it. */
   readonly sinceMs: number
   /** True if the node left with no state. */
   readonly isDrained: boolean
@@ -116,7 +116,7 @@ export class LeaderDeaths {
     return note !== undefined && !this.#context.liveness.isLive(nodeId, incarnation) ? note : undefined
   }
 
-  /** Timeline ms at which the wait for a dead incarnation's return ends and its sessions and wills may be processed. */
+  /** When, by `Timeline.now`, the wait for a dead incarnation's return ends and its sessions and wills may be processed. */
   graceEndMs({ nodeId, incarnation, sinceMs, isDrained }: DeathRecord): number {
     const isSucceeded = (this.#context.liveness.liveIncarnation(nodeId) ?? 0) > incarnation
     if (isDrained || isSucceeded) return sinceMs
@@ -218,7 +218,7 @@ function remember<Value>(map: Map<string, Value>, key: string, value: Value): vo
 }
 
 /**
- * Returns when a dead incarnation's will is due on this node's timeline: no earlier than the death (or the owner would
+ * Returns when a dead incarnation's will is due, by `Timeline.now`: no earlier than the death (or the owner would
  * have published it) and at most `delayMs` later. `dueAtMs` is the stored due time, by the owner's wall clock.
  */
 export function willDueMs(

@@ -2,10 +2,10 @@
  * Garbage-collects the keys of dead incarnations in the coordination store.
  *
  * `lost/` keys tell a returning incarnation what it no longer owns; they are deleted once a newer incarnation of the
- * node is registered, which fences it. The death record and `relies/` key follow once no session record or will remains
- * and `mayTakeFrom` is true; a drained node needs no newer incarnation. A node that never returns thus leaves one death
- * record, one `relies/` key and its last `lost/` keys. Invariant: it acts only on a complete census that started after
- * the death.
+ * node is registered, because the old one then cannot return. The death record and the witness list (`relies/`) are deleted
+ * after that, once no session record or will remains and `mayTakeFrom` is true; a drained node needs no newer incarnation.
+ * A node that never returns thus leaves one death record, one witness list and its last `lost/` keys. Invariant: keys are
+ * deleted only after a complete count of the session records (`Census`) that started after the death.
  */
 import { limits } from '../../src/core/limits.ts'
 import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
@@ -31,7 +31,7 @@ export interface HousekeepingStats {
 
 /** Pause between transactions of `limits.coordinationTransactionOpsMax` deletes: 1,280 keys per second. */
 const PAUSE_MS = 100
-/** How often `mayTakeFrom` is polled before the cleanup is left until the next census. */
+/** Number of times `mayTakeFrom` is polled before the cleanup is left until the next count of the sessions (`Census`). */
 const CHECK_ATTEMPTS = 5
 
 export class LeaderHousekeeping {

@@ -94,7 +94,7 @@ export class LeaderLeftovers {
     if (!isInTime) return { compare, operations: [], will }
     return { compare, operations: [{ type: 'delete', key: will.key }], will: undefined }
   }
-  /** Timeline ms of the client's reconnect, estimated from the wall clock times of the death and of the new claim. */
+  /** When the client reconnected, by `Timeline.now`, estimated from the wall clock times of the death and of the new claim. */
   #returnedMs({ atMs, sinceMs }: DeathRecord, record: StoredOwnership): number {
     return Math.min(this.#context.timeline.now(), sinceMs + record.sinceMs - atMs)
   }

@@ -35,7 +35,7 @@ interface SweepContext {
 
 /** Session counts from one pass over all buckets. */
 export interface Census {
-  /** When the pass began, on the timeline. */
+  /** When the pass began, by `Timeline.now`. */
   readonly startedAtMs: number
   /** When the pass ended, in wall clock ms. */
   readonly endedAtMs: number
@@ -57,7 +57,7 @@ interface DeadSession {
   readonly note: DeathRecord
 }
 
-/** Interval between passes that run only for the census. */
+/** Interval between passes that run only to count the sessions (`Census`). */
 const CENSUS_INTERVAL_MS = 10 * 60_000
 /**
  * Pauses after each bucket. With 10 million records (2,441 of 250 B per bucket) they limit reads to 100,000 records or
@@ -66,7 +66,7 @@ const CENSUS_INTERVAL_MS = 10 * 60_000
 const PAUSE_MS = 1
 const PAUSE_PER_RECORD_MS = 0.01
 const CENSUS_PAUSE_PER_RECORD_MS = 0.06
-/** Replaces PAUSE_MS for the census during a restart or failover, which needs the coordination store more urgently. */
+/** Pause after a bucket that is read only for counting, while a failover is pending: recovery needs the coordination store more. */
 const RECOVERY_PAUSE_MS = 50
 /** Pause after each transaction of up to VERDICTS_MAX verdicts: at most 3,000 expiries or wills per second. */
 const WRITE_PAUSE_MS = 20
@@ -82,7 +82,7 @@ const RECOVERY_MS = 60_000
 export class LeaderSweep {
   readonly stats: SweepStats = { bucketsRead: 0, sessionsEnded: 0 }
   readonly #context: SweepContext
-  /** Per bucket: the earliest time at which work may be due, on the timeline. */
+  /** Per bucket: the earliest time at which work may be due, by `Timeline.now`. */
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)
   /** Buckets that take priority when due. */
   #first: number[] = []
@@ -90,7 +90,7 @@ export class LeaderSweep {
   #earliestMs = Infinity
   /** Death records already seen in this term. */
   readonly #noted = new Set<string>()
-  /** Deaths whose full scan is postponed for a pending failover, each with the timeline ms at which to reconsider. */
+  /** Deaths whose full scan is postponed for a pending failover, each with the time (`Timeline.now`) at which to reconsider. */
   readonly #postponed = new Map<DeathRecord, number>()
   #cursor = 0
   /** Buckets the census pass still has to read; 0 if none is running. */
@@ -299,7 +299,7 @@ export class LeaderSweep {
     if (!isEnded && !isWillDue) this.#wake(bucket, willAtMs)
     if (!isEnded && !isWillDue) return undefined
     const key = keys.session(clientId)
-    // An incarnation that was only cut off from the store still has the client; this key tells it on its return.
+    // An incarnation that was only cut off from the store still has the client; on its return, this key tells it that the session ended.
     const lostKey = keys.lost(record.node, record.incarnation, clientId)
     return {
       compare: [
@@ -317,7 +317,7 @@ export class LeaderSweep {
     }
   }
 
-  /** When the session expires, on the timeline; Infinity if the leader must not end it. */
+  /** When the session expires, by `Timeline.now`; Infinity if the leader must not end it. */
   #endsAtMs(found: DeadSession): number {
     const { record, note } = found
     if (record.expiry === 0) return note.sinceMs

@@ -3,7 +3,7 @@ import type { MemberLoad } from '../../src/core/ports/membership.ts'
 
 /** Minimum interval between load updates to the member key. */
 export const LOAD_REPORT_INTERVAL_MS = 15_000
-/** A write needs a count to change by this fraction and by NOTICEABLE_COUNT, or to change to or from zero. */
+/** The load is written again only if a count has changed by at least this fraction and `NOTICEABLE_COUNT`, or to or from zero. */
 const NOTICEABLE_PART = 0.1
 const NOTICEABLE_COUNT = 10
 

@@ -162,7 +162,7 @@ export class Presence {
     this.#registration.change(change, () => (this.#phase === 'active' ? this.#lease.leaseId : undefined))
   }
 
-  /** Called when the member key was absent at `revision`. If that is after our last write, the lease is lost. */
+  /** Called when this node's member key was absent at `revision`. If that is after its last write of the key, the lease is lost. */
   onKeyAbsent(revision: number): void {
     if (this.#phase !== 'active' || revision <= this.#registration.revision) return
     this.#lease.abandon()
@@ -224,7 +224,8 @@ export class Presence {
   }
 
   /**
-   * True if the store lease or the peer leases are valid. A store lease from recovery counts only once recovery ends.
+   * True if the store lease or the peer leases are valid. A new store lease counts only once the node has re-registered and
+   * checked which sessions it lost.
    */
   #isReliable(): boolean {
     if (this.#isSuspended && this.#phase === 'recovering') return false

@@ -44,7 +44,7 @@ interface RegistrationContext {
   readonly dataDirId?: string | undefined
 }
 
-/** A guarded write of the incarnation key, made when leaving. */
+/** A compare-and-swap of the incarnation key, made when leaving the cluster. */
 interface LeaveWrite {
   readonly compare: CoordinationCompare
   readonly operation: CoordinationOperation
@@ -194,7 +194,7 @@ export class Registration {
     return this.#ending({ overUpTo: this.#incarnation, isRetired: true })
   }
 
-  /** Like `retirement`, for a node that has migrated all its sessions and is expected to restart. */
+  /** Returns the write that records that this node has migrated all its sessions. It is not retired, being expected to restart. */
   removal(): LeaveWrite {
     return this.#ending({ overUpTo: this.#overUpTo, hasMoved: true })
   }

@@ -53,7 +53,7 @@ export class RouteRecords implements InterestRecords {
   readonly stats: RouteRecordStats = { writes: 0, bytesWritten: 0, refused: 0 }
   readonly #context: RecordsContext
   readonly #backoff: Backoff
-  /** Mod revision of the head as last written; 0 after `clear`. */
+  /** Mod revision of the `head` key, which every write compares, as last written; 0 after `clear`. */
   #head = 0
   /** The lease of everything written since `clear`. */
   #leaseId: string | undefined

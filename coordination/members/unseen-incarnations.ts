@@ -3,10 +3,10 @@
  * the store, they and any newly joined nodes do not know of each other. Their routes are unknown, so while one exists
  * no route change counts as applied everywhere.
  *
- * It reads the witness lists when a member disappears, and polls while such incarnations exist, asking a witness to
- * refuse each of them further peer leases. Invariant: an incarnation is listed from when it stops being a member (or
- * from startup) until it is known to hold no peer lease, or no member can have granted one and the longest peer lease
- * has expired.
+ * An incarnation's witnesses are the nodes whose peer leases it needs. This class reads the witness lists when a member
+ * disappears, and polls while such incarnations exist, asking a witness to refuse each of them further peer leases.
+ * Invariant: an incarnation is listed from when it stops being a member (or from startup) until it is known to hold no
+ * peer lease, or no member can have granted one and the longest peer lease has expired.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
@@ -40,7 +40,7 @@ export class UnseenIncarnations {
   #members = new Set<string>()
   /** Incarnations known to hold no peer lease, until they become members again. */
   #over = new Set<string>()
-  /** Per incarnation: monotonic ms since when none of its witnesses has been a member. */
+  /** Per incarnation: monotonic ms since when none of the nodes whose peer leases it needs has been a member. */
   #aloneSinceMs = new Map<string, number>()
   #timer: Timer | undefined
   #pauseMs = POLL_FIRST_MS

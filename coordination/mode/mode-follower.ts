@@ -1,6 +1,6 @@
 /**
- * Follows the cluster's subscription mode record (PROTOCOL 9): applies it to the feeds and acknowledges their progress
- * on the node's lease.
+ * Follows the cluster's subscription mode record (PROTOCOL 9): applies it to the feeds (the gossip and etcd channels that
+ * propagate subscriptions), and acknowledges their progress in a key on the node's lease.
  *
  * The leader decides the next phase (`mode-driver.ts`). If there is no record, this node writes the configured mode or,
  * after the store was emptied, the mode it last followed. Invariant: an epoch is acknowledged only with the progress
@@ -66,7 +66,7 @@ export class ModeFollower {
   #record: ModeRecord | undefined
   #revision = 0
   #feeds: InterestFeedSwitch | undefined
-  /** This node's progress in the record's epoch. */
+  /** This node's progress in the switch phase of the current mode record. */
   #progress: FeedProgress = { isDone: false, compared: [], fault: undefined }
   #isWriting = false
   #retry: Timer | undefined
@@ -99,7 +99,7 @@ export class ModeFollower {
     })
   }
 
-  /** Sets the interest feeds and applies the current mode record to them. Call after `start`. */
+  /** Sets the channels that propagate subscriptions (gossip, etcd) and applies the current mode record to them. Call after `start`. */
   serve(feeds: InterestFeedSwitch): void {
     this.#feeds = feeds
     this.#follow()

@@ -1,10 +1,10 @@
 /**
  * Decides whether sessions and wills may be taken from an unregistered incarnation (PROTOCOL 3.6).
  *
- * It reads the incarnation's witnesses and has one (this node if possible) refuse it further peer leases. That is
- * asynchronous, so callers of `mayTakeFrom` retry. Invariant: true is returned only if the incarnation is proven dead,
- * or was just seen unregistered and cannot hold peer leases: it has no witnesses, a witness now refuses it, or a
- * witness is dead and the longest peer lease it can have granted has expired.
+ * It reads the incarnation's witnesses (the nodes whose peer leases it needs) and has one, this node if possible, refuse it
+ * further peer leases. That is asynchronous, so callers of `mayTakeFrom` retry. Invariant: true is returned only if the
+ * incarnation is proven dead, or was just seen unregistered and cannot hold peer leases: it has no witnesses, a witness now
+ * refuses it, or a witness is dead and the longest peer lease it can have granted has expired.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -37,7 +37,7 @@ interface Observation {
   mayTake: boolean
 }
 
-/** Validity of an observation: far below the shortest lease, so a node cannot re-register and expire within it. */
+/** How long a read that found an incarnation unregistered is trusted: too short for it to re-register and lose its lease again. */
 const OBSERVATION_TTL_MS = 500
 const OBSERVATIONS_MAX = 1024
 
@@ -70,7 +70,7 @@ export class AbsentIncarnations {
     if (observation?.revision === revision) observation.mayTake = true
   }
 
-  /** True if `witness`, this or an earlier incarnation of this node, now grants `absent` no peer lease. */
+  /** Refuses `absent` further peer leases from `witness`, this or an earlier incarnation of this node. False if one may still be valid. */
   refuse(witness: IncarnationRef, absent: IncarnationRef, revision: number): boolean {
     const { clock, grantor, peerLeaseMs } = this.#context
     const self = this.#context.self()
@@ -80,7 +80,7 @@ export class AbsentIncarnations {
     return this.#context.isProvenDead(witness) && isOver
   }
 
-  /** Warns once if `life`, an earlier incarnation of this node, is unfenced `2 * peerLeaseMs` after startup. */
+  /** Warns once if `life`, an earlier incarnation of this node, may still hold peer leases `2 * peerLeaseMs` after startup. */
   #warnIfUnfenced(life: IncarnationRef, previous: Observation | undefined): void {
     const { clock, logger, peerLeaseMs } = this.#context
     const isOwn = life.nodeId === this.#context.self().nodeId

@@ -1,9 +1,9 @@
 /**
  * The peer leases this node relies on while it cannot renew its store lease (PROTOCOL 3.6).
  *
- * It asks every witness and tracks the earliest expiry; `Presence` decides when to ask. Invariant: `isHeld` is true
- * only while every witness's peer lease is valid, counted on both clocks from when the request was sent, less the
- * margin. Without a witness nobody can fence off other nodes, so a lone node never relies on peer leases.
+ * It asks every witness (the other members in its `WitnessList`) and tracks the earliest expiry; `Presence` decides when to ask.
+ * Invariant: `isHeld` is true only while every witness's peer lease is valid, on both the monotonic and the wall clock, counted from the
+ * request less the margin. Without a witness nothing stops other nodes from taking its sessions, so a lone node never relies on peer leases.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'

@@ -4,8 +4,8 @@
  *   promise-ask {id, epoch, forMs} → promise-answer {id, forMs}           "take nothing from me", 0: refused
  *   promise-refuse {witness, nodeId, incarnation, revision} → promise-refused {nodeId, incarnation, revision}
  *
- * A node that cannot renew its store lease keeps serving while it holds peer leases from all its witnesses. Invariant:
- * while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen.
+ * A node that cannot renew its store lease keeps serving while it holds peer leases from all other members (its witnesses).
+ * Invariant: while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -140,7 +140,7 @@ export class PeerLeases {
     return this.#witnessList.withdraw()
   }
 
-  /** Makes the other members this node's witnesses. Must be called on every membership change. */
+  /** Makes the other members this node's witnesses, whose peer leases it needs. Must be called on every membership change. */
   onMembersChanged(members: readonly Member[]): void {
     this.#witnessList.want(members.filter(({ nodeId }) => nodeId !== this.#context.nodeId))
   }

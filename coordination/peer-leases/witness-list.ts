@@ -1,5 +1,5 @@
 /**
- * Maintains this incarnation's witness list (`relies/<node>/<incarnation>`, a JSON list of incarnations).
+ * Maintains this incarnation's witness list (`relies/<node>/<incarnation>`): in JSON, the incarnations whose peer leases it needs.
  *
  * The list makes peer leases effective against nodes this one has never seen: before taking anything from an absent
  * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `onChanged` reports

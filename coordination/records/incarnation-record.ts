@@ -48,7 +48,7 @@ export function decodeIncarnation(
       overUpTo: Incarnation
       isRetired: boolean
       hasMoved: boolean
-      /** True if the incarnation replicates its writes or unlists its replicas. False if written by release b931cbb. */
+      /** False if written by a release without replication (b931cbb): any replicas still listed for the node are then stale. */
       mindsCopies: boolean
     }
   | undefined {

@@ -68,7 +68,7 @@ export function decodeAck(value: Uint8Array): ModeAck | undefined {
   return { epoch, compared, fault }
 }
 
-/** Returns the feeds that a node must write, read and compare under this record. */
+/** Returns the channels (gossip, etcd) on which a node must write, read and compare subscriptions under this record. */
 export function planOf({ mode, current }: ModeRecord): FeedPlan {
   if (current === undefined) return { writes: [mode], reads: [mode], compares: undefined }
   const { from, to, phase } = current
@@ -109,7 +109,7 @@ export function nextPhase(
   return { ...before, epoch: before.epoch + 1, current: { ...current, phase, phaseAtMs: nowMs, lives } }
 }
 
-/** Returns the record that aborts a switch. Not allowed in `stop-old`, when the old feed is already incomplete. */
+/** Returns the record that aborts a switch. Throws in `stop-old`, when nodes may already have stopped writing in the old mode. */
 export function aborted(
   before: ModeRecord,
   current: RecordedSwitch,

@@ -40,7 +40,7 @@ export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>)
   }
 }
 
-/** True if the record is older than `title`, the mark saved on this disk: the store was restored from a backup. */
+/** True if the record is older than `title`, the epoch and generation saved on this disk: the store was restored from a backup. */
 export function predatesDiskMark(
   { epoch, generation }: ReplicaRecord,
   title: PrimaryDiskMark | undefined,

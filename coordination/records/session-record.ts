@@ -55,7 +55,7 @@ export function encodeOwnership(record: OwnershipRecord): Uint8Array {
 
 /**
  * Returns the operation that writes an ownership record. With expiry 0 the session cannot outlive its owner's process,
- * so the record is volatile, unless `hasWill`: the will's publisher needs it to see that the session has ended.
+ * so the record is volatile, unless `hasWill`: the leader needs it to see that the session has ended and publish the will.
  */
 export function putOwnership(key: string, record: OwnershipRecord, hasWill: boolean): CoordinationOperation {
   const isVolatile = record.expiry === 0 && !hasWill

@@ -39,7 +39,7 @@ export interface FailoverContext {
 }
 
 const FAILURE_CHECK_INTERVAL_MS = 100
-/** Failover delay for a node that migrated all sessions; failover would block its restart until down nodes return. */
+/** Failover delay for a node that migrated all its sessions. It is long, as a failover would block its restart until down nodes return. */
 const MIGRATED_RETURN_GRACE_MS = 600_000
 
 export class Failover {
@@ -110,7 +110,7 @@ export class Failover {
     const life = last && decodeIncarnation(last, epoch.current)
     const isBeginning = last !== undefined && this.#isRestarting(nodeId, last.modRevision)
     if (record.disks.includes(copy.disk)) {
-      // This disk may have lost writes while its machine was down, so an in-sync replica of it gets time to be promoted instead.
+      // Promoted earlier. It may have lost writes while this machine was down, so its own in-sync replica gets time to be promoted instead.
       const isReplicated = record.epoch === epoch.current && record.copies.length > 0
       return life?.isRetired !== true && (!isReplicated || silentMs >= 2 * returnGraceMs)
     }
@@ -123,7 +123,7 @@ export class Failover {
     if (awayMs !== Infinity && postponesFailover(notice)) return false
     // Start this asynchronous check early; its result is read below.
     this.#context.mayTakeFrom(nodeId, life.incarnation)
-    // A node that stopped cleanly has deleted its witness list.
+    // A missing `relies/` key shows that the node stopped cleanly, so it gets `returnGraceMs` to come back.
     const { entry: relied } = await store.get(keys.relies(nodeId, life.incarnation))
     if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, life.incarnation)) return false

@@ -76,8 +76,8 @@ async function findAvailableName(
   )
   for (const [name, record] of records)
     if (record?.disks.includes(disk) === true && isNameOf(nodeId, name)) return { name, isOnDisk: true }
-  // No record lists this disk. If the record is missing or older than the mark saved on the disk, the last id still
-  // applies.
+  // No record lists this disk. If the record is missing or older than the epoch and generation saved on the disk,
+  // the last id still applies.
   const last = records.get(lastName)
   if (!records.has(lastName) || (last !== undefined && predatesDiskMark(last, title)))
     return { name: lastName, isOnDisk: true }

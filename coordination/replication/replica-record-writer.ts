@@ -86,7 +86,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     this.#onChanged.push(listener)
   }
 
-  /** Rewrites the record. Called when the store was replaced, and again when all sessions are reclaimed in it. */
+  /** Rewrites the record if it is outdated. Called when this node has claimed all its sessions in the current store epoch. */
   epochChanged(): void {
     this.#notify()
     void this.#write()

@@ -79,7 +79,7 @@ export class ReplicationCoordinator {
     this.#failover.start()
   }
 
-  /** Called when the store was replaced, and again when this node has reclaimed all its sessions in it. */
+  /** Called when this node has claimed all its sessions in the current store epoch: at startup, and after the store was replaced. */
   epochChanged(): void {
     this.#record?.epochChanged()
   }

@@ -80,7 +80,7 @@ export class ClusterEpoch {
     return this.#claimed
   }
 
-  /** True after a store replacement, until this node has reclaimed its sessions and adopted the new epoch `ms` ago. */
+  /** True after a store replacement, until this node has reclaimed its sessions and `ms` have passed since it adopted the new epoch. */
   isSettling(ms: number): boolean {
     const isBehind = this.#isAnnounced || this.#claimed < this.#current
     return isBehind || this.#context.clock.now() < this.#replacedMs + ms

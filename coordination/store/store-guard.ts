@@ -33,7 +33,7 @@ export interface StoreGuardPorts {
 export class StoreGuard implements CoordinationStore {
   readonly stats: StoreStats
   readonly breaker: StoreBreaker
-  /** Closed by `close`. Close it separately if the wrapped store belongs to someone else. */
+  /** Tracks persistent refusals. `close` stops its probing; to leave the wrapped store open, call `refusal.close` instead. */
   readonly refusal: PersistentRefusal
   readonly #store: CoordinationStore
   readonly #clock: Clock

@@ -17,7 +17,7 @@ export const storeCalls = [
 ] as const
 export type StoreCall = (typeof storeCalls)[number]
 
-/** `refused`: the store refused. `held`: the open circuit breaker rejected the call. Others: `CoordinationOutcome`. */
+/** `refused`: the store refused. `held`: the open circuit breaker rejected the call. The others are as in `CoordinationOutcome`. */
 export const storeFailures = ['unavailable', 'unknown', 'refused', 'held'] as const
 export type StoreFailure = (typeof storeFailures)[number]
 

@@ -78,7 +78,7 @@ export class TransferClaimant {
     })
   }
 
-  /** True if the complete state of that session is staged here. */
+  /** True if the session's complete state has arrived from its old owner and is stored here, but not yet activated. */
   isStaged(clientId: ClientId): boolean {
     return this.#staged.has(clientId)
   }

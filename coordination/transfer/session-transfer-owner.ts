@@ -45,7 +45,7 @@ interface Migration {
 
 /** Freeze timeout. Freezing waits until members, which may be unreachable, have accepted the client's publications. */
 const FREEZE_MS = 3000
-/** Wait for `moved` after the last frame, longer than a claim takes, before settling the outcome in the store. */
+/** How long the owner waits for `moved` after the last frame before it settles the outcome in the store. Longer than a claim takes. */
 const OUTCOME_MS = 4000
 const RETRY_MS = 1000
 /** Frames sent per event loop turn. */

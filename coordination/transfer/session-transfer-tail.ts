@@ -219,10 +219,10 @@ export class TransferTail implements WaitingTail {
     return lastJoin === undefined || this.#ports.hasSeen(lastJoin)
   }
 
-  /** Starts flushing. The new routes are applied, so anything still to arrive by the old ones has already been sent. */
+  /** Starts waiting for other nodes to flush their messages to this one. The new routes are applied, so no more take the old ones. */
   #flush(): void {
     this.#phase = 'flushing'
-    // Persist leaving the groups before the tail ends, or after a restart shared messages would still arrive here.
+    // Leaving the shared subscriptions must be on disk before the tail ends, or after a restart their messages would still arrive here.
     this.#departures.leaveGroups(this.#subject.clientId, () => {
       this.#isUnsharedKept = true
       this.#resume()
@@ -304,7 +304,7 @@ export class TransferTail implements WaitingTail {
   }
 }
 
-/** Validates a `lastJoin` field, which older releases omit. */
+/** Validates a frame's `lastJoin`: the epoch and revision of the latest member join that the sender has seen. Older releases omit it. */
 export function isJoin(value: unknown): value is FencingToken | undefined {
   if (value === undefined) return true
   if (typeof value !== 'object' || value === null) return false

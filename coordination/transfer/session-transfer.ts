@@ -60,7 +60,7 @@ export class SessionTransfer {
     { readonly nodeId: NodeId; readonly timer: Timer; settle(isTaken: boolean): void }
   >()
   readonly #tails: ArrivingTails
-  /** Linked nodes that support the `routed` frame. */
+  /** Linked nodes that support the `routed` frame, by which a session's new owner reports that every node routes to it. */
   readonly #routedSenders = new Set<NodeId>()
   #lastOffer = 0
   /** Called when another member asks for a session of this node, whether for a client or after an offer. */
@@ -127,7 +127,7 @@ export class SessionTransfer {
     })
   }
 
-  /** True if the complete state of that session is staged here. */
+  /** True if the session's complete state has arrived from its old owner and is stored here, but not yet activated. */
   isStaged(clientId: ClientId): boolean {
     return this.#claimant.isStaged(clientId)
   }
