@@ -50,7 +50,7 @@ export function writePublication(bytes: Buffer, start: number, publication: Publ
 }
 
 /**
- * Reads a publication that fills the body of an unsealed record from `start` on. Its payload and properties are views into
+ * Reads a publication that fills a record's body from `start` on; call `unseal` first. Its payload and properties are views into
  * `bytes`. Throws `GrapevineError` STORE_CORRUPT naming the key.
  */
 export function readPublication(key: string, bytes: Buffer, start: number): Publication {

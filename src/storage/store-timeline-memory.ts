@@ -8,8 +8,8 @@ const BODY_FROM = 2
 const TIME_BYTES = 8
 
 /**
- * Stores a node's timeline in one record: wall-clock time (8) and timeline time (8), both IEEE doubles. Older releases
- * write and read only the first field; their timeline equals the wall clock.
+ * Stores a node's persistent monotonic clock (`Timeline`) in one record: wall-clock time (8) and timeline time (8),
+ * both IEEE doubles. Older releases write and read only the first field; their timeline equals the wall clock.
  */
 export class StoreTimelineMemory implements TimelineMemory {
   readonly #writer: JournalWriter

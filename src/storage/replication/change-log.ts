@@ -47,7 +47,7 @@ export class ChangeLog {
   /** Identifies this opening of the store, within which sequences are unique. */
   readonly run: string
   readonly #entriesMax: number
-  /** By index, oldest first; the indexes are consecutive. Not an array, because `shift` copies it while the heap is being marked. */
+  /** By index, oldest first; the indexes are consecutive. Not an array, because `shift` copies it during V8's incremental marking. */
   readonly #entries: Map<number, Entry>
   #length = 0
   #nextIndex: number

@@ -17,7 +17,7 @@ import {
   type IndexRow,
 } from './replication-frames.ts'
 
-/** A group of writes encoded as replication frames, shared by the feeds of all replicas of a store. */
+/** A group of writes encoded as replication frames, once for all replicas of a store. */
 export interface EncodedGroup {
   readonly number: number
   readonly frames: readonly Uint8Array[]
@@ -39,9 +39,9 @@ interface FeedContext {
   onConfirmed(nodeId: NodeId, state: ReplicaState): void
 }
 
-/** Rows per index frame. */
+/** Rows per `index` frame, which lists keys and value checksums for the replica to compare during a resync. */
 const INDEX_ROWS = 2000
-/** Values up to this size are kept until the replica has responded to their index frame. Larger ones are read again if needed. */
+/** During a resync, values up to this size stay in memory until the replica says which rows it needs. Larger ones are read again. */
 const KEPT_BYTES_MAX = 512
 
 /** A row read during a resync. `value` may be stale when sent; the replica then keeps the value from a later write group. */
@@ -56,7 +56,7 @@ interface ScannedRow extends IndexRow {
  */
 export class ReplicaFeed {
   readonly nodeId: NodeId
-  /** Index rows that the replica has compared in the current resync. */
+  /** Number of rows that the replica has compared in the current resync. */
   rowsCompared = 0
   readonly #context: FeedContext
   #phase: 'down' | 'asking' | 'comparing' | 'level' = 'down'

@@ -36,8 +36,8 @@ const HEARTBEAT_MS = 1000
 /**
  * Tracks the replicas of this node's store and which of them are in sync.
  *
- * A batch is committed once every replica that the ledger may name has it. Invariant: a replica is added to the ledger
- * only after it has caught up, and is waited for from then until the ledger is known not to name it.
+ * The ledger is the coordination store's record of in-sync replicas. A batch is committed once every replica that it may name has the batch.
+ * Invariant: a replica is added to the ledger only after it has caught up, and is waited for until the ledger is known not to name it.
  */
 export class ReplicaSet implements ReplicationTarget {
   readonly #context: ReplicaSetContext
@@ -56,10 +56,10 @@ export class ReplicaSet implements ReplicationTarget {
   #mark: number
   #markedAtMs = 0
   #hostId: NodeId | undefined
-  /** A replica that commits wait for but the ledger does not list yet. It is added once it confirms the batches up to `from`. */
+  /** A replica that commits wait for but that is not listed as in sync yet. It is listed once it confirms the batches up to `from`. */
   #joining: { readonly copy: NamedReplica; readonly from: number } | undefined
   #lagCheck: Timer | undefined
-  /** True once the ledger has been asked to name no replica. */
+  /** True from when a lagging replica's removal from the in-sync record is requested until a replica has caught up. */
   #isRemoving = false
   /** The last group that a required replica failed to confirm in time. */
   #overdue = 0
@@ -205,7 +205,7 @@ export class ReplicaSet implements ReplicationTarget {
     this.#context.store.settle()
   }
 
-  /** Drops the feeds to nodes that are neither the chosen replica host nor possibly in the ledger. */
+  /** Stops replicating to nodes that are neither the chosen replica host nor possibly listed as in sync. */
   #dropFeeds(): void {
     const { possible } = this.#context.ledger
     for (const [nodeId, feed] of this.#feeds) {

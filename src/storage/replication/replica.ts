@@ -19,7 +19,7 @@ const NAME_BYTES = 8
 const INCOMPLETE: ReplicaState = { name: '', life: 0, number: 0 }
 
 interface StoredState extends ReplicaState {
-  /** The run of the owner's change log that `number` refers to. Absent if the owner sent none, or the rows may have been altered. */
+  /** The owner's `ChangeLog.run` that `number` refers to. Absent if the owner sent none, or the rows may have been altered. */
   readonly run?: string | undefined
 }
 

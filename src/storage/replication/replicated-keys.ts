@@ -4,7 +4,7 @@ import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/
 import { pagesOf } from '../pages.ts'
 
 /**
- * The replicated key prefixes: sessions and their queues, outboxes, deduplication ids, the timeline and the epoch mark.
+ * The replicated key prefixes: sessions and their queues, outboxes, deduplication ids, the saved `Timeline` and store epoch.
  * Sorted, and none is a prefix of another. Retained messages are excluded because every node has them.
  */
 const REPLICATED_PREFIXES = ['coordination/epoch', 'outbox/', 'retained-alive', 'seen', 'session/'] as const

@@ -22,7 +22,7 @@ export interface ReplicaState {
 
 /** Identifies the owner's change log that a replica followed, so that a restarted owner can resync only the changed rows. */
 export interface ReplicaOrigin {
-  /** The run of the owner's change log that the replica's `number` refers to. */
+  /** Identifies the opening of the owner's store (`ChangeLog.run`) that the replica's `number` refers to. */
   readonly run: string
   /** The replica host knows the keys of every write group above this number. */
   readonly keysKnownAbove: number
@@ -49,7 +49,7 @@ export type ReplicationFrame =
   | ({ readonly type: 'state'; readonly origin: ReplicaOrigin | undefined } & ReplicaState)
   /** The keys of an index frame that differ or are missing on the replica, or those requested by `resume`. */
   | { readonly type: 'need'; readonly keys: readonly string[] }
-  /** The owner's heartbeat, with its timeline position. */
+  /** The owner's heartbeat, with its current `Timeline` time. */
   | { readonly type: 'beat'; readonly lineMs: number }
 
 const types = [
