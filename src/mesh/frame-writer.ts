@@ -5,7 +5,7 @@ const NO_BYTES = new Uint8Array(0)
 
 /** Sized so that a chunk plus its yamux header fits in one Noise message (65,519 bytes of plaintext). */
 const CHUNK_BYTES = 65_504
-/** Size up to which `pushPiece` extends a frame: large enough to amortize the head, yet rarely split across reads. */
+/** Size up to which `pushPiece` extends a frame: large enough to amortize its header, small enough to be rarely split across reads. */
 const PIECES_BYTES_MAX = 16 * 1024
 /** Size of the first chunk. Each further chunk doubles, so a quiet stream uses little memory. */
 const FIRST_CHUNK_BYTES = 4_094

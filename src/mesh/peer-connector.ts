@@ -107,7 +107,7 @@ export class PeerConnector {
     this.#link?.close(reason)
   }
 
-  /** Called when a connection to the peer opens, whichever end dialled. The opener then opens the link. */
+  /** Called when a connection to the peer opens, whichever end dialled. The node with the lower id then opens the link. */
   connected(isInbound: boolean): void {
     if (!this.#isOpener || this.#stopped || this.#link !== undefined) return
     // This end's dial may hang on a firewall until it times out; the peer's connection is usable now.

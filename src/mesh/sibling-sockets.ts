@@ -99,7 +99,7 @@ export class SiblingSockets implements PeerRoute {
     return Promise.all(peerChannels.map(channel => this.#call(nodeId, channel, signal)))
   }
 
-  /** Always true: the opener connects to the socket directly, without a prior connection. */
+  /** Always true: the node that opens a link connects to the Unix socket directly, without a prior connection. */
   isConnected(): boolean {
     return true
   }
