@@ -22,7 +22,7 @@ export class SocketStream implements ByteStream {
   /** The descriptor of an unencrypted socket, or -1. The system reuses it once the socket is destroyed. */
   readonly #fd: number
   readonly buffers: ReadBuffers
-  /** Read at once, because the address is unknown after the connection is lost. */
+  /** The client's `address:port`. Captured in the constructor, because it is unknown after the connection is lost. */
   readonly remote: string
   listener: ByteStreamListener | undefined
   error: string | undefined
