@@ -111,10 +111,10 @@ export class LocalRouter {
    * Like `deliverOrdinary`, but returns `DUPLICATE` for a known id; the earlier delivery may not be on disk yet.
    * `sender` is undefined if this node publishes on behalf of the id's origin.
    *
-   * The link already deduplicates a sender's own ids, so an id is looked up only if another node may have published it
-   * too (it is relayed, reserved or overtaken), or at QoS 2, since this node may have crashed before acknowledging. If
-   * the delivery writes to the journal, a forwarded QoS 2 or relayed id is persisted with it. So is any reserved id,
-   * because the leader republishes unconfirmed wills.
+   * The link already deduplicates a sender's own ids. An id is therefore looked up only if it may arrive by two paths (the sender is not
+   * its origin, it is a will's, or a later id has been seen), or at QoS 2, since this node may have crashed before acknowledging. If the
+   * delivery writes to the journal, a forwarded id is persisted with it if it is QoS 2 or the sender is not its origin. So is the id of
+   * any will, because the leader republishes unconfirmed wills.
    */
   deliverOnce(publication: Publication, id: MessageId, sender: Sender | undefined): number {
     // A queue deduplicates dead letters itself, and may accept one that it refused earlier.
@@ -160,7 +160,7 @@ export class LocalRouter {
     return matchCount
   }
 
-  /** Persists an unknown id as delivered, so that a duplicate from another node is dropped even after a restart. */
+  /** Persists a message id as delivered unless it was seen before, so that a duplicate from another node is dropped even after a restart. */
   noteDelivered(id: MessageId): void {
     if (this.#seen.has(id)) return
     this.#seen.add(id)
@@ -182,7 +182,7 @@ export class LocalRouter {
     return this.#seen.highest()
   }
 
-  /** Returns the highest message number seen from each other incarnation, including relayed messages. */
+  /** Returns the highest message number seen from each other incarnation, including messages that a third node relayed. */
   seenUpTo(): MessageId[] {
     return this.#seen.highestOfAll()
   }
@@ -198,8 +198,8 @@ export class LocalRouter {
 
   /**
    * Delivers to the eligible member that the strategy selects. Returns the journal sequence to commit before
-   * acknowledging (0 if none), or undefined if there is no such member. `key`, if given, is persisted atomically with
-   * the delivery.
+   * acknowledging (0 if none), or undefined if there is no such member. The deduplication `key`, if given, is persisted
+   * atomically with the delivery.
    */
   deliverToMember(
     publication: Publication,

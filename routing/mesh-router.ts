@@ -238,7 +238,7 @@ export class MeshRouter implements PublishRouter {
     const offersMax = Math.max(limits.sharedOffersMin, limits.sharedOffersPerNode * nodeCount)
     const mayTry = attempt < offersMax + Math.max(limits.sharedFallbackAttemptsMin, nodeCount)
     if (isEveryGroup(target)) {
-      // The node went offline. Its groups are determined when it returns.
+      // The node went offline. Spool the message for it: it delivers to its own groups when it returns.
       if (mayTry) this.#forwardToGroup(nodeId, publication, target, acceptance, attempt)
       return
     }
@@ -339,7 +339,7 @@ export class MeshRouter implements PublishRouter {
     }
     this.#shared.stats.local++
     const { local } = group
-    // Another node may publish the same reserved id, so it must be deduplicated.
+    // Another node may publish the same will (a reserved id), so a will goes through the deduplicating `deliverToGroup`.
     const storeSequence =
       !isReserved(publication.id) && local !== undefined
         ? this.#local.deliverToMember(publication, local)
@@ -350,7 +350,7 @@ export class MeshRouter implements PublishRouter {
     if (storeSequence !== undefined) this.#noteGiven(publication, target, nodeId, isReceived && isStored)
   }
 
-  /** Logs a QoS 2 dispatch. `isKept` persists it, as the publisher may retransmit after this node restarts. */
+  /** Records which node got a QoS 2 shared-subscription message. `isKept` persists that, as the client may resend after a restart. */
   #noteGiven({ id, qos }: Publication, target: SharedTarget, nodeId: NodeId, isKept: boolean): void {
     if (qos === 2 && id !== undefined && !isReserved(id)) this.#local.given.note(id, target, nodeId, isKept)
   }
@@ -366,7 +366,7 @@ export class MeshRouter implements PublishRouter {
     this.#forwarder.forwardToGroup(nodeId, publication, target, acceptance, attempt)
   }
 
-  /** Asks nodes whose subscriptions are not known yet to deliver to any of their groups that is unknown here. */
+  /** Asks nodes whose subscriptions are not known yet to deliver to each of their groups that this node did not dispatch to. */
   #publishToUnknown(
     publication: Publication,
     here: readonly SharedGroup[],

@@ -28,7 +28,7 @@ export class FlushRounds {
   readonly #clock: Clock
   readonly #peers: ReadonlyMap<NodeId, ForwardPeer>
   #round = 0
-  /** The latest round that peers are being asked for. */
+  /** The latest flush round whose FLUSH requests have been started. */
   #begun = 0
   #pause: Timer | undefined
   /** Flush waits that some live peer has not answered yet, in round order. */
@@ -154,7 +154,7 @@ export class FlushRounds {
     return [...this.#peers.keys()].filter(isUnflushed)
   }
 
-  /** Returns the latest round that the node answered, or Infinity if it was forgotten. */
+  /** Returns the latest flush round that the node answered, or Infinity if it was forgotten. */
   #flushedOf(nodeId: NodeId): number {
     const peer = this.#peers.get(nodeId)
     return peer === undefined || peer.presence === 'forgotten' ? Infinity : peer.flush.flushed

@@ -27,7 +27,7 @@ export class ForwardPeer {
   isFull = false
   /** True if the next message must wait for a journal commit. */
   isHeldBack = false
-  /** Forwards held for slow subscribers on the peer. Created on first use. */
+  /** Forwards whose publishers are paused because the peer reported a slow subscriber (HOLD). Created on first use. */
   held: HeldForwards | undefined
   /** Callback for when more of the outbox has been read. It is created once, so that reads allocate no closures. */
   readonly onRefilled: () => void

@@ -114,7 +114,7 @@ export class ForwardPeers {
     }
   }
 
-  /** Starts spooling for a node that was a member before this incarnation. Returns false if the node is already known. */
+  /** Starts spooling for a node that went offline before this process saw it as a member. Returns false if the node is already known. */
   expectBack(nodeId: NodeId): boolean {
     if (this.#byId.has(nodeId)) return false
     this.#setOffline(nodeId, this.#add(nodeId, 0, this.#newOutbox(nodeId)))
@@ -163,7 +163,7 @@ export class ForwardPeers {
   }
 
   #onGone(nodeId: NodeId, peer: ForwardPeer): void {
-    // Discarding an unread outbox would lose shared-subscription messages. The node refuses them when it returns.
+    // An outbox with unread records is kept: its shared-subscription messages are redispatched when the node returns and refuses them.
     if (peer.isLeaving && peer.queue.isInMemory) {
       // Redispatch at any QoS: before FORGET, the node accepted every message that it delivered to a group member.
       const shared = peer.queue.takeBack(({ frame }) => isForGroup(frame))

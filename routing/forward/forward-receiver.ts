@@ -46,13 +46,13 @@ export interface ReceiverStats {
   expired: number
   /** Shared-subscription publications that no local member could take. */
   refused: number
-  /** Publications without a local match although the sender knows this node's interest: false positives and recent unsubscribes. */
+  /** Publications without a local match although the sender knows this node's interest: Bloom false positives, recent unsubscribes. */
   unmatched: number
   /** Publications without a local match from a sender that does not know this node's interest yet. */
   unmatchedUnknown: number
 }
 
-/** Matches no real incarnation, so every id counts as relayed and is checked for duplicates. */
+/** A sender that is the origin of no message id, so that `LocalRouter.deliverOnce` checks every id for duplicates. */
 const NO_SENDER: Sender = { nodeId: undefined, incarnation: 0 }
 
 interface Source {
@@ -76,7 +76,7 @@ export class ForwardReceiver {
     unmatched: 0,
     unmatchedUnknown: 0,
   }
-  /** Back-pressure from local subscribers. If undefined, remote publishers are never held. */
+  /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */
   backPressure: BackPressure | undefined
   /** Stores forwarded retained messages. By default they are only delivered. */
   retained: RetainedSink = { apply: () => false }
@@ -155,7 +155,7 @@ export class ForwardReceiver {
     return true
   }
 
-  /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `greet` never saw the peer. */
+  /** Delivers a PACKETS frame. Returns false at the first malformed packet, or if `greet` was never called for the peer. */
   takePackets(nodeId: NodeId, frame: Uint8Array, publisher: ClientId): boolean {
     const { packets, local } = this.#components
     if (!this.#senders.has(nodeId)) return false
@@ -311,7 +311,7 @@ class RemotePublisher implements HeldPublisher {
     if (--this.#count === 0) this.#send(frameKind.go)
   }
 
-  /** Sends HOLD or GO. A failed send is harmless: the other node limits how long a publisher is held. */
+  /** Sends HOLD or GO. A failed send is harmless: the other node limits how long a publisher is paused. */
   #send(kind: typeof frameKind.hold | typeof frameKind.go): void {
     this.#transport.send(this.#nodeId, 'forward', encodePosition(kind, this.#sequence))
   }

@@ -1,18 +1,18 @@
 /**
  * Publications for which a peer reported a slow subscriber (HOLD) and has not yet sent GO.
  *
- * Their publishers are held. A publication from the outbox has no waiting publisher, so the outbox is paused instead.
+ * Their publishers are paused (held). A publication from the outbox has no waiting publisher, so the outbox is paused instead.
  * Invariant: each hold is released exactly once: by GO, by link loss or by timeout.
  */
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Acceptance } from '../../src/core/ports/routing.ts'
 
-/** All holds are released this long after the first began; longer than any peer holds a publisher. */
+/** All paused publishers are resumed this long after the first HOLD, in case a GO is lost. A peer normally sends GO sooner. */
 const HOLD_TIMEOUT_MS = 15_000
 
 export class HeldForwards {
   readonly #clock: Clock
-  /** The held publisher by sequence; undefined for a publication from the outbox. */
+  /** The paused publisher by sequence; undefined for a publication from the outbox. */
   readonly #publishers = new Map<number, Acceptance | undefined>()
   #stored = 0
   #timer: Timer | undefined

@@ -1,5 +1,5 @@
 /**
- * Tracks the sequences that one peer incarnation has forwarded to this node, and how many can be accepted.
+ * Tracks the sequences that one peer incarnation has forwarded to this node, and the highest one that can be acknowledged.
  *
  * It detects duplicates by sequence and delays acceptance until the journal has committed what each delivery appended.
  * Invariant: `accepted` never passes a publication whose writes are uncommitted.

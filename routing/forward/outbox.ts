@@ -21,7 +21,7 @@ export class Outbox {
   #readUpTo = 0
   /** All records up to this outbox position are committed to the journal. */
   #committed = 0
-  /** An uncommitted record, and the journal sequence that commits it. */
+  /** The uncommitted record that `onCommitted` waits for next, and the journal sequence that commits it. */
   #awaited: { readonly position: number; readonly sequence: number } | undefined
   #lastSequence = 0
   /** Positions that the peer has accepted but whose records must not be deleted yet. */
@@ -37,7 +37,7 @@ export class Outbox {
     return this.#last
   }
 
-  /** Registers a record of an earlier incarnation. Must be called in position order. */
+  /** Registers a record that an earlier incarnation of this node stored. Must be called in position order. */
   restore({ position, publisher, frame }: OutboxRecord): void {
     if (this.count === 0) {
       this.#first = position
@@ -71,7 +71,7 @@ export class Outbox {
     this.unreadCount--
   }
 
-  /** Postpones the removal of a record. All earlier records must be removed or kept. */
+  /** Postpones the removal of an accepted record. `remove` or `keep` must have been called for all earlier records. */
   keep(position: number): void {
     this.#kept.add(position)
     this.#first = position + 1

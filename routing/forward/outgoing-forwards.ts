@@ -25,7 +25,7 @@ export interface OutgoingForward {
   isSent: boolean
   /** True if the peer sent REFUSE. Its ACCEPT still follows. */
   isRefused: boolean
-  /** For a refused entry in the outbox: the redispatch that its record waits for. */
+  /** For a refused entry in the outbox: the redispatch that must complete before its outbox record is deleted. */
   handover?: Handover
   /** Number of earlier dispatch attempts. */
   readonly attempt: number

@@ -331,7 +331,7 @@ export class PeerForwarder implements Forwarder {
     if (queue.isDurable) queue.refill(peer.onRefilled)
   }
 
-  /** False for a QoS 2 publication until its receipt is on disk: after a crash, a retransmission would get a new id. */
+  /** False until the receipt of a QoS 2 PUBLISH is on disk: after a crash, the client's retransmission would get a new message id. */
   #maySend(peer: ForwardPeer, entry: OutgoingForward): boolean {
     peer.isHeldBack = (entry.gate?.sendAfter ?? 0) > this.#components.journal.committed
     if (!peer.isHeldBack) entry.gate = undefined

@@ -113,7 +113,7 @@ export class PeerQueue {
     return this.#isFull
   }
 
-  /** Queues a publication. `attempt` counts earlier dispatches; `publisher` is the client whose order is kept. */
+  /** Queues a publication. `attempt` counts earlier dispatches; `publisher` is the client whose message order must be kept. */
   add(
     frame: Uint8Array,
     expiresAtMs: number | undefined,
@@ -313,7 +313,7 @@ export class PeerQueue {
     return count < limits.outboxWindowMessagesMax && byteCount < limits.outboxWindowBytesMax
   }
 
-  /** True if the outbox can take the frame. An offline node's outbox takes nothing while `room.isFull`. */
+  /** True if the outbox can take the frame. An offline node's outbox takes nothing while this node is short of memory or disk. */
   #canStore(frame: Uint8Array): boolean {
     return this.#fits(frame) && !(this.#isOffline && this.#components.room.isFull)
   }
@@ -376,7 +376,7 @@ export class PeerQueue {
     }
   }
 
-  /** Leaves durable mode once the peer is online, the outbox is fully read and the oldest entry is recent. */
+  /** Leaves durable mode once the peer is online, the outbox is fully read and no entry has waited half of `acceptTimeoutMs`. */
   #leaveDurable(): void {
     if (this.#isOffline || this.#outbox.unreadCount > 0 || this.#held.length > 0) return
     const oldest = this.#outgoing.first

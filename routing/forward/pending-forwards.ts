@@ -106,7 +106,7 @@ export class PendingForwards {
   ): void {
     const peer = this.#peers.get(nodeId)
     if (peer === undefined || peer.presence === 'forgotten') return
-    // If the publisher was here before, everything up to its last outbox entry is already queued or accepted.
+    // If the session was on this node before, its messages up to the last one in this outbox are already queued or accepted.
     const last = peer.queue.lastIdOf(publisher)
     const known = ofNode.findLastIndex(({ frame }) => {
       const id = idOf(frame)

@@ -29,8 +29,8 @@ export class SeenMessages {
   }
 
   /**
-   * True if a non-reserved number at or above this one was already added for the id's incarnation. The origin sends
-   * numbers in ascending order.
+   * True if a number at or above this id's was already added for its incarnation, not counting numbers reserved for wills. The id may
+   * then be a duplicate, because the origin sends numbers in ascending order.
    */
   isOvertaken({ incarnation, number }: MessageId): boolean {
     const numbers = incarnation === this.#lastIncarnation ? this.#last : this.#incarnations.get(incarnation)
@@ -44,7 +44,7 @@ export class SeenMessages {
     else this.#last?.add(number)
   }
 
-  /** Returns each incarnation's highest number that is neither relayed nor reserved, most recently used first. */
+  /** Returns each incarnation's highest number that came directly from it, ignoring wills; most recently used incarnation first. */
   highest(): MessageId[] {
     const ids: MessageId[] = []
     for (const [incarnation, { highest }] of this.#incarnations) {
@@ -53,7 +53,7 @@ export class SeenMessages {
     return ids.reverse()
   }
 
-  /** Like `highest`, but including relayed numbers. */
+  /** Like `highest`, but including the numbers that came from a node other than their origin. */
   highestOfAll(): MessageId[] {
     const ids: MessageId[] = []
     for (const [incarnation, { highest, highestRelayed }] of this.#incarnations) {
@@ -63,7 +63,7 @@ export class SeenMessages {
     return ids.reverse()
   }
 
-  /** Returns the relayed ids above each incarnation's `highest` number. */
+  /** Returns the ids above each incarnation's `highest` number, which came from a node other than their origin. */
   beyond(): MessageId[] {
     const ids: MessageId[] = []
     for (const [incarnation, numbers] of this.#incarnations)

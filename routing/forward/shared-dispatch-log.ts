@@ -2,7 +2,7 @@
  * Records which node received each QoS 2 publication of a shared subscription, so that a retransmission, even after
  * this node restarts, reaches the same member and no other (PROTOCOL 12.2).
  *
- * Invariant: an entry noted together with a QoS 2 receipt is persisted with it. The oldest entries are evicted.
+ * Invariant: a persisted entry is committed with the record that its QoS 2 PUBLISH was received. The oldest entries are evicted.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { evictOldest } from '../../src/core/collections/evict-oldest.ts'

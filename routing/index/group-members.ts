@@ -5,8 +5,8 @@ import { eligibility, type Eligibility } from '../../src/core/shared-members.ts'
 
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the
- * round-robin position, or at the caller's `ticket`. A message goes to the first member that can receive it now, else
- * to a connected one with queue space, else to one whose session can store it. Invariant: `#connected` reflects each
+ * round-robin position, or at the caller's `ticket` (see `SharedTickets`). A message goes to the first member that can receive it now,
+ * else to a connected one with queue space, else to one whose session can store it. Invariant: `#connected` reflects each
  * member's state at its `put` or latest `refresh`.
  */
 export class GroupMembers implements SharedGroup {
@@ -18,7 +18,7 @@ export class GroupMembers implements SharedGroup {
    */
   readonly #connected: LocalSubscription[] = []
   #turn = 0
-  /** Counts of recent messages, indexed like `#members`. They are reset whenever membership changes. */
+  /** Numbers of recent messages given to each member, indexed like `#members`. They are reset whenever membership changes. */
   readonly #given: number[] = []
   #givenTotal = 0
 

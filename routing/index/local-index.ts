@@ -1,9 +1,9 @@
 /**
  * The subscriptions of this node's sessions, matched against topics. Results are cached per topic.
  *
- * An ordinary filter is either in the filter table or, if its only subscriber is packed, in `PackedSubscriptions`; never in both. Shared
- * subscriptions are indexed separately. Invariants: a cached result is never older than the last change that could affect its topic; a
- * result lists each subscriber once, however many of its subscriptions match, and omits those whose ACL denies the topic.
+ * An ordinary filter is either in the filter table or, if its only subscriber is a compactly stored offline session, in
+ * `PackedSubscriptions`; never in both. Shared subscriptions are indexed separately. Invariants: no cached result is stale; a result
+ * lists each subscriber once, however many of its subscriptions match, and omits those whose ACL denies the topic.
  */
 import type {
   LocalDelivery,
@@ -206,7 +206,7 @@ export class TrieLocalIndex implements LocalIndex {
     return this.#ordinary.get(filter) !== undefined || this.#packed.has(filter)
   }
 
-  /** True if a packed subscriber, or one that `isCounted` accepts, has exactly this non-shared filter. */
+  /** True if this non-shared filter is in `PackedSubscriptions` (an offline session), or has a subscriber that `isCounted` accepts. */
   hasSubscriber(filter: string, isCounted: (subscriber: LocalDelivery) => boolean): boolean {
     const held = this.#ordinary.get(filter)
     if (!(held instanceof Map))

@@ -1,9 +1,9 @@
 /**
  * All ordinary subscriptions of one session as a single flat string, a small fraction of the memory that they take as objects.
  *
- * The string begins with the common prefix of the hashed filters, such as `devices/7/`, which their entries omit. Each entry is NUL, the
- * filter, NUL, `#`, one character of flags, and the decimal subscription identifier if there is one. Filters and topics cannot contain NUL
- * [MQTT-4.7.3-2] or continue after a `#` [MQTT-4.7.1-2], so a search for NUL, filter, NUL finds only entries.
+ * The string begins with the common prefix of the filters flagged `HASHED`, such as `devices/7/`, which their entries omit. Each entry is
+ * NUL, the filter, NUL, `#`, one character of flags, and the decimal subscription identifier, if any. Filters and topics cannot contain
+ * NUL [MQTT-4.7.3-2] or continue after a `#` [MQTT-4.7.1-2], so a search for NUL, filter, NUL finds only entries.
  */
 import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
 import type { QoS } from '../../src/core/qos.ts'
@@ -66,14 +66,14 @@ export function hasHashed(record: string, filter: string): boolean {
   return hashedOptionsAt(record, filter) !== -1
 }
 
-/** Decodes the record's hashed entry for `filter`, which must exist. */
+/** Decodes the record's entry for `filter`, which must exist and have the `HASHED` flag. */
 export function subscriptionIn(record: string, filter: string, subscriber: LocalDelivery): LocalSubscription {
   const at = hashedOptionsAt(record, filter)
   const end = record.indexOf('\0', at)
   return decode(filter, record.slice(at, end === -1 ? undefined : end), subscriber)
 }
 
-/** Returns the record with its entry for `filter` no longer marked as hashed. */
+/** Returns the record with the `HASHED` flag of its entry for `filter` cleared. */
 export function withoutHash(record: string, filter: string, subscriber: LocalDelivery): string {
   const entries = unpackRecord(record, subscriber)
   return packRecord(
@@ -102,7 +102,7 @@ function hashedOptionsAt(record: string, filter: string): number {
   const prefixLength = record.indexOf('\0')
   if (prefixLength === -1 || !filter.startsWith(record.slice(0, prefixLength))) return -1
   const entry = `\0${filter.slice(prefixLength)}\0`
-  // Check the flag, because an unhashed filter may equal a hashed one without its prefix.
+  // Check the flag: an entry without `HASHED` holds a whole filter, which may equal this filter with its prefix removed.
   for (let at = record.indexOf(entry); at !== -1; at = record.indexOf(entry, at + 1))
     if ((record.charCodeAt(at + entry.length + 1) & HASHED) !== 0) return at + entry.length
   return -1

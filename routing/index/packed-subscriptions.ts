@@ -2,8 +2,8 @@
  * Compact storage for the subscriptions of offline sessions: one record per session, and a hash table from filter to session.
  *
  * Only a filter with a single subscriber is *hashed*, which is the usual case for per-device topics. Wildcard filters are found with one
- * probe per shape. Subscription objects are created when a topic matches. Invariant: the table has exactly the entries that the records
- * mark as hashed, and no filter twice.
+ * probe per shape (see `shapeOf`). Subscription objects are created when a topic matches. Invariant: the table has exactly the entries that
+ * the records mark as hashed, and no filter twice.
  */
 import { filterOfShape, shapeOf } from '../../src/core/filter-shape.ts'
 import { TopicHasher } from '../../src/core/interest-hash.ts'
@@ -23,7 +23,7 @@ import {
 export class PackedSubscriptions {
   readonly #hasher: TopicHasher
   readonly #table = new HashSlots()
-  /** Number of hashed wildcard filters by shape. */
+  /** Number of wildcard filters in the hash table, by their `shapeOf`, such as `LL#` for `devices/7/#`. */
   readonly #shapes = new Map<string, number>()
   /** The packed record of each slot; empty for a free slot. */
   readonly #records: string[] = []
@@ -50,8 +50,8 @@ export class PackedSubscriptions {
   }
 
   /**
-   * Stores the subscriptions and returns their slot. `place` is called for each one, with whether it can be hashed, and returns true to
-   * hash it; the caller indexes the others itself.
+   * Stores the subscriptions and returns their slot. `place` is called for each one, with whether the hash table can take its filter,
+   * and returns true to put it there; the caller indexes the others itself.
    */
   add(
     subscriber: LocalDelivery,
@@ -101,7 +101,7 @@ export class PackedSubscriptions {
     return subscriptionIn(record, filter, this.#subscriberAt(slot))
   }
 
-  /** Appends the hashed subscriptions that match the topic. */
+  /** Appends the subscriptions in the hash table that match the topic. */
   match(topic: string, into: { push(subscription: LocalSubscription): void }): void {
     if (this.#table.size === 0) return
     this.#matchFilter(topic, into)
@@ -111,7 +111,7 @@ export class PackedSubscriptions {
     }
   }
 
-  /** Snapshot of the hashed filters. Taking it copies one reference per session; records are immutable and decoded on iteration. */
+  /** Snapshot of the hash table's filters. It copies one reference per session; records are immutable and decoded on iteration. */
   filters(): Iterable<string> {
     return filtersOf(this.#records.slice())
   }

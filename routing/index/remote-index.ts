@@ -1,9 +1,9 @@
 /**
- * Finds the nodes that a topic must be forwarded to. Exact filters and summarized wildcards are in one Bloom filter per node; other
- * wildcards and shared subscriptions are in a trie.
+ * Finds the nodes that a topic must be forwarded to. Exact filters, and wildcard filters of a common shape (see `WildcardSummaries`),
+ * are in one Bloom filter per node; other wildcards and shared subscriptions are in a trie.
  *
  * The interest exchange writes it. Invariants: a node with unknown interest matches every topic (PROTOCOL 1.3); there are no false
- * negatives; a cached answer is used only while its stamps are current; the work per match is bounded whatever filters peers have.
+ * negatives; a cached result is used only while `AnswerStamps` is unchanged; the work per match is bounded whatever filters peers have.
  */
 import { filterOfShape, shapeOf } from '../../src/core/filter-shape.ts'
 import type { NodeId } from '../../src/core/ids.ts'
@@ -23,7 +23,7 @@ const NO_GROUPS: readonly RemoteGroup[] = []
 /** Match results with more items are not cached, so the cache holds at most `limits.topicCacheItemsMax` items. */
 const CACHED_ITEMS_MAX = Math.floor(limits.topicCacheItemsMax / limits.topicCacheEntriesMax)
 
-/** The hash of the one filter of a summarized shape that matches a topic, and the nodes that may have it. */
+/** A Bloom filter lookup for a wildcard filter that matches a topic (see `filterOfShape`): its hash, and the nodes that may have it. */
 interface Probe {
   readonly low: number
   readonly high: number
@@ -52,7 +52,7 @@ export interface RemoteMatch {
   readonly patterns: readonly RemotePattern[]
   /** False if the search was cut short: patterns may be missing, and every node with wildcards matches. */
   readonly isComplete: boolean
-  /** Known nodes whose Bloom filter has the topic, or a summarized wildcard filter that matches it. */
+  /** Known nodes whose Bloom filter has the topic, or a wildcard filter that matches it. */
   readonly exact: readonly RemoteNode[]
   readonly unknown: readonly RemoteNode[]
 }
@@ -70,7 +70,7 @@ export class HashedRemoteIndex implements RemoteIndex {
   readonly #highs = new Int32Array(limits.topicCacheEntriesMax)
   /** Reused for every match result that is not cached, to avoid an allocation. */
   readonly #uncached = new Answer()
-  /** The most recently used cached answer. */
+  /** The most recently used cached match result. */
   #latest: Answer | undefined
   readonly #matched: RemotePattern[] = []
   /** Scratch space for `#plusHolders`. */
@@ -137,7 +137,7 @@ export class HashedRemoteIndex implements RemoteIndex {
     return this.#nodes
   }
 
-  /** Known nodes whose Bloom filter has this exact or summarized filter, false positives included. Bypasses the cache. */
+  /** Known nodes whose Bloom filter has this exact or wildcard filter, false positives included. Bypasses the cache. */
   holdersOfHashed(filter: string): readonly RemoteNode[] {
     this.#hasher.hash(filter)
     const holders = this.#knownHolders(this.#hasher.low, this.#hasher.high)
@@ -205,7 +205,7 @@ export class HashedRemoteIndex implements RemoteIndex {
     return answer
   }
 
-  /** Matches patterns and unknown nodes, then the Bloom filters. */
+  /** Fills `answer` from the trie and the nodes with unknown interest, then from the Bloom filters. */
   #find(topic: string, answer: Answer): void {
     answer.othersStamp = this.#stamps.others
     answer.others = NO_NODES

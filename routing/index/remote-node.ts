@@ -1,7 +1,7 @@
 /**
- * The known interest of one other node: its Bloom filter and its patterns. This is the writing side of the remote index.
+ * The known interest of one other node: its Bloom filter and its patterns (see `RemotePatterns`). This is the remote index's writing side.
  *
- * Every change raises a stamp that invalidates cached matches. Invariant: `checksums` describe the positions that are set.
+ * A change that affects matching increments an `AnswerStamps` counter. Invariant: `checksums` describe the Bloom positions that are set.
  */
 import { shapeOfSummary } from '../../src/core/filter-shape.ts'
 import type { NodeId } from '../../src/core/ids.ts'
@@ -24,7 +24,7 @@ import type { RemotePatterns } from './remote-patterns.ts'
 export interface AnswerStamps {
   /** Increases when any node's Bloom filter changes. */
   exact: number
-  /** Increases when a pattern changes or a node becomes known or unknown. */
+  /** Increases when a node adds or removes a wildcard filter or shared subscription, or its interest becomes known or unknown. */
   others: number
 }
 
@@ -63,7 +63,7 @@ export class RemoteNode implements RemoteNodeInterest {
   #isCleared = false
   /** Number of patterns that only announce a shared subscription's count of offline members. */
   #offlineGroups = 0
-  /** The shapes of the node's wildcard summaries, by pattern key. */
+  /** The shapes (`shapeOf`) of the wildcard filters that are in the node's Bloom filter, keyed like `#patterns`. */
   readonly #summaries = new Map<string, string>()
   /** Number of patterns with wildcards. */
   wildcards = 0
@@ -91,12 +91,12 @@ export class RemoteNode implements RemoteNodeInterest {
     return !this.#components.unknown.has(this)
   }
 
-  /** Number of verbatim wildcard filters and shared subscriptions. */
+  /** Number of shared subscriptions, and of wildcard filters that are announced as text rather than in the Bloom filter. */
   get patternCount(): number {
     return this.#patterns.size - this.#offlineGroups - this.#summaries.size
   }
 
-  /** Yields the verbatim wildcard filters and shared subscriptions, with their member counts. */
+  /** Yields the shared subscriptions and the wildcard filters that are not in the Bloom filter, with their member counts. */
   *subscriptions(): Iterable<NodePattern> {
     for (const { group, filter } of this.#patterns.values()) {
       if ((filterOfOffline(filter) ?? shapeOfSummary(group)) !== undefined) continue
@@ -116,7 +116,7 @@ export class RemoteNode implements RemoteNodeInterest {
     return (offline ?? this.#patterns.get(`${group}/${filter}`))?.members ?? 0
   }
 
-  /** True if the node announces a wildcard summary of that shape, so such filters are in its Bloom filter. */
+  /** True if the node announces that wildcard filters of that shape (see `shapeOf`) are in its Bloom filter. */
   summarizes(shape: string): boolean {
     return [...this.#summaries.values()].includes(shape)
   }
@@ -192,7 +192,7 @@ export class RemoteNode implements RemoteNodeInterest {
     if (shape !== undefined && members > 0) this.#summaries.set(key, shape)
     else this.#summaries.delete(key)
     this.#components.patterns.set(this, group, filter, members)
-    // Cached answers reference the group objects, so a changed member count does not invalidate them.
+    // Cached match results reference the group objects, so a changed member count does not invalidate them.
     if (more !== 0 && !isOffline) this.#components.stamps.others++
     return before
   }
@@ -237,7 +237,7 @@ export class RemoteNode implements RemoteNodeInterest {
     return this.#table
   }
 
-  /** Returns the table after zeroing this node's unwritten segments, which a resumed repair omits if they are empty. */
+  /** Returns the table after zeroing this node's unwritten segments, which an interrupted and resumed transfer omits if empty. */
   #completeTable(): BloomTable<RemoteNode> {
     if (this.#unwritten.size > 0)
       for (const index of this.#unwritten) this.writeSegment(index, new Uint32Array(SEGMENT_WORDS))

@@ -14,7 +14,7 @@ export interface RemotePattern {
   readonly groups: Map<string, RemotePatternGroup>
   /** Queue partitions by `partitionRoute`. */
   readonly parts: Map<string, RemotePatternGroup>
-  /** By wildcard shape: the nodes whose wildcard summary of that shape has this filter as its cover. */
+  /** By `shapeOf`: the nodes whose Bloom filter has wildcard filters of that shape, which match only topics that `filter` matches. */
   summaries: Map<string, RemoteNode[]> | undefined
 }
 

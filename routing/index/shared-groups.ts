@@ -77,7 +77,7 @@ export interface SharedGroupsComponents {
 interface GroupState {
   /** Round-robin counter. */
   turn: number | undefined
-  /** Nodes that recently refused a message, with the widest member `Eligibility` that they refused. */
+  /** Nodes that recently refused a message, with the least strict `Eligibility` for which they had no member. */
   refusals: Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }> | undefined
   /** Cached forwarding targets, indexed by `Eligibility`. */
   readonly targets: SharedTarget[]
@@ -146,7 +146,7 @@ export class SharedGroups {
     return { members, strategy, node: place === undefined ? this.#onlyCandidate() : this.#pick(place) }
   }
 
-  /** Like `choose`, after `tried` had no member of eligibility `among`. It may be chosen again for a wider one. */
+  /** Like `choose`, after the node `tried` had no member of eligibility `among`. That node may be retried with a less strict level. */
   chooseAfterRefusal(
     group: MatchedGroup,
     publication: Publication,

@@ -18,7 +18,7 @@ export class SharedTickets {
     this.#random = random
   }
 
-  /** Returns the publication's ticket, in [0, 2^32), or undefined for `round-robin` and `local-first`. */
+  /** Returns the number in [0, 2^32) that selects the publication's group member, or undefined for `round-robin` and `local-first`. */
   draw(publication: Publication): number | undefined {
     return this.strategy === 'random' ? this.#random.uint32() : this.predict(publication)
   }

@@ -34,7 +34,7 @@ export class PayloadCache {
     this.#cached.set(topic, { stamp, payload })
     this.#byteCount += payload.length
     if (this.#byteCount <= this.#bytesMax) return
-    // Evict in batches, as `evictOldest` does.
+    // Evict down to 99 % of the limit, so that eviction runs in batches; see `evictOldest`.
     for (const oldest of this.#cached.keys()) {
       if (oldest === topic || this.#byteCount <= this.#bytesMax * 0.99) return
       this.delete(oldest)

@@ -1,5 +1,5 @@
 /**
- * Fetches the payloads of large retained messages from other nodes, trying the holders first.
+ * Fetches the payloads of large retained messages from other nodes, trying the nodes assigned by `RetainedHolders` first.
  *
  * A payload is accepted only if its stamp and length match the local entry. Invariants: concurrent requests for a
  * message share one fetch; each callback is called at most once; fetches in flight are bounded in count and bytes, and

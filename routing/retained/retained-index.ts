@@ -170,7 +170,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return ((this.#kinds[node] as number) & IN_JOURNAL) === 0 ? 0 : (this.#payloadBytes[node] as number)
   }
 
-  /** True if anti-entropy compares the entry between nodes. The broker's own messages have no stamp and are exempt. */
+  /** True if anti-entropy compares the entry between nodes. The broker's own messages have no version stamp and are exempt. */
   #isCompared(node: number): boolean {
     return this.#kinds[node] !== 0 || this.#whole.get(node)?.stamp !== undefined
   }

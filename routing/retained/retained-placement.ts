@@ -49,12 +49,12 @@ export class RetainedPlacement implements RetainedPayloads {
   readonly #misplaced = new Set<string>()
   /** For each payload that this node wants to release: the first holder that confirmed storing it. */
   readonly #confirmedBy = new Map<string, NodeId>()
-  /** Responses to offers, sent once the journal has committed `sequence`. */
+  /** HELD responses to OFFER frames, each sent once the journal has committed `sequence`. */
   #confirmations: { readonly to: NodeId; readonly frame: Uint8Array; readonly sequence: number }[] = []
-  /** Set by `serve`, because the replica is built after its placement. */
+  /** This node's retained messages. Set by `serve`, because they are constructed after this object. */
   #replica!: RetainedReplica
   #timer: Timer | undefined
-  /** Time of the last membership change, while a full scan is pending. */
+  /** Time of the last membership change; undefined once the scan for misplaced payloads that follows it has begun. */
   #membersChangedMs: number | undefined
   #bucket: number | undefined
   #round: Iterator<string, undefined> | undefined
@@ -253,7 +253,7 @@ export class RetainedPlacement implements RetainedPayloads {
     if (this.#bucket !== undefined) this.#later(() => this.#scanBuckets())
   }
 
-  /** Continues the round over misplaced topics: fetches missing payloads and offers surplus ones. */
+  /** Continues the iteration over `#misplaced`: fetches missing payloads, and offers surplus ones to the nodes that should hold them. */
   #continueRound(): void {
     const replica = this.#replica
     const offers = new Map<NodeId, RetainedVersion[]>()
@@ -327,10 +327,10 @@ export class RetainedPlacement implements RetainedPayloads {
 
 type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' | 'offer' | 'held' }>
 
-/** Entries examined per turn, and the pause between turns. */
+/** Retained entries examined before yielding to the event loop for `PAUSE_MS`. */
 const ENTRIES_PER_TURN = 2000
 const PAUSE_MS = 5
-/** After a round that stored no payload, the next one waits this multiple of its duration, up to `BACKOFF_MS_MAX`. */
+/** If a round over the misplaced payloads fetched none, the next waits this multiple of its duration, up to `BACKOFF_MS_MAX`. */
 const BACKOFF_FACTOR = 10
 const BACKOFF_MS_MAX = 300_000
 /** Maximum concurrent repair fetches. Fetches for subscribers are not counted. */

@@ -5,7 +5,7 @@
  * or new node) is found by comparing the overall checksum, then bucket checksums, then the versions in the buckets that
  * differ. The newer entry is sent to the other side; `RetainedPlacement` handles large payloads. A *pass* is one
  * comparison, requested by the node that noticed the difference, and ends when all its entries have arrived. The
- * replica decides which entry wins. Invariant: a pass sends through a pump, so the whole data set is never buffered.
+ * replica decides which entry wins. Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
@@ -31,7 +31,7 @@ import type { RetainedPlacement } from './retained-placement.ts'
 export interface RetainedSyncStats {
   /** Anti-entropy passes that this node requested because checksums differed. */
   passes: number
-  /** Newer entries received through a pass. */
+  /** Newer entries received through anti-entropy. */
   repaired: number
   /** Malformed frames. */
   rejected: number
@@ -42,15 +42,15 @@ export interface RetainedSyncStats {
 interface Peer {
   readonly incarnation: number
   readonly pump: FramePump
-  /** Rate limit on passes that the peer requests. `asked` limits this node's requests to half that rate. */
+  /** Rate limit on the anti-entropy passes that the peer requests. `asked` limits this node's requests to half that rate. */
   readonly passes: RateLimit
   readonly asked: RateLimit
   /** True while this node is sending the peer its versions in the buckets that differ. */
   isAnswering: boolean
   isLinkUp: boolean
-  /** True if, on this link, the replicas were found equal or a pass has completed. */
+  /** True if, on this link, both nodes' retained messages were found equal or an anti-entropy pass has completed. */
   isCompared: boolean
-  /** Time of the last progress of the pass requested from the peer; undefined if none is running. */
+  /** Time of the last progress of the anti-entropy pass requested from the peer; undefined if none is running. */
   passProgressMs: number | undefined
   /** Topics that the peer has listed so far for the current bucket. */
   readonly named: Set<string>
@@ -59,12 +59,12 @@ interface Peer {
   complaintAtMs: number
 }
 
-/** Maximum buckets compared entry by entry in one pass. The next pass handles the rest. */
+/** Maximum buckets compared entry by entry in one anti-entropy pass. The next pass handles the rest. */
 const BUCKETS_PER_PASS = 1024
 const FRAME_BYTES = 32 * 1024
 /** Number of payloads read concurrently. */
 const READ_AHEAD = 256
-/** A pass without progress for this long is abandoned, and the next digest starts another. */
+/** An anti-entropy pass without progress for this long is abandoned, and the next digest starts another. */
 const PASS_TIMEOUT_MS = 10_000
 /** A peer's report that this node's clock is ahead expires after this many digest intervals. */
 const COMPLAINT_DIGESTS = 3
@@ -359,7 +359,7 @@ export class RetainedSync {
       if (remainingMs < 0) continue
       const isLarge = this.#placement.isLarge(entry)
       const publish = encodePublish(isLarge ? withoutPayload(entry) : entry)
-      // The sequence is unused here, but must be nonzero at QoS ≥ 1.
+      // The frame's sequence number is unused here, but the decoder requires it to be nonzero at QoS ≥ 1.
       stampPublish(publish, entry.qos === 0 ? 0 : 1, Math.floor(remainingMs))
       yield encodeRetainedFrame(
         isLarge
@@ -385,7 +385,7 @@ export class RetainedSync {
     return true
   }
 
-  /** Handles MARK. The requester answers LISTED_ALL with ARE_YOU_DONE; the peer sends DONE after its queued entries. */
+  /** Handles MARK, which ends a pass. The requester answers LISTED_ALL with ARE_YOU_DONE; the peer sends DONE after its queued entries. */
   #onMark(nodeId: NodeId, peer: Peer, step: number): void {
     if (step === STEP_ARE_YOU_DONE) {
       peer.pump.add([encodeRetainedFrame({ type: 'mark', step: STEP_DONE })])

@@ -73,7 +73,7 @@ export function encodePublish(
   const targetBytes = target === undefined ? NO_BYTES : encodeTarget(target, publication.publisherKey)
   const propertyBytes = properties === undefined ? 0 : 4 + properties.length
   const contextBytes = trace === undefined ? 0 : CONTEXT_BYTES
-  // Use the pool: allocating a Uint8Array costs more than filling it. Every byte is written, so no stale data leaks.
+  // Use Buffer's pool: allocating a Uint8Array costs more than filling it. Every byte is written, so no stale data leaks.
   const frame = Buffer.allocUnsafe(
     FIXED_BYTES +
       contextBytes +
@@ -127,9 +127,9 @@ export function encodePublish(
   return frame
 }
 
-/** Separates a group name from the optional publisher key. Group names cannot contain this character. */
+/** Separates a group name from the optional hash of the publisher's client id (`sticky` strategy). No group name contains it. */
 const KEY_MARK = '\0'
-/** Precedes the target's `Eligibility` (which members may receive it). Older versions stop parsing the key here. */
+/** Precedes the target's `Eligibility` (which members may receive it). Older versions ignore it and the text after it. */
 const AMONG_MARK = '~'
 
 function encodeTarget(target: SharedTarget, publisherKey: number | undefined): Uint8Array {
