@@ -31,7 +31,7 @@ export class AppliedTracker {
   readonly #unlinked = new Set<NodeId>()
   /** Pending route barriers in insertion order, and therefore by ascending sequence. */
   readonly #waits = { settled: new Set<Wait>(), quorum: new Set<Wait>(), all: new Set<Wait>() }
-  /** Waits whose changes have no sequence number yet. */
+  /** Pending barriers whose subscription changes have no sequence number yet. */
   #unnumbered: Wait[] = []
   #isAdvanceDue = false
   #unseen = 0
@@ -63,7 +63,7 @@ export class AppliedTracker {
     this.#advanceSoon()
   }
 
-  /** Sets the number of incarnations that apply no changes but may still be routing messages. */
+  /** Sets the number of unseen nodes: non-members that may still be routing messages, but apply none of this node's changes. */
   setUnseen(count: number): void {
     this.#unseen = count
     this.#advanceSoon()

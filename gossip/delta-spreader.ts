@@ -2,8 +2,8 @@
  * Sends this node's deltas to its peers: by gossip while changes are rare, and over each peer's link when the cluster
  * sends many deltas or this node has sustained churn. Nodes on this machine always receive them over the link.
  *
- * Deltas are not retransmitted; digests detect any loss. Invariant: the more peers deltas are streamed to, the longer
- * the batch interval.
+ * Sending over the links is called streaming. Deltas are not retransmitted; digests detect any loss. While the cluster sends too many
+ * deltas for gossip, the batch interval grows with the number of peers.
  */
 import { limits } from '../src/core/limits.ts'
 import type { NodeId } from '../src/core/ids.ts'
@@ -14,13 +14,13 @@ import { encodeStreamedDelta } from './wire/interest-frame-codec.ts'
 import type { InterestStats } from './interest-stats.ts'
 import type { MemberInterest } from './member-interest.ts'
 
-/** Batch interval per peer while deltas are streamed. It caps the frames that a node sends per second. */
+/** Minimum batch interval per peer while the cluster sends too many deltas for gossip. It caps a node's frames per second. */
 const STREAM_MS_PER_PEER = 0.5
-/** A larger batch doubles the streaming interval: it indicates a mass migration, in which few clients are waiting. */
+/** A batch with more changes doubles `streamIntervalMs`: it indicates a mass migration, in which few clients wait for SUBACK. */
 const LARGE_BATCH_CHANGES = 100
 /** Time constant of the moving counts of deltas and changes. */
 const RATE_WINDOW_MS = 1000
-/** Changes per second from which a node streams its deltas. Every receiver of a gossip message must verify its signature. */
+/** From this rate of changes, a node sends its deltas over the links, because gossip costs every receiver a signature check. */
 export const CHURN_CHANGES_PER_SECOND = 300
 /**
  * At most this many changes of one batch count towards the churn rate, so that a single burst is not taken for
@@ -43,7 +43,7 @@ export interface DeltaSpreaderComponents {
   readonly members: () => ReadonlyMap<NodeId, MemberInterest>
 }
 
-/** Returns the minimum batch interval while deltas are streamed. */
+/** Returns the minimum batch interval while the cluster sends too many deltas for gossip, so that they go over each link. */
 export function streamIntervalMs(peers: number, changes: number): number {
   return peers * STREAM_MS_PER_PEER * (changes > LARGE_BATCH_CHANGES ? 2 : 1)
 }
@@ -81,7 +81,7 @@ export class DeltaSender {
     return this.#isGossipFree() ? leastMs : Math.max(leastMs, streamIntervalMs(peers, changes))
   }
 
-  /** Returns the time that this node's churn adds to a batch interval of `usualMs`. */
+  /** Returns the ms that this node's rate of subscription changes adds to a batch interval of `usualMs`. */
   churnDelayMs(usualMs: number): number {
     const isClusterBusy = !this.#isGossipFree()
     const peers = this.#components.members().size

@@ -1,7 +1,7 @@
 /**
- * During a mode switch, compares a peer's interest from the new (trial) feed with that in the remote index.
+ * During a switch between gossip and etcd mode, compares a peer's interest from the new source (the trial feed) with the remote index.
  *
- * The trial image is loaded from the peer's records and then follows the trial feed's deltas. Checksums of both sides
+ * A `FeedImage` is loaded from the peer's records in etcd and then follows the trial feed's deltas. Checksums of both sides
  * are compared at equal sequence numbers, so churn does not matter. The index is never modified. Invariant: the verdict
  * is `same` only if both agree at or after the sequence that the index had reached after the observation period;
  * `different` is final.
@@ -25,11 +25,11 @@ export interface FeedComparisonComponents {
   readonly onVerdict: () => void
 }
 
-/** Minimum time for which both feeds are observed. */
+/** Minimum time for which gossip and the etcd records are both observed before the verdict can be `same`. */
 const OBSERVED_MS = 1000
-/** Delay before reloading an image that is incomplete or has a gap. */
+/** Delay before reloading a `FeedImage` whose records were incomplete or that missed a delta. */
 const RELOAD_MS = 250
-/** The trial image is reloaded after this long without a verdict, since a gossip message may have been lost. */
+/** The `FeedImage` is reloaded after this long without a verdict, since a gossip message may have been lost. */
 const STALE_MS = 3000
 const REMEMBERED_MAX = 1024
 
@@ -41,7 +41,7 @@ export class FeedComparison {
   readonly #trial = new Map<string, FeedState>()
   #image: FeedImage | undefined
   #verdict: 'open' | 'same' | 'different' = 'open'
-  /** Highest sequence at which both feeds agreed. */
+  /** Highest sequence at which the `FeedImage` and the remote index agreed. */
   #agreed = -1
   #target: number | undefined
   #reload: Timer | undefined
@@ -73,14 +73,14 @@ export class FeedComparison {
     if (state !== undefined && this.#verdict === 'open') this.#note(state, this.#indexed, this.#trial)
   }
 
-  /** Called for each delta of the trial feed. */
+  /** Called for each delta from the source (gossip or etcd) that the cluster is switching to. */
   onDelta(delta: InterestDelta): void {
     if (this.#verdict !== 'open') return
     this.#held.put(delta) // an overflow drops them all, which shows up as a gap
     this.#follow()
   }
 
-  /** Called when the trial feed delivers a malformed record. */
+  /** Called when one of the peer's interest records in the coordination store is malformed. */
   onMalformed(): void {
     this.#differ('its interest records are malformed')
   }
@@ -98,7 +98,7 @@ export class FeedComparison {
     this.#reload = this.#components.clock.schedule(ms, () => void this.#load())
   }
 
-  /** Loads the trial image from the peer's records. Never rejects. */
+  /** Loads the `FeedImage` from the peer's records in the coordination store. Never rejects. */
   async #load(): Promise<void> {
     const { records, hasher, clock } = this.#components
     const { nodeId, incarnation } = this.peer

@@ -1,5 +1,5 @@
 /**
- * One incarnation's interest as delivered by a single feed: loaded from its records, then updated by deltas.
+ * One incarnation's interest as delivered by a single feed (gossip or etcd): loaded from its records in etcd, then updated by deltas.
  *
  * It is used only for comparison, through `state`. Invariant: if the feed is correct, the image equals what the origin
  * announced up to the current sequence. The loaded segments may differ in age, because the log holds every change since

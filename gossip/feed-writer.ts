@@ -44,7 +44,7 @@ interface Queued {
   readonly lastSequence: number
 }
 
-/** One stored value of the log. */
+/** One value of the delta log in the coordination store, which may be split over several records. */
 interface Logged {
   readonly names: readonly string[]
   readonly lastSequence: number
@@ -63,7 +63,7 @@ interface KeptRecord {
   readonly bytes: number
 }
 
-/** The records of one complete set of patterns. */
+/** The records that hold all of a snapshot's patterns (wildcard filters and shared subscriptions). */
 interface PatternRecords<R> {
   readonly set: number
   readonly values: number
@@ -106,7 +106,7 @@ export class FeedWriter {
   #logBytes = 0
   #written: Written = NOTHING
   #snapshot: Snapshot | undefined
-  /** Number of pattern sets started, including incomplete ones. */
+  /** Number of snapshots that rewrote the patterns, including abandoned ones. It makes the names of their records unique. */
   #patternSets = 0
   /** Names of records that abandoned snapshots may have left behind. */
   #orphans: readonly string[] = []
@@ -263,7 +263,7 @@ export class FeedWriter {
     this.#forget()
     if (outcome === 'full') {
       onChanged('full')
-      // New deltas end a pause, but must not cause an earlier retry.
+      // Loop, because a new delta ends `#pause` early but must not cause an earlier retry.
       const retryAtMs = clock.now() + PROBE_INTERVAL_MS
       while (this.#run === run && clock.now() < retryAtMs) await this.#pause(retryAtMs - clock.now())
     } else if (wasWritten) {

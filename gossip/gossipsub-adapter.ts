@@ -45,7 +45,7 @@ export function gossipsubService(cluster: string): (components: GossipSubCompone
     fallbackToFloodsub: false,
     maxOutboundBufferSize: OUTBOUND_BYTES_MAX,
     ...FLOOD_AND_A_THIN_MESH,
-    // Peers are members admitted by id, and many may share one address.
+    // No penalties for behaviour or a shared IP address: peers are members admitted by id, and many may run on one machine.
     scoreParams: {
       ...{ IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
       topics: { [gossipTopic(cluster)]: ONLY_INVALID_COUNTS },

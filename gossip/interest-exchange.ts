@@ -111,7 +111,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#tracker = new AppliedTracker(clock, stats)
     this.#sender = new RepairSender(transport, clock, stats)
     this.#spreader = new DeltaSender({ gossip, transport, clock, stats, members: () => this.#members })
-    // A batch that is large only because churn lengthened it must not delay the acknowledgements that others wait for.
+    // A batch that is large only because its interval was lengthened must not delay the acknowledgements that others wait for.
     this.#reports = new AppliedReports(clock, () =>
       this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
     )
@@ -191,7 +191,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void {
     const sequence = this.#local.hasPending ? undefined : this.#local.sequence
-    // Extend the timeout by the churn delay, so that peers get their usual time to apply the change.
+    // Extend the timeout by as much as the batch interval was lengthened, so that peers get their usual time to apply the change.
     this.#tracker.wait(level, sequence, timeoutMs + (sequence === undefined ? this.#churnDelayMs : 0), done)
   }
 
@@ -411,7 +411,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #onApplied(member: MemberInterest, incarnation: Incarnation, sequence: number): string | undefined {
     if (incarnation !== this.#self?.incarnation) return 'an acknowledgement for another incarnation'
     if (sequence > this.#local.sequence) {
-      // The peer acknowledged a sequence that was never announced. The next digest makes it repair.
+      // The peer acknowledged a sequence that was never announced. The next digest makes it pull this node's interest again.
       this.#stats.rejected++
       return undefined
     }
@@ -420,7 +420,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return undefined
   }
 
-  /** Sends digests to the peers of one slot, or to all peers. */
+  /** Sends digests to the linked peers whose `digestSlot` is `slot`, or to all linked peers. */
   #sendDigests(slot?: number): void {
     for (const [nodeId, { isLinkUp, digestSlot }] of this.#members) {
       if (isLinkUp && (slot === undefined || slot === digestSlot)) this.#sendDigest(nodeId)

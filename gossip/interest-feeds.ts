@@ -39,7 +39,7 @@ export interface FeedStats {
   recordedDeltas: number
   /** Records that were malformed. */
   recordsRejected: number
-  /** Completed comparisons of a member's two feeds, and those that found a difference. */
+  /** Completed comparisons of a member's interest between gossip and etcd, and those that found a difference. */
   comparisons: number
   mismatches: number
 }
@@ -104,7 +104,7 @@ export class InterestFeeds implements InterestFeedSwitch {
     return this.#plan.writes.includes('gossip')
   }
 
-  /** Queues encoded deltas for the coordination store, if that feed is written. Do not modify them afterwards. */
+  /** Queues encoded deltas for the coordination store, if this node is writing there. Do not modify them afterwards. */
   spread(messages: readonly Uint8Array[]): void {
     this.#writer?.add(messages)
   }

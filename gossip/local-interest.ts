@@ -47,12 +47,12 @@ export class LocalInterest {
   readonly #hasher: TopicHasher
   readonly #patterns: PatternTable
   readonly #summaries: WildcardSummaries
-  /** Non-shared wildcard filters that are announced verbatim, or will be. All other non-shared filters are hashed. */
+  /** Non-shared wildcard filters that are announced as text, or will be. All other non-shared filters go into the Bloom filter. */
   readonly #verbatim = new Set<string>()
   /** Collects the hashes of the filters added before `load` or `start`; undefined afterwards. */
   #initial: InitialHashes | undefined = new InitialHashes()
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
-  /** Unannounced changes of hashed filters: true if added, false if removed. */
+  /** Unannounced changes of the filters in the Bloom filter: true if added, false if removed. */
   readonly #pendingExact = new Map<string, boolean>()
   /** Unannounced patterns by `patternKey`. */
   readonly #pendingPatterns = new Map<string, Pattern>()
@@ -244,7 +244,7 @@ export class LocalInterest {
   #applyPending(): { readonly exact: ExactChanges; readonly patterns: readonly Pattern[] } {
     const exact = new ExactChanges()
     for (const [filter, isAdd] of this.#pendingExact) this.#applyExact(filter, isAdd, exact)
-    // Removals go last: a batch may span several deltas, and a wider wildcard summary must arrive before the old goes.
+    // Removals go last: a batch may span several deltas, and a wider wildcard summary must arrive before the old one is removed.
     const patterns = [...this.#pendingPatterns.values()].sort(
       (a, b) => Number(a.members === 0) - Number(b.members === 0),
     )

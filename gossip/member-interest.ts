@@ -13,7 +13,7 @@ export class MemberInterest {
   readonly remote: RemoteInterest
   /** True for a node on this machine, which gossip does not reach. */
   readonly isSibling: boolean
-  /** The slot of the digest interval in which this member is sent its digest. */
+  /** Index of the part of the digest interval in which this member is sent its digest. Staggering the digests avoids bursts. */
   readonly digestSlot: number
   readonly deltas: RateLimit
   readonly frames: RateLimit

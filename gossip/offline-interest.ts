@@ -25,7 +25,7 @@ import { repairFrames } from './repair-frames.ts'
 import type { RepairSender } from './repair-sender.ts'
 import type { Segment } from './wire/segment-codec.ts'
 
-/** A transfer without progress for this long may be replaced by another. */
+/** A pull of an offline node's interest that makes no progress for this long may be replaced by another. */
 const TRANSFER_TIMEOUT_MS = 5_000
 /** Frames of a stored interest that are encoded or applied before yielding to the event loop. */
 const FRAMES_PER_TURN = 4
@@ -69,7 +69,7 @@ export class OfflineInterest {
   /** Nodes in `#held` that were read from disk and have not yet been checked by `setGone`. */
   readonly #restored = new Set<NodeId>()
   readonly #departures = new Map<NodeId, Departure>()
-  /** Only one transfer runs at a time. */
+  /** The offline node's interest that is being pulled from a peer. Only one is pulled at a time. */
   #transfer: Transfer | undefined
   #onKnown: () => void = () => undefined
 
@@ -279,7 +279,7 @@ export class OfflineInterest {
     )
   }
 
-  /** Returns an offline node's full repair. It reads the index lazily, so is valid only while `summary` is held. */
+  /** Returns an offline node's whole interest for sending or storing. It reads the index lazily: use it only while `#held` has `summary`. */
   #repairOf(nodeId: NodeId, summary: InterestSummary): InterestRepair {
     const node = this.#components.index.node(nodeId)
     const segments: Segment[] = Array.from({ length: node.checksums.length }, (_, index) => ({

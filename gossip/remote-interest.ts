@@ -1,7 +1,7 @@
 /**
  * This node's view of the interest of one peer incarnation.
  *
- * After an initial repair, it applies the peer's changes to the remote index exactly once and in sequence order. While
+ * After an initial full transfer (a repair), it applies the peer's changes to the remote index exactly once and in sequence order. While
  * the interest is unknown, the peer matches every topic and deltas are buffered. Losses are detected by a gap or a
  * digest, and only the differences are repaired. Frame handlers return the protocol violation, or undefined. Invariant:
  * while the interest is known, the index holds what an honest peer announced up to `sequence`.
@@ -50,7 +50,7 @@ export interface RemoteInterestComponents {
   readonly onApplied: () => void
 }
 
-/** A repair being received. */
+/** The progress of a repair (the response to a pull) that is being received. */
 interface Incoming {
   readonly announced: RepairBegin
   segments: number
@@ -88,7 +88,7 @@ export class RemoteInterest {
   #isDisposed = false
   /** True while the index may still have routes that were kept from an earlier incarnation. */
   #hasInherited = true
-  /** Repairs since a digest last agreed, and digests to skip before the next repair. */
+  /** Repairs caused by a checksum mismatch since a digest last agreed, and digests to skip before the next repair. */
   #ineffectiveRepairs = 0
   #digestsToSkip = 0
 
@@ -188,7 +188,7 @@ export class RemoteInterest {
     const due = this.#isFirstDigest ? digest.sequence : this.#previousDigestSequence
     this.#isFirstDigest = false
     this.#previousDigestSequence = digest.sequence
-    // Likewise, this digest must cover every change that was applied here before the previous one arrived.
+    // A delta may overtake a digest, so this digest need only include the changes applied here before the previous digest arrived.
     const isAhead = digest.sequence < this.#appliedAtDigest
     this.#appliedAtDigest = this.#sequence
     this.#countDigest(digest, due, isAhead)

@@ -82,7 +82,7 @@ export class WildcardSummaries {
   }
 }
 
-/** A leading `+` does not match `$` topics, so each first level that begins with `$` has its own family and stays literal in the cover. */
+/** A leading `+` does not match `$` topics, so filters are also grouped by a first level that begins with `$`; it never widens to `+`. */
 function familyKey(shape: string, filter: string): string {
   return filter.startsWith('$') ? shape + filter.slice(0, filter.indexOf('/')) : shape
 }

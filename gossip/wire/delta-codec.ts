@@ -9,11 +9,11 @@ import type { Pattern } from './pattern-codec.ts'
 export const INTEREST_WIRE_VERSION = 2
 
 const DELTA_TYPE = 1
-/** Marks a removal in the first byte of a hashed filter's change. The other bits say which counters fell to zero. */
+/** Marks a removal in the first byte of a hashed filter's change. The other bits say which Bloom counters fell to zero. */
 const REMOVAL = 0x80
 export const EXACT_CHANGE_BYTES = 9
 
-/** Changes of hashed filters, in order and in wire format. */
+/** Additions to and removals from a node's Bloom filter, in order and in wire format. */
 export class ExactChanges {
   readonly #writer = new ByteWriter()
 
