@@ -384,7 +384,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#phase = 'serving'
     void this.#ports.restartNotice?.withdraw()
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
-    // A promoted replica must not change the failed node's interest summary for cluster links.
+    // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
     this.mqtt.serve(this.#options.version)
     this.#nodeEvents.joined()

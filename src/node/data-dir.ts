@@ -13,7 +13,7 @@ export interface DataDirIdentity {
 }
 
 const MARKER_FILE = 'grapevine.json'
-/** Holds the name under which the node last joined, if that differs from its id. */
+/** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */
 const NAME_FILE = 'joined-as'
 /** Holds the machine's boot id while the store is open and may have acknowledged writes that are not yet on disk. */
 const RUN_FILE = 'machine-run'
@@ -23,7 +23,7 @@ const WEBHOOK_LOSS_FILE = 'webhook-losses'
 const LOST_AND_FOUND = 'lost+found'
 const FORMAT = 1
 
-/** Returns the directory's marker, or undefined if it has none. Throws DATA_DIR_FOREIGN if the marker is invalid. */
+/** Returns the parsed marker file, `grapevine.json`, or undefined if there is none. Throws DATA_DIR_FOREIGN or DATA_DIR_UNWRITABLE. */
 export async function readMarker(dir: string): Promise<Record<string, unknown> | undefined> {
   let text: string
   try {
@@ -104,7 +104,7 @@ export function assertMarkerMatches(
   }
 }
 
-/** Lists the directory's entries, except for the marker and `lost+found`. Throws DATA_DIR_UNWRITABLE. */
+/** Lists the directory's entries, except for the marker file and `lost+found`. Throws DATA_DIR_UNWRITABLE. */
 export async function contentsOf(dir: string): Promise<string[]> {
   const names = await readdir(dir).catch((error: unknown) => {
     if (systemErrorCode(error) === 'ENOENT') return []
@@ -121,7 +121,7 @@ export async function contentsOf(dir: string): Promise<string[]> {
 export async function dataDirId(dir: string): Promise<string> {
   const marker = (await readMarker(dir)) ?? {}
   const id = typeof marker['id'] === 'string' ? marker['id'] : randomUUID()
-  // Markers written by earlier versions have no id.
+  // Marker files written by earlier versions have no id.
   if (marker['id'] !== id) await writeMarker(dir, { ...marker, id })
   try {
     const { ino } = await stat(join(dir, MARKER_FILE), { bigint: true })
@@ -134,7 +134,7 @@ export async function dataDirId(dir: string): Promise<string> {
   }
 }
 
-/** Returns the name under which the node last joined. Throws DATA_DIR_UNWRITABLE. */
+/** Returns the member id under which the node last joined, by default `nodeId`. Throws DATA_DIR_UNWRITABLE. */
 export async function lastJoinedName(dir: string, nodeId: NodeId): Promise<NodeId> {
   return (await readNote(dir, NAME_FILE)) ?? nodeId
 }
@@ -152,8 +152,8 @@ export async function wasLeftOpen(dir: string, run: string | undefined): Promise
 }
 
 /**
- * Records `run`, the boot id under which the store is open. Undefined deletes the record, for when a power failure
- * cannot lose writes. Throws DATA_DIR_UNWRITABLE.
+ * Records `run`, the boot id under which the store is open. Undefined deletes the record: pass it after closing the
+ * store, or if a power failure need not be detected. Throws DATA_DIR_UNWRITABLE.
  */
 export function saveOpenBootId(dir: string, run: string | undefined): Promise<void> {
   return writeNote(dir, RUN_FILE, run)
@@ -195,7 +195,7 @@ async function writeNote(dir: string, name: string, text: string | undefined): P
   }
 }
 
-/** Writes the marker atomically and with fsync. Throws DATA_DIR_UNWRITABLE. */
+/** Writes the marker file, `grapevine.json`, atomically and with fsync. Throws DATA_DIR_UNWRITABLE. */
 export async function writeMarker(dir: string, content: Readonly<Record<string, unknown>>): Promise<void> {
   try {
     await mkdir(dir, { recursive: true })
@@ -205,13 +205,13 @@ export async function writeMarker(dir: string, content: Readonly<Record<string, 
   await writeNote(dir, MARKER_FILE, JSON.stringify({ format: FORMAT, ...content }, null, 2))
 }
 
-/** Deletes the directory's marker. Throws DATA_DIR_UNWRITABLE. */
+/** Deletes the marker file, `grapevine.json`. Throws DATA_DIR_UNWRITABLE. */
 export function removeMarker(dir: string): Promise<void> {
   return writeNote(dir, MARKER_FILE, undefined)
 }
 
 /**
- * Deletes a directory that has a marker. A missing or empty one is ignored; any other is refused with DATA_DIR_FOREIGN.
+ * Deletes a directory that has a marker file. A missing or empty one is ignored; any other is refused with DATA_DIR_FOREIGN.
  */
 export async function removeMarkedDir(dir: string): Promise<void> {
   const entries = await readdir(dir).catch((error: unknown) => {

@@ -7,10 +7,10 @@
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 
-/** The smallest window; above 0, so that a drain ends even on a node that stays busy. */
+/** The lowest limit on session offers in flight; above 0, so that a drain ends even on a node that stays busy. */
 const WINDOW_MIN = 4
 const WINDOW_STEP = 16
-/** Runs of offers to one member shorten toward the end, so that each member has about this many runs left. */
+/** A run of consecutive offers to one member is sized so that the remaining sessions give each member about this many runs. */
 const RUNS_PER_TARGET = 8
 
 export class DrainPace {

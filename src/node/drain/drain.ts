@@ -68,7 +68,7 @@ export interface DrainPorts {
   readonly member: DrainableMember
   readonly ownership: Pick<ClusterOwnership, 'offer'>
   readonly backlog: () => ForwardBacklog
-  /** Returns the member to offer a session to. It is `preferred` unless the session needs a feature that this member lacks. */
+  /** Returns the member to offer a session to. It is `preferred` unless the session needs a feature that `preferred` lacks. */
   drainTarget(clientId: ClientId, preferred: NodeId, targets: readonly NodeId[]): NodeId
   /** Calls back asynchronously, with true if every member knows that this node has no subscribers and has flushed its forwards to it. */
   confirmNoTraffic(heard: (isUnneeded: boolean) => void): void
@@ -101,7 +101,7 @@ export class Drain {
   /** Number of clients that may be disconnected now; the fraction carries over between ticks. */
   #allowance = 0
   #isDrained = false
-  /** The confirmation requested from the other members once this node was empty. Undefined if none has been requested since. */
+  /** The pending or successful `confirmNoTraffic` call. Undefined while this node is not empty, and after a failed call. */
   #confirmation: { isUnneeded: boolean } | undefined
   #cursor: Iterator<HeldSession, unknown> | undefined
   #pace = new DrainPace()
@@ -186,7 +186,7 @@ export class Drain {
 
   /**
    * Calls back once, asynchronously, when the drain completes, is cancelled, or stalls (no ready target, or waiting for
-   * offline nodes). With `offlineSessions: 'keep'`, the drain ends once all clients are disconnected.
+   * offline nodes). With `offlineSessions: 'keep'`, it calls back `RECONNECT_GRACE_MS` after disconnecting the last client.
    */
   whenEnded(listener: () => void): void {
     this.#onEnded.push(listener)
@@ -250,7 +250,7 @@ export class Drain {
     this.#checkDrained()
   }
 
-  /** Ends the wait once all clients are disconnected and have had time to take their sessions to another node. */
+  /** Calls the `whenEnded` listeners once all clients are disconnected and have had time to take their sessions to another node. */
   #awaitClients(): void {
     const { clock, clients } = this.#ports
     this.#expirePostponed(clock.now())

@@ -70,7 +70,7 @@ export class NodeEventReporter {
       ({ nodeId, incarnation }) =>
         !members.some(member => member.nodeId === nodeId && member.incarnation === incarnation),
     )
-    // Members that fail together expire within one renewal interval. If the chosen reporter does, choose another reporter.
+    // Leases of members that fail together expire within one renewal interval. If the reporter left within that time, choose another.
     for (const [nodeId, { reporter, atMs }] of this.#delegated) {
       const isRecent = clock.now() - atMs <= renewIntervalMs + EXPIRY_JITTER_MS
       const hasFailed = gone.some(member => member.nodeId === reporter && member.state !== 'draining')

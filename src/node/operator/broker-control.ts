@@ -1,7 +1,7 @@
 /**
- * Admin operations on one node: session and leader lookups, session listings, drain.
+ * Admin operations on one node: session and leader lookups, session listings, drain and rebalancing.
  *
- * Its only state is the open listings and the drain; the cluster-wide view is `ClusterStatus`. Invariant: lookups have no side effects.
+ * The cluster-wide view is `ClusterStatus`. Invariant: lookups have no side effects.
  */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
@@ -134,7 +134,7 @@ export class BrokerControl implements NodeControl {
 
   /**
    * Drains until the drain completes, stalls or times out, and resolves with its status. Once the drain has started,
-   * the node does not accept clients again.
+   * the node does not accept clients again, unless `cancelDrain` is called.
    */
   drainWithin(options: DrainOptions, timeoutMs: number): Promise<DrainStatus> {
     return new Promise(resolve => {

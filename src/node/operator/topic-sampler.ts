@@ -54,7 +54,7 @@ export class TopicSampler implements TopicSampling {
 
   retained(filter: string, limit: number): TopicSamples {
     const levels = filter.split('/')
-    // One step of a walk with `+` may visit the whole index, so the whole subtree is walked and matched here.
+    // With `+`, one call of `next` could scan the whole index. Walking `prefix/#` and matching here keeps the work bounded.
     const next = this.#components.retained.walk(filter.includes('+') ? `${literalPrefix(filter)}#` : filter)
     const topics: TopicSample[] = []
     let found = next()

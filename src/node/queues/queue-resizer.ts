@@ -1,9 +1,9 @@
 /**
  * Resizes a queue: the old and new partitions coexist until the old ones are empty.
  *
- * Each node switches once it has routes to all new partitions, then sends the old ones a marker that follows all its earlier publications.
- * Invariant: the publishing node alone decides a message's generation. The new partitions of an ordered queue deliver nothing until every
- * node has switched and the old partitions are empty.
+ * Each node switches once it has routes to all new partitions, then sends the old ones a marker message, after its earlier publications.
+ * Invariant: only the publishing node chooses between old and new partitions. The new partitions of an ordered queue deliver nothing until
+ * every node has switched and the old partitions are empty.
  */
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Incarnation } from '../../core/ids.ts'
@@ -81,7 +81,7 @@ export class QueueResizer {
   #isRouted(declaration: QueueDeclaration): boolean {
     const { local, remote } = this.#ports
     const { name, growth } = declaration
-    // A partition subscribes to the marker topic last, once it is on disk, so its other routes are known if this one is.
+    // A partition subscribes to `resizeMarkerTopic` last, once it is on disk, so its other routes are known if this one is.
     const last = resizeMarkerTopic(name)
     const elsewhere = new Set(
       remote.matchParts(last).flatMap(({ group, filter }) => (filter === last ? [group] : [])),

@@ -150,7 +150,7 @@ export class ReplicaManager {
     return named
   }
 
-  /** Publishes the replica status. Each write reaches every member, so lag that ends between two checks is not published. */
+  /** Publishes the replica status if it changed. Called only by the periodic check, because each write reaches every member. */
   #publishStatus(): void {
     const { status = {} } = this
     if (status.at === this.#published.at && status.behindSinceMs === this.#published.behindSinceMs) return
@@ -186,8 +186,8 @@ export class ReplicaManager {
     )
     const isMixed = !this.#members.every(supportsCurrentFailover)
     const candidates = this.#failed.without(this.#isPromoted && isMixed ? [] : able)
-    // Older releases always use `turn` 0. A promoted replica adds 1, to avoid the machine that holds the replica of its
-    // own host.
+    // `turn` spreads a machine's workers over different hosts; older releases always use 0. A promoted replica adds 1, to avoid the
+    // machine that holds the replica of its own host.
     const turn = isMixed ? 0 : workerNumberOf(this.#self) + Number(this.#isPromoted)
     const next = chooseReplicaHost(this.#self, candidates, turn)
     const present = candidates.find(({ nodeId }) => nodeId === this.#host)

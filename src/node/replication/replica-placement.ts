@@ -24,8 +24,8 @@ export function isBetterHost(self: Placed, next: Placed, present: Placed): boole
 }
 
 /**
- * Picks a machine from a ring sorted by zone. A step that is at least the largest zone's size in both directions reaches another zone. For a
- * given `turn`, no two machines pick the same host, unless one zone has more than half of them.
+ * Picks a machine from a ring sorted by zone. A machine whose distance, either way round, is at least the largest zone's size is in another
+ * zone. For a given `turn`, no two machines pick the same host, unless one zone has more than half of them.
  */
 function hostMachine(self: Placed, candidates: readonly Placed[], turn: number): Placed {
   const machines = new Map([self, ...candidates].map(member => [machineOf(member), member]))

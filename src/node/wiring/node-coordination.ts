@@ -60,7 +60,7 @@ async function moveRecords(from: Store, dir: string, clock: Clock): Promise<void
   } finally {
     await to.close()
   }
-  // The marker key is deleted first, so that an interrupted cleanup leaves no store that looks complete.
+  // `LAST_KEY` is deleted first, so that an interrupted cleanup leaves no store that looks complete.
   from.append([{ type: 'del', key: LAST_KEY }])
   await forBatches(from, ({ key }) => ({ type: 'del', key }), from)
   await from.flush()

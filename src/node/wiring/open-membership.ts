@@ -23,7 +23,7 @@ export interface NodeMembership {
   }
 }
 
-/** Connects to the coordination store, announces the start, and determines the member id to join under. */
+/** Connects to the coordination store, postpones failover while the node starts, and determines the member id to join under. */
 export async function openMembership(
   { config, components, ports, closers }: Startup,
   { disk, replicated, journals, boot }: NodeStorage,

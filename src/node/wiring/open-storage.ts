@@ -20,7 +20,7 @@ export interface NodeStorage {
   readonly boot: Awaited<ReturnType<typeof bootId>>
 }
 
-/** Claims the data directory and opens the local store. */
+/** Creates the data directory or checks that it is this node's, starts monitoring heap and disk, and opens the local store. */
 export async function openStorage({ config, ports, closers }: Startup): Promise<NodeStorage> {
   const { clock, logger } = ports
   const { id: node, cluster, dataDir } = config.node
