@@ -47,7 +47,7 @@ export interface ImportReport {
 
 const EXAMPLES_MAX = 10
 
-/** Returns what `importIntoCluster` would do, and writes nothing. Rejects with COORDINATION_UNAVAILABLE, or as `checkMember`. */
+/** Returns what `importIntoCluster` would do, and writes nothing. Rejects with COORDINATION_UNAVAILABLE or `checkMember`'s error. */
 export async function planImport(context: ImportContext): Promise<ImportReport> {
   const { store, keys, workers, progress } = context
   for (const worker of workers) context.checkMember(await readMember(context, worker.member), worker)
@@ -78,7 +78,7 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
     if (isUnrelated) await detachFromRevisions(worker.store)
   }
   const report = await claimSessions(context, { epoch, incarnations }, plan)
-  // Write the settings after the sessions: a member that sees a declared queue without an owner creates it, empty.
+  // Write bans and queue declarations after the sessions: a member that sees a declared queue without an owner creates it, empty.
   await retrying(async () => writeSettings(store, await planSettings(store, keys, context.settings)))
 
   const { revision } = await retrying(() => store.get(keys.epoch))

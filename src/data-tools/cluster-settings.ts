@@ -6,7 +6,7 @@ import { GrapevineError } from '../core/errors.ts'
 import type { CoordinationStore } from '../core/ports/coordination-store.ts'
 import type { StorePage } from '../core/ports/storage/store.ts'
 
-/** What merging settings into a store would do. */
+/** The effect of merging imported bans and queue declarations into a coordination store. */
 export interface SettingsPlan {
   readonly writes: readonly {
     readonly key: string
@@ -28,7 +28,7 @@ export async function readSettings(store: CoordinationStore, keys: CoordinationK
   return ranges.flatMap(({ entries }) => entries.map(({ key, value }) => [key, value] as const))
 }
 
-/** Plans to add the settings that the store lacks. If a ban or queue exists on both sides, the store's wins. */
+/** Plans to add the bans and queue declarations that the store lacks. If one exists on both sides, the store's wins. */
 export async function planSettings(
   store: CoordinationStore,
   keys: CoordinationKeys,
@@ -59,7 +59,7 @@ export async function planSettings(
   return { writes, conflictingQueues, queues, bans }
 }
 
-/** Rejects with COORDINATION_UNAVAILABLE, also if a key has changed since the plan was made. */
+/** Applies the plan's writes. Rejects with COORDINATION_UNAVAILABLE, also if a key has changed since the plan was made. */
 export async function writeSettings(store: CoordinationStore, { writes }: SettingsPlan): Promise<void> {
   for (let at = 0; at < writes.length; at += WRITES_PER_TRANSACTION) {
     const batch = writes.slice(at, at + WRITES_PER_TRANSACTION)

@@ -63,7 +63,7 @@ export async function registerDirectory(
   const nonce = newNonce(random)
   const [disk = ''] = dataDirId.split('.')
   const { generation = 1, disks = [], standIn } = replicas ?? {}
-  // A new generation invalidates a promoted replica. Otherwise the member's earlier disks stay valid.
+  // If a replica was promoted, a new generation invalidates it. Otherwise the member's earlier data directories (`disks`) stay valid.
   const title =
     standIn === undefined
       ? { generation, disks: withDisk(disks, disk) }

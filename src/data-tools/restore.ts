@@ -119,14 +119,14 @@ async function prepareTarget(config: NodeConfig, clock: Clock): Promise<void> {
   await writeMarker(dataDir, { cluster, node: id, coordination: 'restoring', id: randomUUID() })
 }
 
-/** Deletes what a restore writes. The marker goes last, so that an interruption leaves a directory that is still marked. */
+/** Deletes what a restore writes. The marker file goes last, so that after an interruption it still says `restoring`. */
 async function clear({ dataDir, id: nodeId }: NodeConfig['node']): Promise<void> {
   for (const name of ['store', WORKERS_DIR]) await rm(join(dataDir, name), { recursive: true, force: true })
   await saveJoinedName(dataDir, nodeId, nodeId)
   await removeMarker(dataDir)
 }
 
-/** Writes the workers' rows to their stores, and returns the cluster's settings. */
+/** Writes the workers' rows to their stores, and returns the backup's bans and queue declarations. */
 async function unpack(
   backup: BackupReader,
   workers: readonly WorkerStore[],

@@ -77,7 +77,7 @@ export function claim(
   })
 }
 
-/** True if this import has already claimed the session and `row` is staged or has no newer token than the claim. */
+/** True if this import has already claimed the session and `row` is an incomplete migration (`staged`) or has no newer token. */
 function isSuperseded({ row, record }: ObservedSession, { incarnations }: Claimant): boolean {
   if (record === undefined || record.incarnation !== incarnations.get(record.node)) return false
   return row.staged !== undefined || compareTokens(record.token, row.session.token) >= 0

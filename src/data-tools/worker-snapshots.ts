@@ -1,8 +1,8 @@
 /**
  * Snapshots of the other workers' stores, which the first worker fetches over Unix sockets in the node's private runtime directory.
  *
- * On each connection the worker takes a snapshot, which pauses its writes, and sends a frame with its member id. When the first worker answers with one
- * byte, it resumes writing and sends the snapshot as a section of the backup file.
+ * On each connection the worker takes a snapshot, which pauses its writes, and sends a frame with its member id. When the first worker
+ * answers with one byte, the other worker resumes writing and sends the snapshot as a section of the backup file.
  */
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
