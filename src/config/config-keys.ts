@@ -74,7 +74,7 @@ function keyOf(path: readonly string[], schema: z.ZodType, inner: z.ZodType): Co
   }
 }
 
-/** The keys of a list's items. For a union of item types, a description that not all share names its types. */
+/** Returns the keys of a list's items. In a union, a description that applies to only some item types is prefixed with those types. */
 function itemKeys(item: z.core.$ZodType): ConfigKey[] {
   if (item instanceof z.ZodObject) return keysOf(item, [])
   if (!(item instanceof z.ZodDiscriminatedUnion)) return []

@@ -268,7 +268,7 @@ function sum(a: Loss, b: Loss): Loss {
   return { count: a.count + b.count, isEstimate: a.isEstimate || b.isEstimate }
 }
 
-/** Adds `entries` to a loss. A lost report counts as the events that it covers. */
+/** Returns `before` plus the loss of `entries`. An `events.dropped` entry counts as the events that it reports. */
 function lossOf(entries: readonly Entry[], before: Loss): Loss {
   let loss = sum(before, { count: eventCount(entries), isEstimate: false })
   for (const entry of entries) if (entry.loss !== undefined) loss = sum(loss, entry.loss)

@@ -1,4 +1,4 @@
-/** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it only gets a note. */
+/** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it causes a warning, not an error. */
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import { errorMessage } from '../../core/errors.ts'
 import type { Values } from './listener-keys.ts'
