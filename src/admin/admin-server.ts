@@ -67,7 +67,7 @@ export interface AdminServerOptions extends AdminTokens {
   readonly messages: MessageControl
   readonly stories: ClientHistorySource
   readonly others: MemberRequests
-  /** Reloads users, ACLs and certificates; see `GrapevineNode.reload`. */
+  /** Reloads users, ACLs and certificates. Resolves with the number of clients disconnected because they lost access. */
   readonly reload: () => Promise<number>
   readonly recovery: Recovery
   readonly bans: BanControl
@@ -97,7 +97,7 @@ const PATH_PART_LENGTH_MAX = 4096
 /** Version of the API, not of the software. */
 const API_VERSION = '1'
 
-/** Serializer for the probe routes, which every node serves constantly. It avoids loading the schema compiler. */
+/** Serializer for `/health` and `/ready`, so that a node which is only probed never loads the schema compiler. */
 const plainJson = () => JSON.stringify
 
 /** Starts a node's admin server. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE. */

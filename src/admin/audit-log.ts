@@ -44,7 +44,7 @@ function isMutating({ method, routeOptions }: FastifyRequest): boolean {
   return routeOptions.url !== undefined && requiredRole(method, routeOptions) === 'operator'
 }
 
-/** Returns the parameters as JSON. Omits `payload`, and a failed request's `definition`, which may hold a secret. */
+/** Returns the path, query and body parameters as JSON. Omits `payload`, and a failed request's `definition`, which may hold a secret. */
 function details({ params, query, body }: FastifyRequest, isDone: boolean): string {
   const fields = typeof body === 'object' && !Array.isArray(body) ? body : undefined
   const all = { ...(params as object), ...(query as object), ...fields }
@@ -53,7 +53,7 @@ function details({ params, query, body }: FastifyRequest, isDone: boolean): stri
   return printable(text, limits.loggedDetailLengthMax)
 }
 
-/** Returns the error code in a body, or `INTERNAL`. Must not throw, which would replace the response. */
+/** Returns the error code in a response body, or `INTERNAL`. Must not throw: Fastify would send that error instead. */
 function errorCode(payload: unknown): string {
   return /"code":"(\w+)"/.exec(String(payload))?.[1] ?? 'INTERNAL'
 }

@@ -41,10 +41,10 @@ const merges: Readonly<Record<string, Merge>> = {
 
 /** Separates the workers' cursors in the `next` cursor of a listing. */
 const CURSOR_SEPARATOR = '~'
-/** Replaces the cursor of a worker that failed, so that all later pages report it too. Cursors are single-use. */
+/** Replaces the cursor of a worker that did not respond: a cursor cannot be retried, so all later pages report the worker as missing. */
 const SILENT_CURSOR = '-'
 
-/** Adds the merging hook. `workers` lists all workers of the node, this one first. */
+/** Adds a hook that answers node-wide requests with the merged responses of all `workers`. This worker must be first in that list. */
 export function mergeWorkerResponses(app: FastifyInstance, workers: readonly string[], ask: AskMember): void {
   const askAll = async (request: FastifyRequest, urls: readonly (string | undefined)[]) =>
     await Promise.all(
@@ -71,7 +71,7 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
       if (own.status >= 300) return await reply.code(own.status).type(own.type).send(own.body)
       const views = answers.filter(isSuccess).map(({ body }) => JSON.parse(body) as never)
       const silent = workers.filter((_, index) => !isSuccess(answers[index]))
-      // The serializer drops `silent` from routes whose schema does not have it.
+      // `silent` (the workers that did not respond) is dropped by the serializer if the route's schema lacks that field.
       await reply.code(own.status).send({ ...merge(views, silent), ...(silent.length > 0 && { silent }) })
     } else if (name === 'GET /metrics') {
       const answers = await askAll(

@@ -122,7 +122,7 @@ function loopDelay(ms) {
   return element('span', { class: ms >= LOOP_DELAY_WARNING_MS && 'warn' }, `${amount(Math.round(ms))} ms`)
 }
 
-/** Shows the time since the replica was in sync. @param {NodeStatusView['cluster']['members'][number]} member */
+/** Renders how long a member's replica has been lagging. @param {NodeStatusView['cluster']['members'][number]} member */
 function replicaLag({ copy }) {
   if (copy === undefined) return '–'
   if (copy.behindSinceMs === null) return element('span', { class: 'good' }, 'in sync')

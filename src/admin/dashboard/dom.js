@@ -162,7 +162,7 @@ export function submitted(act) {
  *
  * @param {string} question
  * @param {string} yes
- * @param {string} [whom] The subject of the question; untrusted text.
+ * @param {string} [whom] The client id, topic or queue that the question is about; rendered as untrusted text.
  * @returns {Promise<boolean>}
  */
 export function confirmed(question, yes, whom) {

@@ -10,7 +10,7 @@ import { payloadCell } from './payload.js'
 export function queuesPage(main) {
   const list = element('div', {})
   const shown = element('div', { 'aria-live': 'polite' })
-  /** Each queue's `done` count at the previous poll. @type {Map<string, { done: number, atMs: number }>} */
+  /** Each queue's count of acknowledged messages at the previous poll, for the rate. @type {Map<string, { done: number, atMs: number }>} */
   const before = new Map()
   /** Names of the queues that receive dead letters. @type {Set<string | undefined>} */
   let deadLetterQueues = new Set()
@@ -70,7 +70,7 @@ export function queuesPage(main) {
   async function show({ name, filters, ordered, ackTopics, partitions, status }) {
     /** @type {QueueLookView} */
     const { messages } = await ask(`api/v1/queues/${name}/messages`)
-    // Only the first messages are fetched, so also assume dead letters if a dead-letter queue holds more than these.
+    // Only the first messages are fetched. If this is a dead-letter queue, assume that the unfetched ones include dead letters.
     const hasDeadLetters =
       messages.some(({ deadLetter }) => deadLetter !== undefined) ||
       (deadLetterQueues.has(name) && (status?.messages ?? 0) > messages.length)

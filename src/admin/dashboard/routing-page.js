@@ -203,7 +203,7 @@ function origin({ attributes }) {
   ]
 }
 
-/** Renders recipients. `names` lists only the first few. @param {TraceSpanView['events'][number]} delivery */
+/** Renders the clients that received a traced message; only the first few are named. @param {TraceSpanView['events'][number]} delivery */
 function receivers({ attributes: { clients, names = '', group } }) {
   if (clients === 0) return element('span', { class: 'receivers faint' }, 'no subscriber on this node')
   const more = Number(clients) - String(names).split(', ').length

@@ -18,7 +18,7 @@ export class Branch {
   list = element('ul')
   /** @type {Map<string, Branch>} */
   #children = new Map()
-  /** The samples at or below this level. @type {readonly Sample[]} */
+  /** The latest message of each topic at or below this level. @type {readonly Sample[]} */
   #samples = []
   /** @type {Sample | undefined} */
   #own

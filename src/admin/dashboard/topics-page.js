@@ -64,7 +64,7 @@ export function topicsPage(main) {
   async function show(sample) {
     shown = JSON.stringify(sample)
     const { topic, count, payload, bytes } = sample
-    // A retained message's sample lacks the payload if it is only on disk or on another node, so fetch it.
+    // The topic listing omits a retained payload that is only on disk or on another node, so fetch it separately.
     const isStored = count === 0 && payload === '' && bytes > 0
     /** @type {Sample | WholeRetainedView} */
     const whole = isStored ? await ask(`api/v1/retained/message?${new URLSearchParams({ topic })}`) : sample

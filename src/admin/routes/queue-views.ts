@@ -15,7 +15,7 @@ export function sumOf(
   reported: readonly Partition[],
   declaration: QueueDeclaration | undefined,
 ): NonNullable<QueueView['status']> {
-  // Ignore partitions removed after their owner reported them: their counters are already in `retired`.
+  // Ignore partitions that a resize removed after their owner reported them: `declaration.retired` already has their counters.
   const labels = declaration?.retired && new Set(partsOf(declaration).map(({ part }) => part?.label))
   const partitions = reported.filter(({ partition }) => labels?.has(partition) ?? true)
   const pauses = partitions.flatMap(({ paused }) => paused ?? [])

@@ -84,7 +84,7 @@ export const memberSchema = z.object({
     ),
 })
 
-/** The optional `gone` field of a response, which lists offline nodes. */
+/** The `gone` field of a response: the offline nodes for whose sessions messages are kept. */
 export const goneNodesSchema = z
   .array(goneSchema)
   .optional()
