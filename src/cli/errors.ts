@@ -15,7 +15,7 @@ export class UsageError extends Error {
   }
 }
 
-/** Errors that a retry cannot fix. The process exits with 2, so a supervisor can be set not to restart it. */
+/** Errors in the configuration or arguments. The process exits with 2, so a supervisor can be set not to restart it. */
 const USAGE: readonly ErrorCode[] = ['CONFIG_INVALID', 'CONFIG_FILE_UNREADABLE', 'TOPIC_INVALID']
 /** Errors in files named by the configuration. `start` exits with 2 for these, as for an invalid configuration. */
 const START_USAGE: readonly ErrorCode[] = ['AUTH_FILE_INVALID', 'TLS_FILES_UNUSABLE', 'ETCD_FILES_UNUSABLE']

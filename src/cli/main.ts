@@ -33,7 +33,7 @@ export async function main(args: readonly string[]): Promise<void> {
   process.stdout.write('', () => setImmediate(end))
 }
 
-/** Commands set `process.exitCode`, or throw an error for `reportError` to print. */
+/** Parses the arguments and runs the command, which sets `process.exitCode` or throws an error for `reportError` to print. */
 async function parse(args: readonly string[]): Promise<void> {
   const parser = await parserOf(joinBooleanValues(args))
   try {
@@ -48,7 +48,7 @@ async function parse(args: readonly string[]): Promise<void> {
   }
 }
 
-/** Loads only the needed module for `start` and `promoted-replica`, because recovery from a crash must be fast. */
+/** Registers all commands. For `start` and `promoted-replica` it loads only that command, because recovery from a crash must be fast. */
 async function withCommands(parser: Argv, name: string | undefined): Promise<Argv> {
   if (name === 'start') return parser.command((await import('./commands/start.ts')).startCommand)
   if (name === 'promoted-replica')

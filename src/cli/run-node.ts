@@ -35,7 +35,7 @@ export async function runNode(
 ): Promise<number> {
   const { logger } = components
   let running: GrapevineNode | undefined
-  // A failed reload is logged by the node.
+  // SIGHUP reloads. A rejection is ignored here, because the node logs a failed reload.
   const stopRequest = untilStopped(logger, () => void running?.reload().catch(() => undefined))
   const promotionCommand = [process.execPath, process.argv[1] ?? '', 'promoted-replica']
   const starting = createWhenEtcdAnswers(
@@ -53,7 +53,7 @@ export async function runNode(
     return first.fault === undefined ? 0 : 1
   }
   const node = (running = first)
-  // Node.js otherwise saves the cache only at exit, so the start after a crash would have none.
+  // Node.js otherwise saves the compile cache only at exit, so the start after a crash would have none.
   flushCompileCache()
   events.onListening(node)
   const ready = node.whenReady().then(
@@ -77,7 +77,7 @@ async function createWhenEtcdAnswers(
   components: NodeComponents & { readonly logger: Logger },
   stopRequest: Promise<StopRequest>,
 ): Promise<GrapevineNode> {
-  // A worker skips the early restart notice, because its parent process has already written it.
+  // The restart notice in etcd postpones this node's failover. A worker skips it, because its parent process has already written it.
   if (components.worker === undefined) await writeEarlyRestartNotice(config)
   const { createNode } = await import('../node/wiring/create-node.ts')
   let warnedAtMs = -Infinity

@@ -48,7 +48,7 @@ export async function settledWithin(deadlineMs: number, work: Promise<unknown>):
   }
 }
 
-/** Awaits a stop, reporting progress if it is slow and giving up at the deadline. Returns the exit code. */
+/** Awaits a shutdown, reporting progress if it is slow. Returns the exit code: 1 if it fails or misses the deadline, otherwise 0. */
 export async function stopInTime(
   what: string,
   stopping: Promise<void>,

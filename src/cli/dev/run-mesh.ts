@@ -20,7 +20,7 @@ const DETAILS_AFTER_MS = 10_000
 
 interface MeshPlan {
   readonly configs: readonly NodeConfig[]
-  /** The cluster's data directory, already claimed and locked. */
+  /** The cluster's data directory. The caller has already locked it, or its parent, and checked that it holds no foreign data. */
   readonly root: string
   /** Whether to start an etcd for this cluster. */
   readonly privateEtcd: boolean

@@ -30,7 +30,7 @@ export function unevenKinds(nodes: readonly NodeLoad[]): LoadKind[] {
   return isEven(nodes, node => node.connected) ? kinds : [...kinds, 'connected']
 }
 
-/** Returns the transfers that bring every node to its share, scaled down to about `limit` sessions in total. */
+/** Returns the transfers that make each node's load proportional to its worker count, scaled down to at most about `limit` sessions. */
 export function planTransfers(nodes: readonly NodeLoad[], kind: LoadKind, limit = Infinity): Transfer[] {
   const shares = apportion(
     sum(nodes, node => node[kind]),

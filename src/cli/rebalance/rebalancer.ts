@@ -16,7 +16,7 @@ const RECONNECT_POLL_MS = 500
 const ATTEMPTS_PER_NODE = 10
 
 export interface Survey {
-  /** The nodes that take part. */
+  /** The ready nodes that reported their load. Only these take part in the rebalance. */
   readonly nodes: readonly NodeLoad[]
   readonly skipped: readonly SkippedNode[]
 }
@@ -41,7 +41,7 @@ export type Obstacle =
 export interface RebalanceReport extends Survey {
   readonly balanced: boolean
   readonly obstacles: readonly Obstacle[]
-  /** Set with `request-failed`. */
+  /** The error message, if `obstacles` includes `request-failed`. */
   readonly error: string | undefined
   readonly sessionsMigrated: number
   readonly clientsDisconnected: number
@@ -70,7 +70,7 @@ export class Rebalancer {
     this.#survey = survey
   }
 
-  /** Builds the report from the latest survey. */
+  /** Builds the report from the session counts that the nodes last reported. */
   report(): RebalanceReport {
     const { nodes, skipped } = this.#survey
     const uneven = unevenKinds(nodes)
@@ -101,7 +101,7 @@ export class Rebalancer {
       this.#error = errorMessage(error)
     }
     if (this.#ports.signal.aborted) this.#obstacles.add('cancelled')
-    // With no other obstacle, this is the only explanation for a cluster that is still uneven. `report` omits it if the
+    // With no other obstacle, only client churn can have left the cluster uneven. `report` omits this obstacle if the
     // cluster is even.
     if (this.#obstacles.size === 0) this.#obstacles.add('load-changed')
     return this.report()

@@ -20,7 +20,7 @@ interface ConnectorsArguments extends AdminArguments {
   readonly force?: boolean | undefined
 }
 
-/** Longer than the default, because the node first queries the other nodes or connects to the destination. */
+/** Request timeout. It is longer than the default because the node first queries the other nodes or connects to the destination. */
 const TIMEOUT_MS = 30_000
 
 export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {

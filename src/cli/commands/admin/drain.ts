@@ -53,7 +53,7 @@ export const drainCommand: CommandModule<object, DrainArguments> = {
   },
 }
 
-/** Polls until the drain ends. Returns early on Ctrl-C or if no other node is ready; the drain then continues. */
+/** Polls until the drain ends. Returns early on Ctrl-C, or after `STALL_TIMEOUT_MS` without a ready target; the drain then continues. */
 async function untilDrained(
   client: AdminClient,
   started: DrainStatusView,

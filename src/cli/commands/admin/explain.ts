@@ -11,7 +11,7 @@ interface ExplainArguments extends AdminArguments {
   readonly qos: string
 }
 
-/** Maximum length of percent-encoded text that fits into an HTTP request line. */
+/** Maximum length of percent-encoded query values. It keeps a request below Node.js's limit of 16 KiB for HTTP headers. */
 export const QUERY_LENGTH_MAX = 12_000
 
 export const explainCommand: CommandModule<object, ExplainArguments> = {

@@ -58,7 +58,7 @@ export const routesCommand: CommandModule<object, RoutesArguments> = {
   },
 }
 
-/** Fetches up to `--limit` patterns, page by page. Throws NODE_UNKNOWN for an unknown `--node`. */
+/** Fetches up to `--limit` wildcard and shared filters, page by page. Throws NODE_UNKNOWN for an unknown `--node`. */
 async function list(client: AdminClient, { node, ...argv }: RoutesArguments): Promise<RoutesView> {
   const limit = wholeNumber('limit', argv.limit, 1, LIMIT_MAX)
   const offset = wholeNumber('offset', argv.offset, 0, Number.MAX_SAFE_INTEGER)

@@ -8,7 +8,7 @@ import { readScenario } from './scenario-file.ts'
 interface ConvergenceArguments extends ReportArguments {
   readonly scenario: string | undefined
   readonly constants: string | undefined
-  /** Scenario fields, unparsed. */
+  /** The flags that override fields of the scenario, as unparsed strings. */
   readonly [field: string]: unknown
 }
 
