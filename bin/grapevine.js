@@ -55,7 +55,7 @@ function fail(message) {
   process.exit(1)
 }
 
-// The IPC channel tells the child when this process has ended, even by kill -9.
+// Runs the command under another Node.js binary. The IPC channel tells that child when this process has ended, even by kill -9.
 function runWith(node) {
   const argv = [nursery].concat(helpers, heap, fileURLToPath(import.meta.url), process.argv.slice(2))
   const child = spawn(node, argv, { stdio: ['inherit', 'inherit', 'inherit', 'ipc'] })
@@ -92,7 +92,7 @@ function runHere() {
   )
 }
 
-/** Returns the runtime of the npm package `node`, searching upwards from this package. */
+/** Returns the path of the Node.js binary installed by the npm package `node`, searching upwards from this package. */
 function installedNode() {
   for (let folder = root; ; folder = dirname(folder)) {
     const node = join(folder, 'node_modules', '.bin', 'node')
