@@ -1,7 +1,7 @@
 /**
  * Writes docs/CONFORMANCE.md from the titles of the tests.
- *   --check   writes nothing; exits 1 if the document is stale, or if a test or an exemption cites an unknown statement
- *   --strict  also exits 1 if a statement has neither a test nor an exemption
+ *   --check   writes nothing; exits 1 if the document is stale, or if a test or an exemption cites an unknown MQTT statement
+ *   --strict  also exits 1 if a normative statement has neither a test nor an exemption
  */
 import { glob, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'

@@ -2,7 +2,7 @@ import { createHash } from 'crypto'
 import { existsSync, readFileSync, writeFileSync } from 'fs'
 import { join } from 'path'
 
-// The stamp is inside node_modules, so it is deleted with the dependencies and never committed.
+// Holds the hash of the installed lockfile. It is inside node_modules, so it is deleted with the dependencies and never committed.
 const stamp = join('node_modules', '.grapevine-lockfile-sha256')
 
 function lockfileHash(root) {

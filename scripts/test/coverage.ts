@@ -22,7 +22,7 @@ const runner = [
 // V8's coverage is imprecise for functions that come from the compile cache.
 const env = { ...process.env, NODE_DISABLE_COMPILE_CACHE: '1' }
 const { status } = spawnSync(process.execPath, [c8, ...runner], { cwd: root, env, stdio: 'inherit' })
-// 1 means that tests failed, which still leaves a report.
+// Exit code 1 means that tests failed, which still leaves a report.
 if (status !== 0 && status !== 1) process.exit(status ?? 1)
 
 const summaryFile = join(root, 'coverage/coverage-summary.json')

@@ -13,11 +13,11 @@ export interface TestFile {
   readonly group: Group
   readonly programs: readonly Program[]
   readonly needsNamespaces: boolean
-  /** True for a long test file that has tests which CI runs. */
+  /** True if the file contains `CI_TAG`. It matters only for files in the `long` group. */
   readonly hasCiTests: boolean
 }
 
-/** Marks, in its title, a test or suite of a long file that CI runs. */
+/** A test or suite in a `*.long.test.ts` file runs in CI only if its title contains this tag. */
 export const CI_TAG = '@ci'
 
 const MEASURES = /\b(performance\.now|memoryUsage|cpuUsage)\(/
@@ -49,7 +49,7 @@ function groupOf(path: string, own: string, all: string): Group {
   // The simulation group runs at low CPU priority, which would disturb tests that use real timers.
   const simulation = REAL_TIME.test(own) ? 'integration' : 'simulation'
   if (/^test\/(sim\/|cli\/sim-)/.test(path)) return simulation
-  // Load generators and fuzzers saturate the CPU while real timers run.
+  // Load generators and fuzzers saturate the CPU while real timers run, so they go in `system`, which runs one file at a time.
   if (REAL_SERVICES.test(all)) return /^test\/(bench|fuzz)\//.test(path) ? 'system' : 'integration'
   return SIMULATED_CLUSTER.test(all) ? simulation : 'unit'
 }
@@ -60,7 +60,7 @@ function isUsed(program: Program, sources: ReadonlyMap<string, string>): boolean
     return [...sources.values()].some(source => source.includes('PostgresServer.start('))
   const runs = new RegExp(`(\\(\\s*'${program}',|^\\s*'${program}',$|\\b${program}\\.launch\\()`, 'm')
   if (program !== 'etcd') return [...sources.values()].some(source => runs.test(source))
-  // Exclude these two helpers: they can start etcd, but are also imported by tests that do not.
+  // Exclude private-etcd.ts and real-mesh.ts: they can start etcd, but are also imported by tests that do not.
   const callers = [...sources].filter(([file]) => !/\/(private-etcd|real-mesh)\.ts$/.test(file))
   return callers.some(([, source]) => runs.test(source) || STARTS_ETCD.test(source))
 }

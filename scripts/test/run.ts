@@ -161,7 +161,7 @@ async function runGroup(
     ...(options.grep === undefined ? [] : ['--grep', options.grep]),
     ...(group === 'long' ? ['--timeout', '600000'] : []),
     ...(group === 'long' && options.ci === true ? ['--fgrep', CI_TAG] : []),
-    // The longest simulations are in test/sim. Starting with them keeps all jobs busy until the end.
+    // Reverse the sorted paths so that test/sim, which has the longest simulations, starts early and no job idles at the end.
     ...(group === 'simulation' ? paths.toReversed() : paths),
   ]
   const env = {
