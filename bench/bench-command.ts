@@ -31,7 +31,7 @@ export interface BenchArguments {
   command: string
 }
 
-/** The validated arguments. */
+/** The validated arguments of `grapevine bench`. */
 export interface BenchPlan {
   scenarios: readonly Scenario[]
   peers: readonly BrokerPeer[]

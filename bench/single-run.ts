@@ -77,7 +77,7 @@ export async function withBroker<T>(
   }
 }
 
-/** Returns a function giving the mean cores used since now outside this process tree, less `leftOutSeconds` of CPU. */
+/** Starts measuring the CPU use of unrelated processes. The returned function gives it in mean cores, after subtracting `leftOutSeconds`. */
 function watchOthers(): (leftOutSeconds: number) => number {
   const used = () => machineCpuSeconds() - cpuSecondsOf(process.pid)
   const startedAt = performance.now()

@@ -1,4 +1,4 @@
-/** A process with its own heap that runs microbenchmarks. Started by calls-scenarios.ts. */
+/** Runs a microbenchmark in a separate process, so that it has its own heap. Started by calls-scenarios.ts. */
 import { ownCpuSeconds } from '../load/cpu-meter.ts'
 import type { CallsResponse, CallsRequest } from './calls-protocol.ts'
 import { codecFigures } from './codecs.ts'

@@ -9,7 +9,7 @@ import { cpuMicros, medianOfRuns } from './measured-calls.ts'
 /** Returns the i-th filter that `fillIndex` gives a node. */
 export const filterOf = (node: number, i: number): string => `site/${node}/device/${i}/state`
 
-/** Builds a remote index of `nodes` nodes with `filtersPerNode` exact filters each. */
+/** Builds the index of other nodes' subscriptions, for `nodes` nodes with `filtersPerNode` wildcard-free filters each. */
 export function fillIndex(nodes: number, filtersPerNode: number): HashedRemoteIndex {
   const hasher = new TopicHasher('bench')
   const index = new HashedRemoteIndex('bench')

@@ -4,14 +4,14 @@ export type ClaimRequest = {
   prefix: string
   warmupMs: number
   measureMs: number
-  /** `batched`: as a node claims. `single`: one transaction per claim, for comparison. */
+  /** `batched`: several claims per etcd transaction, as a node does. `single`: one transaction per claim, for comparison. */
   how: 'batched' | 'single'
 } & (
   | { kind: 'storm'; /** Number of claims kept in flight. */ underWay: number }
   | { kind: 'paced'; perSecond: number }
 )
 
-/** The result of one claim load. Latencies are in ms, measured from when each claim was sent. */
+/** The result of one `ClaimRequest`. Latencies are in ms, measured from when each claim was sent. */
 export interface ClaimResult {
   perSecond: number
   p50: number

@@ -5,10 +5,10 @@ import type { ConnectStormResult } from '../load/connect-storm.ts'
 import { startNode } from '../peers/grapevine.ts'
 import type { RunContext, Scenario } from '../scenarios/scenario.ts'
 
-/** Two loads: clients that connect one at a time, and a storm as after a network outage. */
+/** `LOW` connects clients one at a time; `STORM` connects many at once, as after an outage. `window` is the CONNECTs in flight. */
 const LOW = { clients: 200, window: 1 }
 const STORM = { clients: 2000, window: 64 }
-/** Time for V8 to optimize the node's code (see connect-storm-scenario.ts). */
+/** Time for V8 to optimize the node's connect path, which takes tens of thousands of clients. */
 const WARM_UP_MS = 5000
 
 interface Connects {

@@ -1,9 +1,9 @@
 import type { Measurement, RunContext, Scenario } from '../scenarios/scenario.ts'
 import { ClaimWorker } from './claim-worker.ts'
 
-/** Claims in flight per process. */
+/** Session claims that each process keeps in flight during the connection storm. */
 const STORM_CLAIMS = 1000
-/** Unbatched claims in flight. With only one, the scenario would measure the round trip. */
+/** Session claims in flight for the unbatched baseline. With only one, it would measure etcd's round trip instead of its throughput. */
 const SINGLE_CLAIMS = 64
 const LOW_RATE = 200
 

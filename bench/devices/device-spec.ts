@@ -37,12 +37,12 @@ export interface DeviceResult {
   saturated: DevicePhase
   /** Delivery latency during the fixed-rate phase. */
   latency: LatencySummary
-  /** Lost deliveries over the whole run. The next two counts are also totals. */
+  /** `lost`, `duplicated` and `reconnects` are totals over the whole run, including warm-up. */
   lost: number
   duplicated: number
   reconnects: number
 }
 
-/** Members of the shared subscription in `fan-in`. */
+/** Number of subscribers in the shared subscription of the `fan-in` shape. */
 export const backends = 10
 export const devicePayloadBytes = 256

@@ -32,7 +32,7 @@ export class Devices {
   readonly #spec: DeviceSpec
   readonly #target: DeviceTarget
   readonly #nodes: readonly { port: number; pid: number }[]
-  /** Deliveries per message. */
+  /** Deliveries expected per message: the device count for `broadcast`, otherwise 1. */
   readonly #copies: number
   readonly #ledger = new SharedLedger(1)
   readonly #latency = new LatencyRecorder()
@@ -122,7 +122,7 @@ export class Devices {
       deliver: (_subscriber: number, _publisher: number, number: number) =>
         this.#ledger.deliver(0, 0, number * copies + (index % copies)),
     }
-    // A resumed session's messages may arrive in the same read as CONNACK.
+    // Attach the subscriber before CONNACK, because a resumed session's messages may arrive in the same read.
     return LoadConnection.open(this.#optionsOf('sub', index, node), connection => {
       new Subscriber({ index, connection, ledger, latency: this.#latency, wake: this.#fillWindow })
     })
@@ -177,7 +177,7 @@ export class Devices {
       this.#send(performance.now())
   }
 
-  /** Moves subscribers to their next node. A reconnect that is late delays the following ones. */
+  /** Reconnects subscribers to their next node, one at a time, at `reconnectsPerSecond`. A slow reconnect delays the following ones. */
   async #churn(start: number, durationMs: number): Promise<void> {
     const intervalMs = 1000 / (this.#spec.reconnectsPerSecond ?? 0)
     const { length } = this.#subscribers

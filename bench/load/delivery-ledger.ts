@@ -55,7 +55,7 @@ export class SequenceLedger implements Ledger {
     this.#delivered++
   }
 
-  /** Call once nothing more will arrive. `awaited` is the number of expected deliveries. */
+  /** Call this only after the last delivery: every one of the `awaited` deliveries that is still missing counts as lost. */
   totals(awaited: number): DeliveryTotals {
     return { delivered: this.#delivered, lost: awaited - this.#delivered, duplicated: this.#duplicated }
   }

@@ -24,7 +24,7 @@ export interface FlowSpec {
   ratePerSecond: number | null
 }
 
-/** The part of a request that depends on the broker under test. */
+/** The broker under test, and how the load generator's clients connect to it. */
 export interface LoadTarget {
   port: number
   /** The broker's self-signed certificate, if `port` is a TLS port. */
@@ -34,7 +34,7 @@ export interface LoadTarget {
   pid: number
   /** The subscribers' broker, if it differs from the publishers'. */
   subscribers?: { port: number; pid: number }
-  /** Number of users; a client's index selects its user. If absent, clients are anonymous. */
+  /** Number of distinct user names; client i logs in as `bench-<i % users>`. If absent, clients are anonymous. */
   users?: number
   /** The broker's worker count. If set, client ids are chosen so that equal indexes map to the same worker. */
   workers?: number
@@ -61,7 +61,7 @@ export interface LoadTiming {
 export interface FlowResult {
   publishedPerSecond: number
   deliveredPerSecond: number
-  /** Messages published in the whole run, including warm-up. The next three counts are also totals. */
+  /** `published`, `delivered`, `lost` and `duplicated` are totals over the whole run, including warm-up. */
   published: number
   delivered: number
   lost: number

@@ -25,7 +25,7 @@ const batchBytes = 64 * 1024
 /** Time without a delivery after which QoS 0 messages count as lost, or a QoS ≥ 1 run fails. */
 const stallMs = { qos0: 1000, acknowledged: 10_000 }
 
-/** Longest sleep of the closed loop when nothing is received. */
+/** Longest sleep between publish attempts when there is no fixed rate; incoming data ends the sleep early. */
 const sleepMs = 2
 
 /** Longest wait for in-flight messages after publishing has stopped. */

@@ -29,7 +29,7 @@ export interface LoadConnectionOptions {
   receive: ReceiveBuffer
   /** Payload size of every PUBLISH that this connection will receive. */
   payloadBytes: number
-  /** Called at most once, if the connection ends before `close`; a pending request rejects instead. */
+  /** Called at most once, if the connection ends before `close`. If a CONNECT or SUBSCRIBE is pending, that call rejects instead. */
   onFault: (fault: BrokerFault) => void
 }
 

@@ -7,11 +7,11 @@ export interface PacketSink {
   onPublish(qos: number, packetId: number, publisher: number, sequence: number, sentAt: number): void
   /** Called for PUBACK, PUBREC, PUBREL and PUBCOMP; `type` is the MQTT packet type. */
   onAcknowledgement(type: number, packetId: number): void
-  /** Called for every other packet except PUBLISH; `bytes` is a copy of the whole packet. */
+  /** Called for every packet other than PUBLISH, PUBACK, PUBREC, PUBREL and PUBCOMP; `bytes` is a copy of the whole packet. */
   onControl(type: number, bytes: Buffer): void
 }
 
-/** Maximum bytes of a packet that is split across reads to buffer: for a PUBLISH, up to the payload's stamp. */
+/** Size of the buffer for a packet that is split across reads. A PUBLISH is buffered only up to the first `stampBytes` of its payload. */
 const carryBytesMax = 4096
 
 /**
@@ -63,7 +63,7 @@ export class PacketScanner {
     }
   }
 
-  /** Completes the carried prefix with bytes from the new chunk, and returns the offset at which to continue. */
+  /** Completes the partial packet left by the previous read with bytes from this one. Returns the offset at which to continue. */
   #scanCarried(bytes: Uint8Array, at: number, length: number): number {
     const before = this.#carried
     this.#keep(bytes, at, Math.min(length, at + carryBytesMax - before))

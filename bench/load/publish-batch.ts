@@ -96,7 +96,7 @@ export function stampedPublish(
   return bytes
 }
 
-/** Packet identifiers cycle through 1–65535. Windows are far smaller, so identifiers in flight are unique. */
+/** Maps a sequence number to a packet identifier from 1 to 65535. Far fewer messages are in flight, so their identifiers are unique. */
 export function packetIdOf(sequence: number): number {
   return (sequence % 65_535) + 1
 }

@@ -3,13 +3,13 @@ import type { SubackBarrier } from './mqtt-packets.ts'
 
 /** A load of new subscriptions, made round-robin at the brokers of one cluster. */
 export interface SpreadSpec {
-  /** The prefix of every topic; unique per request to one cluster. */
+  /** Part of every topic and client id. It must differ between runs against the same cluster. */
   prefix: string
   /** The SUBACK barrier to request. If absent, the nodes' configured barrier applies. */
   barrier?: SubackBarrier
   /** Subscriptions per second in the whole cluster. Each has a distinct filter, and every fourth has a wildcard. */
   changesPerSecond: number
-  /** Delays after SUBACK, in ms, at which a probe is published at every other broker. Empty means no probes. */
+  /** Delays after SUBACK, in ms, at which a probe (a message matching the new filter) is published at every other broker. May be empty. */
   probesAfterMs: readonly number[]
 }
 

@@ -14,7 +14,7 @@ const lossTimeoutMs = 2000
 /** One in this many subscriptions uses a wildcard filter. */
 const wildcardEvery = 4
 
-/** Subscribes at each broker in turn and publishes probes at the others. Runs once; clients stay until `close`. */
+/** Measures subscription propagation: subscribes at each broker in turn, then publishes at the others. Runs once; clients stay until `close`. */
 export class Spread {
   readonly #spec: SpreadSpec
   readonly #target: SpreadTarget
@@ -22,7 +22,7 @@ export class Spread {
   readonly #latency = new LatencyRecorder()
   readonly #receive = createReceiveBuffer()
   readonly #probes: { sent: number; missed: number }[]
-  /** Undelivered probes: `subscription index × probesAfterMs.length + delay index` → the publishing brokers. */
+  /** The brokers whose probe message has not arrived yet, keyed by `subscription index × probesAfterMs.length + delay index`. */
   readonly #awaited = new Map<number, Set<number>>()
   readonly #laterProbes: Promise<void>[] = []
   #subscribers: LoadConnection[] = []
@@ -118,7 +118,7 @@ export class Spread {
     }
   }
 
-  /** Publishes one probe at every broker except the subscriber's. */
+  /** Publishes a message to the newly subscribed topic at every broker except the subscriber's. `place` indexes `probesAfterMs`. */
   #probe(number: number, place: number, topic: string, subscribersBroker: number): void {
     const awaited = new Set<number>()
     this.#awaited.set(number, awaited)

@@ -27,7 +27,7 @@ export interface WorkResult {
   appended: number
   lost: number
   duplicated: number
-  /** The broker's CPU µs per message, over all its threads. */
+  /** The broker's CPU µs per message while the queue fills, over all its threads. `cpuUsPerDone` is the same while it drains. */
   cpuUsPerAppended: number
   cpuUsPerDone: number
 }

@@ -5,10 +5,10 @@ import { withTwoNodes } from './linked-nodes.ts'
 
 const latencyRate = 20_000
 
-/** With barrier `all`, both nodes know a subscription before its SUBACK, so no message is missed at the start. */
+/** With `subackBarrier: 'all'`, both nodes know a subscription before its SUBACK, so no message is missed at the start. */
 const configuration = {
   sessions: { inflightMax: 1000, drainTimeoutMs: 0 },
-  // A fixed rate has no window, so on a noisy machine delayed messages must queue instead of being dropped.
+  // Fixed-rate publishers have no flow control, so the queues must be large enough to drop nothing if the machine stalls.
   queues: { sessionMessagesMax: 1_000_000, sessionBytesMax: 2 ** 30 },
   routing: { subackBarrier: 'all' },
 }

@@ -14,7 +14,7 @@ export type TransportRequest =
   | { kind: 'link'; peer: PeerAddress }
   /** Sends frames as fast as the link accepts them, until the process ends. */
   | { kind: 'send'; to: string; payloadBytes: number; codec: TransportCodec }
-  /** Selects how received frames are decoded. */
+  /** Starts counting received frames, and selects how they are decoded. */
   | { kind: 'receive'; codec: TransportCodec }
   | { kind: 'count' }
 

@@ -13,7 +13,7 @@ export interface StartOptions {
   tuneFor: 'throughput' | 'latency'
   /** The fsync policy for session writes, if the broker has one. */
   storageSync?: StorageSync
-  /** Adds a TLS listener to a broker that `hasTls`. */
+  /** If set, a broker whose `hasTls` is true also opens a TLS listener with this certificate. */
   certificate?: Certificate | undefined
 }
 

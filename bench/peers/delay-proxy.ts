@@ -58,7 +58,7 @@ export class DelayProxy {
     })
   }
 
-  /** Timers of equal duration fire in the order in which they were set. */
+  /** Runs `deliver` after the one-way delay. Order is kept, because timers of equal duration fire in the order in which they were set. */
   #delay(deliver: () => void): void {
     setTimeout(() => (this.#held === undefined ? deliver() : this.#held.push(deliver)), this.#oneWayMs)
   }

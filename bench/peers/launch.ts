@@ -18,7 +18,7 @@ export interface LaunchOptions {
   signal: AbortSignal
   /** True once the broker is ready. Default: its port accepts connections. */
   isReady?: () => Promise<boolean>
-  /** True if the process preloads `collecting-process`. */
+  /** True if the process preloads collecting-process.ts, so that SIGUSR2 triggers a garbage collection. */
   collectsOnSignal?: boolean
 }
 

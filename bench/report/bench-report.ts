@@ -30,7 +30,7 @@ export interface Machine {
 
 export interface BrokerEntry {
   name: string
-  /** `subject`: Grapevine. `peer`: another broker. `reference`: the stub. `store`: etcd. `own`: scenario-started. */
+  /** `subject`: Grapevine. `peer`: another broker. `reference`: the byte relay. `store`: etcd. `own`: processes that a scenario starts. */
   role: 'subject' | 'peer' | 'reference' | 'store' | 'own'
   settings: string
   version?: string
@@ -49,7 +49,7 @@ export interface ScenarioReport {
 
 export interface BudgetReport {
   budget: Budget
-  /** The budget in words. */
+  /** The performance target as shown in reports, such as `p99 ≤ 5.00 ms`. */
   text: string
   verdict: 'met' | 'not met' | 'not measured'
   /** The formatted measurement, or why there is none. */
@@ -58,12 +58,12 @@ export interface BudgetReport {
 
 /** The result of one broker, or one variant of it, in a scenario. */
 export interface ContestantResult {
-  /** The contestant's name, such as `mosquitto` or `grapevine, sync always`. */
+  /** The name of this row in the report, such as `mosquitto` or `grapevine, sync always`. */
   label: string
   broker: string
   role: BrokerEntry['role']
   status: 'ok' | 'failed' | 'skipped'
-  /** Why the contestant failed or was skipped. */
+  /** Why the runs of this broker failed or were skipped. */
   reason?: string
   runs: RunReport[]
   /** The median of each metric over the runs without a fault; empty if there are none. */

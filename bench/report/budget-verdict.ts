@@ -10,7 +10,7 @@ const judgedRoles = {
   own: 'own',
 } as const
 
-/** Checks a budget against the first result whose role `judgedRoles` names for this kind of scenario. */
+/** Checks a performance target against the scenario's first result for the system under test, which `judgedRoles` selects. */
 export function judgeBudget(
   scenario: Scenario,
   budget: Budget,

@@ -11,7 +11,7 @@ import type { RunContext, Scenario } from './scenario.ts'
 
 const spec: FlowSpec = { ...pairs, qos: 1, window: acknowledgedWindow }
 const ROUND_TRIP_MS = 100
-/** The default of both `inflightMax` and `mqtt.receiveMax`. */
+/** Messages in flight on a cluster link: the default of both the link's `inflightMax` and the receiver's `mqtt.receiveMax`. */
 const LINK_WINDOW = 1024
 const LINK_LIMIT = (LINK_WINDOW * 1000) / ROUND_TRIP_MS
 

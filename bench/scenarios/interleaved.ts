@@ -7,7 +7,7 @@ const warmUps = 3
 /** Number of times both nodes are measured in alternation, because the machine's speed varies over seconds. */
 const turns = 6
 
-/** Each node's CPU nanoseconds per delivered message in one turn. */
+/** One measurement of the first node followed by one of the second, each in CPU nanoseconds per delivered message. */
 export interface Turn {
   readonly first: number
   readonly second: number

@@ -71,12 +71,12 @@ function queueScenario(sync: StorageSync, atLeast: number): Scenario {
   }
 }
 
-/** Number of nodes. Each has an equal share of the publishers and consumers. */
+/** Number of nodes, and of partitions, in the `queue-partitions` scenario. */
 const nodes = 3
 const spread = { ...workSpec, publishers: 12, consumers: 12 }
 /** Number of fresh clusters of each size that are measured, because performance varies between processes. */
 const rounds = 3
-/** Fill-and-drain passes per cluster. All but the last are warm-up, as each process sees only part of the load. */
+/** Fill-and-drain passes per cluster. Only the last is measured: each process sees only part of the load, so V8 warms up slowly. */
 const passes = 3
 
 /** Compares a partitioned queue's CPU cost with a single node's. The workers of one machine serve as the nodes. */

@@ -51,7 +51,7 @@ export interface Scenario {
   title: string
   /** The workload, with its parameters. */
   description: string
-  /** Contestants are compared by the first metric. */
+  /** The first metric is the one by which brokers are compared. */
   metrics: readonly [Metric, ...Metric[]]
   budgets?: readonly Budget[]
   /** Required broker features. A broker without them is skipped, with the reason. */
@@ -63,7 +63,7 @@ export interface Scenario {
   /** File descriptors needed per process. The scenario is skipped if the hard limit is lower. */
   openFiles?: number
   /**
-   * What the bench starts. `brokers`: the subject and its peers. `bare`: only bare sockets. `both`: all of these.
+   * What the bench starts. `brokers`: Grapevine and the other brokers. `bare`: only the byte relay (relay.ts). `both`: all of these.
    * `etcd`: only an etcd. `own`: nothing, because the scenario starts its own processes.
    */
   against: 'brokers' | 'bare' | 'both' | 'etcd' | 'own'

@@ -1,4 +1,4 @@
-/** Destinations for the sink scenarios. Each refuses messages until it is opened, so that a backlog builds up. */
+/** The external system that a sink connector writes to. It refuses messages until `open` is called, so that a backlog builds up. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
