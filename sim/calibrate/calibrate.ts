@@ -29,7 +29,7 @@ export interface Calibration {
   readonly comparisons: readonly Comparison[]
 }
 
-/** Parts that can be calibrated separately, each with its own constants and models. */
+/** The groups of measurements that `sim calibrate --only` can select, each with its own constants and models. */
 export const calibrationParts = [
   'gossip',
   'structures',

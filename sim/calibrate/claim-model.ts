@@ -16,7 +16,7 @@ const MEASURED_MS = 5000
 export interface ClaimLoad {
   /** Whether session claims are batched as in production, or use one transaction each. */
   readonly how: 'batched' | 'single'
-  /** A closed loop with a fixed number in flight, or a fixed rate per second. */
+  /** Either a fixed number of claims in flight (`underWay`), or a fixed rate of claims (`perSecond`). */
   readonly load: { readonly underWay: number } | { readonly perSecond: number }
 }
 

@@ -18,7 +18,7 @@ const THROUGHPUT: Tolerance = { better: 0.35, worse: 0.35 }
  */
 const LATENCY: Tolerance = { better: 0.5, worse: 1, floor: 2 }
 
-/** Loads that differ from those under which the constants were measured. */
+/** The claim loads that test the model. They deliberately differ from the loads under which its constants were measured. */
 const CASES: readonly ClaimCase[] = [
   { how: 'single', load: { perSecond: 500 }, compared: [['p50', LATENCY]] },
   { how: 'single', load: { underWay: 16 }, compared: [['perSecond', THROUGHPUT]] },

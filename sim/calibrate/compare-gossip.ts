@@ -50,7 +50,7 @@ const TOLERANCES: Readonly<Record<keyof GossipFigures, Tolerance>> = {
   cores: { better: 0.5, worse: 1, floor: 0.02 },
 }
 
-/** Results of real nodes, indexed by repetition and then by case. */
+/** SUBACK latency and CPU use measured on real nodes, indexed by repetition and then by position in `cases`. */
 export type RealGossip = readonly (readonly GossipFigures[])[]
 
 const cases: readonly GossipCase[] = SIZES.flatMap(nodes => WINDOWS.map(window => ({ nodes, ...window })))
@@ -67,7 +67,7 @@ export async function realGossip(lab: Lab): Promise<RealGossip> {
   })
 }
 
-/** Index of the case from which the pause length and per-change CPU cost are derived. The others test the model. */
+/** Index in `cases` of the run to which `gossip.pauseMsPerNode` and `gossip.cpuUsPerChange` are fitted. The other runs test the model. */
 const FITTED = cases.findIndex(({ nodes, changesPerSecond }) => nodes === 5 && changesPerSecond === 20)
 
 /**
@@ -88,7 +88,7 @@ export function readPauses(real: RealGossip): Reading {
   }
 }
 
-/** Derives the CPU cost per subscription change: in case `FITTED`, real CPU time minus the model's without it. */
+/** Derives the CPU cost per subscription change and node: the CPU time of the real run `FITTED`, minus that of a model without this cost. */
 export async function readChanges(lab: Lab, constants: Constants, real: RealGossip): Promise<Reading> {
   lab.progress('gossip: simulated nodes without the per-change cost')
   const fitted = cases[FITTED] as GossipCase
@@ -192,7 +192,7 @@ function at95({ curve }: LatencySummary): number {
   return curve.find(([percent]) => percent === 95)?.[1] ?? Number.NaN
 }
 
-/** Latencies are NaN if the run failed, or if every `all` barrier timed out because the core was overloaded. */
+/** Extracts SUBACK latency and CPU use from a simulated run. Latencies are NaN if it failed, or if every `all` barrier timed out. */
 function figuresOf(result: PointResult | undefined): GossipFigures {
   if (result?.fault !== undefined || result === undefined || result.suback.all.count === 0)
     return { p50: Number.NaN, p95: Number.NaN, cores: result?.cpu.mean ?? Number.NaN }

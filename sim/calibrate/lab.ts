@@ -2,7 +2,7 @@
 export interface Lab {
   /** Cores for the processes under test and for the load generators; null if pinning is unavailable. */
   readonly cores: { readonly broker: number; readonly load: number } | null
-  /** How long one load point is measured. */
+  /** Duration of one measurement at a constant load. */
   readonly windowMs: number
   /** Number of times each quantity is measured; the median is used. */
   readonly repetitions: number

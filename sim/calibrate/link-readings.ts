@@ -5,7 +5,7 @@ import type { LinkResponse, LinkRequest, LinkMeasurements } from './processes/li
 import type { Reading } from './reading.ts'
 import { lineThrough, percentile } from './regression.ts'
 
-/** Messages per second at each load point, from idle up to the cluster's gossip rate limit. */
+/** The measured message rates, per second, from idle up to the cluster's gossip rate limit. */
 const RATES = [0, 50, 100] as const
 const NEIGHBOURS = [1, 6, 12] as const
 const WARM_UP_RATE = 1500
@@ -57,7 +57,7 @@ async function collectFrom(worker: LinkWorker): Promise<LinkMeasurements> {
 }
 
 interface Load {
-  /** Messages or frames sent per second. The two CPU fields below are in µs per second. */
+  /** Messages or frames sent per second. `centreCpu` and `neighboursCpu` are CPU µs per second. */
   readonly sentPerSecond: number
   readonly centreCpu: number
   readonly neighboursCpu: number
@@ -120,7 +120,7 @@ export async function readLinks(lab: Lab): Promise<Reading[]> {
   ]
 }
 
-/** CPU costs in µs, and latencies between two hosts in ms. */
+/** The `per…` fields are CPU costs in µs. `hops` holds the one-way latencies between two hosts, in ms. */
 interface StarRun {
   readonly hops: readonly number[]
   readonly perSend: number

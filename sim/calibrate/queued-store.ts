@@ -18,7 +18,7 @@ import type { VirtualClock } from '../ports/virtual-clock.ts'
 /** Number of single-claim transactions in flight when etcd is measured. */
 export const SINGLE_CLAIMS = 64
 
-/** Store costs, in ms. */
+/** The simulated etcd's service time in ms: per log write, plus per transaction and per session claim in that write. */
 export interface StoreCosts {
   readonly perWrite: number
   readonly perTransaction: number
@@ -49,7 +49,7 @@ export function storeCosts({ values }: Constants): StoreCosts {
   }
 }
 
-/** Returns a client whose transactions queue for the log. Other calls have the service's normal latency. */
+/** Returns a store client whose transactions wait for the simulated group commit. Other calls have the service's normal latency. */
 export function queuedStore(
   service: SimCoordinationService,
   clock: VirtualClock,

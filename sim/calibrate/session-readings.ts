@@ -29,7 +29,7 @@ const BATCH_INTERVAL_MS = 200
 const QUEUES = 100
 const QUEUED_EACH = 300
 const QUEUED_BYTES = 256
-/** Maximum number of unacknowledged PUBLISH packets. */
+/** Maximum unacknowledged PUBLISH packets while the offline sessions' queues are filled. */
 const WINDOW = 100
 
 /** Measures session costs on a node joined to etcd: disk, queue memory and migration. */
@@ -37,7 +37,7 @@ export async function readSessions(lab: Lab): Promise<Reading[]> {
   const kept = await repeated(lab, async round => {
     lab.progress(`session storage and migration, run ${round + 1} of ${lab.repetitions}`)
     const move = ({ nodes: [node, other] }: Pair) => cpuPerMigration(lab, node, other)
-    // Use a separate pair of nodes, because migrated sessions leave disk space that is reclaimed only later.
+    // Measure disk use on a separate pair of nodes, because migrated sessions leave disk space that is reclaimed only later.
     const keep = ({ nodes: [node] }: Pair) => bytesOnDisk(lab, node)
     return {
       perMove: await withPair(lab, 'local', move, { batchIntervalMs: BATCH_INTERVAL_MS }),

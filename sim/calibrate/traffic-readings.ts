@@ -61,7 +61,7 @@ export async function readTraffic(lab: Lab): Promise<Reading[]> {
   ]
 }
 
-/** CPU costs, in µs. */
+/** CPU µs per message. `out` and `into` are the costs of a forward at the sending and at the receiving node. */
 interface Costs {
   readonly publish: number
   readonly delivery: number

@@ -30,7 +30,7 @@ export async function buildInThreads(
   )
 }
 
-/** Estimates a task's duration, in filters hashed. */
+/** Estimates a task's relative duration for the progress bar. One unit is the time to hash one topic filter. */
 function weightOf(task: BuildTask): number {
   if (task.kind === 'remote') return (task.nodes - 1) * task.exactFilters + 1
   if (task.kind === 'filter') return task.exactFilters + 1

@@ -9,7 +9,7 @@ import { MAP_ENTRIES_MAX } from './resources.ts'
 const HEAP_SLACK = 1.6
 /** Fixed overhead of each thread, and of the process. */
 const BASE_BYTES = 120e6
-/** Memory for probe topics and their match results. */
+/** Memory for the test topics that are matched against a built index, and for the match results. */
 const PROBE_BYTES = 200e6
 /** Bytes per position of a counting Bloom filter: four count bits and one presence bit. */
 const COUNTING_SHARE = 5 / 8

@@ -7,7 +7,7 @@ export interface RemoteTask {
   readonly kind: 'remote'
   readonly seed: number
   readonly nodes: number
-  /** Distinct non-wildcard filters per remote node. The next four counts are also per remote node. */
+  /** Distinct non-wildcard filters per remote node. `deviceWildcards` and the `…Subscriptions` counts are also per node. */
   readonly exactFilters: number
   readonly deviceWildcards: number
   readonly deviceShapes: number
@@ -52,10 +52,10 @@ export interface RemoteResult {
   readonly patternsOfNodes: number
   /** Number of remote nodes for which the index's checksum equals that of the node's own Bloom filter. */
   readonly digestsEqual: number
-  /** Number of probe topics without subscribers. `wasted` counts the nodes falsely matched for them. */
+  /** Number of test topics without subscribers. `wasted` counts the nodes that the index falsely matched for them. */
   readonly strays: number
   readonly wasted: number
-  /** Number of probe topics subscribed on one node. `named` counts matched nodes, `missed` false negatives. */
+  /** Number of test topics that one node subscribes to. `named` counts matched nodes, `missed` false negatives. */
   readonly hits: number
   readonly named: number
   readonly missed: number
@@ -64,7 +64,7 @@ export interface RemoteResult {
     readonly hitNs: number
     readonly strayNs: number
     readonly wildcardNs: number
-    /** Heap used by wildcards and groups. */
+    /** Heap used by the wildcard filters and shared subscriptions that are stored as text. */
     readonly patternHeapBytes: number
   }
 }
@@ -96,7 +96,7 @@ export interface FilterResult {
   readonly exactFilters: number
   readonly bits: number
   readonly strays: number
-  /** Number of `strays` that were false positives. */
+  /** Number of Bloom filter false positives among the `strays` test topics, which have no subscribers. */
   readonly wasted: number
   readonly measured: { readonly buildMs: number }
 }

@@ -22,9 +22,9 @@ export interface CapacityResult {
   readonly local: Omit<LocalResult, 'measured'> | undefined
   readonly filters: readonly Omit<FilterResult, 'measured'>[]
   readonly store: StoreFigures
-  /** The load at the workload's client count, then at each of the plan's `sizes`. */
+  /** The estimated resource use at the workload's client count, then at each of the plan's `sizes`. */
   readonly loads: readonly Load[]
-  /** For each load, the resources over their limit, worst first. */
+  /** For each client count in `loads`, the names of the resources that exceed their limit, worst first. */
   readonly walls: readonly { readonly clients: number; readonly beyond: readonly string[] }[]
   /** The client count at which each resource is exhausted, other parameters unchanged; null means never. */
   readonly fullAt: readonly { readonly resource: string; readonly clients: number | null }[]
@@ -152,7 +152,7 @@ function gigabytes(bytes: number): string {
   return `${(bytes / 1e9).toFixed(1)} GB`
 }
 
-/** Returns the JSON document, which is identical for the same seed, plan and constants. */
+/** Returns the output of `sim capacity --json`, which is identical for the same seed, plan and constants. */
 export function capacityJson({ result }: CapacityRun, { values }: Constants): object {
   const costs = Object.entries(values).map(([name, { value, origin }]) => [name, { value, origin }])
   return { command: 'sim capacity', ...result, constants: Object.fromEntries(costs) as object }

@@ -152,7 +152,7 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   }
 }
 
-/** Lowers the default numbers of distinct filters to what a small workload can contain. */
+/** Caps the defaults of `--wildcard-filters` and `--shared-groups` at the number of such subscriptions in the workload. */
 function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, string>): Workload {
   const subscriptions = workload.clients * workload.subscriptionsPerClient
   const fitted = (flag: string, count: number, share: number): number =>
@@ -217,7 +217,7 @@ export interface NodeSubscriptions {
   /** Wildcard subscriptions that contain a client's own id. `deviceShapes` is their number per client. */
   readonly device: number
   readonly deviceShapes: number
-  /** Distinct filters in the node's Bloom filter: exact ones, and wildcards beyond the number that is sent verbatim. */
+  /** Distinct filters in the node's Bloom filter: those without wildcards, plus the wildcards that exceed `verbatimWildcardsPerShapeMax`. */
   readonly hashedFilters: number
   readonly wildcard: number
   readonly shared: number

@@ -62,7 +62,7 @@ export function coordinationLoad(
   const revisionBytes = values['etcd.bytesPerRecordOnDisk'].value
   const historyBytesPerSecond = (claimsPerSecond + releasesPerSecond) * revisionBytes
   const keptSeconds = (KEPT_HISTORY_MS + COMPACTION_INTERVAL_MS) / 1000 + clients / COMPACTED_PER_SECOND
-  // A storm ends once every client has reconnected; the hourly profile applies afterwards.
+  // A reconnect storm ends once every client has reconnected; the hourly profile applies afterwards.
   const stormSeconds = profile === 'storm' ? Math.min(keptSeconds, minutes * 60) : keptSeconds
   const afterwards =
     stormSeconds < keptSeconds
@@ -81,7 +81,7 @@ export function coordinationLoad(
   }
 }
 
-/** `claimsPerSecond` is the store's claim capacity. */
+/** Returns etcd's key counts, watch load and failover time. `claimsPerSecond` is the rate of session claims that etcd sustains. */
 export function storeFigures({ clients, nodes }: Workload, claimsPerSecond: number): StoreFigures {
   return {
     records: clients,

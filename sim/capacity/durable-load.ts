@@ -11,12 +11,12 @@ type Asked = Pick<
   'nodes' | 'messageBytes' | 'durableQueues' | 'durablePerSecond' | 'durableWaiting'
 >
 
-/** Returns the number of queues on the node with the most. */
+/** Returns the number of durable queues on the busiest node. */
 function queuesHere({ nodes, durableQueues }: Asked): number {
   return Math.ceil(durableQueues / nodes)
 }
 
-/** Returns the messages per second appended to and consumed from this node's queues. */
+/** Returns the messages per second appended to and consumed from the busiest node's queues. */
 export function durablePerSecondHere(asked: Asked): number {
   return (asked.durablePerSecond * queuesHere(asked)) / asked.durableQueues
 }
@@ -26,7 +26,7 @@ function waitingEach({ durableQueues, durableWaiting }: Asked): number {
 }
 
 /**
- * Returns the queue messages per second that this node sends to other nodes, for its own and for remote queues. It
+ * Returns the queue messages per second that the busiest node sends to other nodes, for its own and for remote queues. It
  * receives as many.
  */
 export function durableHops(asked: Asked): number {
@@ -41,7 +41,7 @@ export function durableBytes(asked: Asked): number {
   return messageBytes * (durablePerSecond / nodes + durableHops(asked))
 }
 
-/** Returns the cores used. `hopUs` is the CPU time in µs, at both ends, to forward one message. */
+/** Returns the cores that durable queues use on the busiest node. `hopUs` is the CPU time in µs, at both ends, to forward one message. */
 export function durableCores(asked: Asked, { values }: Constants, hopUs: number): number {
   const each = values['queue.cpuUsPerAppended'].value + values['queue.cpuUsPerDone'].value
   return (durablePerSecondHere(asked) * each + durableHops(asked) * hopUs) / 1e6

@@ -25,7 +25,7 @@ export function arrivalsPerTurn(share: number): number {
   return root(1, 1 / (1 - busy), n => n * (1 - busy) - Math.exp(-n * busy))
 }
 
-/** Returns the chunks per second of a node at the given CPU utilization. */
+/** Returns the encrypted writes (chunks) per second that carry a node's forwards, at CPU utilization `share`. */
 export function chunksPerSecond({ perSecond, peers, arrivals }: Forwarding, share: number): number {
   if (perSecond === 0) return 0
   const found = arrivalsPerTurn(share)
@@ -34,7 +34,7 @@ export function chunksPerSecond({ perSecond, peers, arrivals }: Forwarding, shar
   return (arrivals / found) * peers * (1 - (1 - chance) ** found)
 }
 
-/** Solves for chunks per second, given `chunkUs` of CPU per chunk and `otherCores` of other load. */
+/** Returns `chunksPerSecond` at equilibrium, since chunks raise the utilization: each costs `chunkUs`, on top of `otherCores` of other load. */
 export function settledChunks(forwarding: Forwarding, chunkUs: number, otherCores: number): number {
   const cores = (share: number): number => otherCores + (chunksPerSecond(forwarding, share) * chunkUs) / 1e6
   const share = root(0, SHARE_MAX, candidate => candidate - cores(candidate))

@@ -15,9 +15,9 @@ export interface GossipLoad {
   /** Batches of subscription changes that all nodes together produce per second. */
   readonly batchesPerSecond: number
   readonly way: 'gossip' | 'streams'
-  /** Batch transmissions that a node sends. It receives as many. */
+  /** Transmissions of subscription-change batches per second that one node sends, relays included. It receives as many. */
   readonly copiesPerSecond: number
-  /** Bytes of subscription changes that a node sends. It receives as many. */
+  /** Bytes of subscription changes per second that one node sends. It receives as many. */
   readonly bytesPerSecond: number
   /** Cores that each node spends on propagation. */
   readonly coresPerNode: number
@@ -66,7 +66,7 @@ export function gossipLoad(
   }
 }
 
-/** Returns the encoded size of a delta with this mean number of exact changes. */
+/** Returns the encoded size of a batch that adds or removes `changes` wildcard-free filters. `changes` is a mean and may be fractional. */
 function bytesOfBatch(changes: number): number {
   const exact = new ExactChanges()
   exact.added(1, 2)

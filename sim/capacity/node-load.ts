@@ -190,7 +190,7 @@ export interface NodeTraffic {
   readonly bytesOut: number
 }
 
-/** `otherBytes` is the gossip and replication traffic in each direction. */
+/** Returns one node's message and byte rates. `otherBytes` is its gossip and replication bytes per second, in each direction. */
 export function nodeTraffic(workload: Workload, structures: Structures, otherBytes = 0): NodeTraffic {
   const { messageBytes, publishesPerMinute, deliveriesPerPublish } = workload
   const publishes = (workload.clients / workload.nodes) * (publishesPerMinute / 60)
@@ -221,7 +221,7 @@ export interface NodeCpu {
   readonly durable: number
   /** Reconnects to the session's current owner. */
   readonly connects: number
-  /** Session migrations, including their connects and the FLUSH exchange with every other node. */
+  /** Session migrations, including their connects and the frames with which the old owner asks every peer to flush its forwards. */
   readonly moves: number
   readonly gossip: number
   /** Background work of a node without clients. */
@@ -264,8 +264,8 @@ export function nodeCpu(
 }
 
 /**
- * Returns the FLUSH and FLUSHED frames per second that a node sends and receives for migrations. Sessions that leave
- * together share one FLUSH to each peer.
+ * Returns the FLUSH and FLUSHED frames per second that a node sends and receives. With these, a session's old owner waits for the
+ * messages that peers still have queued for it (routing/WIRE.md). Sessions that migrate together share one FLUSH to each peer.
  */
 function flushFrames(nodes: number, leavingPerSecond: number): number {
   const peers = nodes - 1
@@ -273,7 +273,7 @@ function flushFrames(nodes: number, leavingPerSecond: number): number {
   return 4 * rounds * peers
 }
 
-/** Returns the CPU µs per forward and the extra CPU µs per chunk, at the sending and at the receiving node. */
+/** Returns the CPU µs per forward and the extra CPU µs per encrypted write (chunk), at the sending and at the receiving node. */
 export function forwardCosts({ values }: Constants) {
   const costs = (each: number, alone: number) => ({ each, chunk: Math.max(0, alone - each) })
   return {

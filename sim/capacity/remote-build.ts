@@ -166,7 +166,7 @@ function writeAll(interest: RemoteNodeInterest, bloom: CountingBloom): void {
   interest.setKnown(true)
 }
 
-/** Divides the node's wildcard filters into hashed ones and announced patterns, as production does. */
+/** Splits the node's wildcard filters, as production does, into those hashed into its Bloom filter and those announced as text. */
 function wildcardsOf(
   node: number,
   task: RemoteTask,

@@ -52,7 +52,7 @@ export interface ProfileLoad {
   readonly processor: NodeCpu
 }
 
-/** The cluster's load at one client count. */
+/** The estimated resource use of the cluster at one client count. */
 export interface Load {
   readonly clients: number
   readonly structures: Structures
@@ -79,7 +79,7 @@ export function loadOf(plan: CapacityPlan, constants: Constants, built?: Structu
   return { ...load, resources: resourcesOf(plan, constants, load) }
 }
 
-/** Returns the store's claim capacity per second: the flag's value, or else the measured one. */
+/** Returns the session claims per second that etcd sustains: `--claims-per-second` if it is not 0, or else the calibrated rate. */
 export function claimsLimit({ limits }: CapacityPlan, { values }: Constants): number {
   return limits.claimsPerSecond || values['etcd.claimsPerSecondBatched'].value
 }

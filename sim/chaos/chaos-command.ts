@@ -6,7 +6,7 @@ import { shrink } from './shrink.ts'
 
 /** The thread module next to this file, with the same extension: .ts in the sources, .js when built. */
 const threadScript = new URL(import.meta.url.replace('chaos-command', 'chaos-thread'))
-/** Seeds started ahead per thread, so that shrinking one failure does not block the other threads. */
+/** Seeds queued per thread, so that the other threads stay busy while one seed's failing fault schedule is minimized. */
 const SEEDS_AHEAD_PER_THREAD = 4
 
 export interface ChaosPlan extends Omit<ChaosOptions, 'seed' | 'isDetailed'> {

@@ -33,7 +33,7 @@ export class ConnectorWorkload {
     this.#random = world.random('connectors')
     this.#destinations = new Map([
       [sink.type, this.#destination(new SimDestination(clock, SINK_LIMITS), true)],
-      // A pipelined message that is explicitly refused may be overtaken, so this destination never asks for a retry.
+      // The pipelined destination never asks for a retry: later messages could overtake the refused one and fail the order check.
       [pipe.type, this.#destination(new SimDestination(clock, PIPELINED_LIMITS), false)],
     ])
     world.connectors = {

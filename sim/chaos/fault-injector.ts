@@ -25,7 +25,7 @@ export class FaultInjector {
   readonly #activeFaults = new Set<() => void>()
   readonly #calm: GossipFaultRates
   #storms = 0
-  /** The name of each permanently lost node → the generation of its replica record when it was lost. */
+  /** For each permanently lost node, the generation of its replica record at that time. A higher one shows that it has failed over. */
   readonly #lostNodes = new Map<NodeId, number>()
 
   constructor(world: World, faults: readonly Fault[]) {
@@ -207,7 +207,7 @@ export class FaultInjector {
     }
   }
 
-  /** Replaces the store's content, unless a failover depends on the replication records in it. */
+  /** Empties the coordination store or restores its backup, unless a failover depends on the replication records in it. */
   #replaceStore(by: 'empty' | 'backup'): () => void {
     if (this.#isFullyReplicated()) this.#world.replaceStore(by)
     else this.#world.trace.note('store', 'replacement skipped: a failover depends on the replication records')

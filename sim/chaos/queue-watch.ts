@@ -5,7 +5,7 @@ import type { World } from '../world/world.ts'
 
 const POLL_INTERVAL_MS = 100
 
-/** Polls the nodes to record when each queue is first fully routed, and whenever two nodes serve the same partition. */
+/** Polls the nodes to record when all nodes first route messages to each queue, and whenever two nodes serve the same partition. */
 export function watchQueues(world: World): QueueOutcome {
   const routedMs = new Map<string, number>()
   const shared: QueueOutcome['shared'][number][] = []

@@ -9,7 +9,7 @@ interface SettlingWorkload {
   readonly lasting: readonly SimClient[]
 }
 
-/** Time a healed cluster gets to settle. Nodes wait ten minutes for a lost node whose sessions have already migrated. */
+/** Time allowed to settle after the last fault. It exceeds the ten minutes for which the failover of a drained node is delayed. */
 const SETTLE_TIMEOUT_MS = 900_000
 /** Time without deliveries after which the cluster counts as quiescent. */
 const SILENCE_MS = 15_000

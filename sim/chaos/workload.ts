@@ -86,7 +86,7 @@ export class Workload {
     )
   }
 
-  /** Stops publishing and disconnecting, and reconnects the clients. */
+  /** Ends the publishing and the random disconnects, and reconnects the clients that must be connected at the end. */
   windDown(): void {
     this.#isOver = true
     for (const client of this.clients) {

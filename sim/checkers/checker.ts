@@ -45,7 +45,7 @@ export interface Outcome {
   readonly tailsLate: ReadonlyMap<string, number>
   /** Times at which a node began to resynchronize a peer's interest. */
   readonly repairsMs: readonly number[]
-  /** Periods affected by faults. */
+  /** The period of each injected fault, congestion or lagging peer, extended by the time that the cluster needs to recover. */
   readonly faultPeriods: readonly Span[]
   /** Periods during which a process was stopped or suspended before resuming. */
   readonly pauses: readonly (Span & { readonly nodeId: string })[]

@@ -5,7 +5,7 @@ import type { StoredMessage } from '../world/sim-destination.ts'
 import { seconds, type Checker, type Outcome, type Violation } from './checker.ts'
 import { isDelayedByUnreachableNode, sessionsOf } from './order.ts'
 
-/** The outcome for connectors, which most runs do not have. Every published message matches every connector. */
+/** The data recorded for the connector workload (`--connectors`). Every published message matches every connector. */
 export interface ConnectorOutcome {
   readonly history: History
   /** By connector, when every node first routed to it. Messages sent after that must reach its destination. */
@@ -20,9 +20,9 @@ export function isPoison(payload: string): boolean {
 }
 
 /**
- * Invariant 23: every acknowledged message sent after a connector was routed reaches its destination, unless it is
- * poison. It keeps its topic and QoS, and has a unique id that stays the same on redelivery. First writes are in order
- * per publisher and topic, with the exemptions of invariant 5.
+ * Invariant 23: every acknowledged message sent once all nodes route to a connector reaches its destination, unless the
+ * destination rejects it (`isPoison`). It keeps its topic and QoS, and has a unique id that stays the same on redelivery.
+ * First writes are in order per publisher and topic, with the exemptions of invariant 5.
  */
 export const connectorsDeliver: Checker = outcome => {
   const { connectors } = outcome
@@ -61,7 +61,7 @@ function* altered(published: Publishes, stored: readonly StoredMessage[]): Itera
       yield { atMs, detail: `${payload} was never published to ${topic} at QoS ${qos}` }
     if ((payloads.get(id) ?? payload) !== payload)
       yield { atMs, detail: `${payload} has the id ${id} of ${payloads.get(id)}` }
-    // A publisher's own retransmission is a new message.
+    // Compare ids only if the publisher sent the message once: its own retransmission may count as a new message with a new id.
     if (publish?.sends.length === 1 && (ids.get(payload) ?? id) !== id)
       yield { atMs, detail: `${payload} was sent as ${ids.get(payload)} and again as ${id}` }
     payloads.set(id, payload)

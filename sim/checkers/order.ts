@@ -58,7 +58,7 @@ export const inOrder: Checker = outcome => {
           wasSentWhileActive(publish, subscription, atMs),
       )
     if (isDue !== true || seen.has(`${session} ${payload}`)) continue
-    // The publisher resent the message, which restarted its expiry interval; the earlier transmission may have expired.
+    // Skip a resent message if its first transmission may have expired: the resend may then arrive after later messages.
     if (publish.sends.length > 1 && mayHaveExpired(publish, { downtimeErrorMs, endMs: atMs })) continue
     seen.add(`${session} ${payload}`)
     const [first] = publish.sends
@@ -130,7 +130,7 @@ function describeSends({ sends }: PublishRecord): string {
   return sends.map(({ connection, atMs }) => `to ${connection.nodeId} at ${seconds(atMs)}`).join(', ')
 }
 
-/** Numbers each client's sessions. A new one begins when another node answers without Session Present. */
+/** Maps each accepted connection to its client's session number, which increases when a different node answers with Session Present 0. */
 export function sessionsOf(
   connections: readonly ConnectionRecord[],
   permanentEnds: Outcome['permanentEnds'],

@@ -16,7 +16,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
     const before = latest.get(clientId)
     latest.set(clientId, connection)
     const had = (before?.expirySeconds ?? 0) > 0
-    // Unanswered CONNECTs may also have ended the session, in any order, because a starting node reads them late.
+    // Collect the connections that may have ended the session. Any earlier unanswered CONNECT counts: a starting node reads those late.
     const since = history.connections.filter(other => {
       if (other.clientId !== clientId || other === connection) return false
       if (other.reasonCode === undefined) return other.connectSentMs < (connackWrittenMs ?? 0)

@@ -41,7 +41,7 @@ export const sharedGroupsServe: Checker = outcome => {
       .filter(({ clientId }) => clientIds.has(clientId))
       .map(({ abandonedMs, closedMs }) => Math.min(abandonedMs ?? Infinity, closedMs ?? Infinity))
     const connections = history.connections.filter(({ clientId }) => clientIds.has(clientId))
-    // Messages orphaned by an ended session reach another member only much later.
+    // Skip the offline-member check if a member's session may have ended: its messages reach another member only much later.
     const mayBeLeft =
       members.some(({ endedMs }) => endedMs !== undefined) ||
       connections.some(({ cleanStart, endsSession }) => cleanStart || endsSession)

@@ -6,14 +6,14 @@ const PROMPT_MS = 5000
 /** 1.5 times the clients' keep-alive, after which a broker notices a client that left without closing its socket. */
 const KEEP_ALIVE_TIMEOUT_MS = 45_000
 /**
- * Allowance after a fault that may have killed a node: its lease (10 s), the lease of a leader that also died plus the
- * next leader's attempt (12 s), the return grace period (3 s), nodes that refuse at first (10 s) and the leader's retry
- * (30 s).
+ * Allowance after a fault that may have killed a node: the sum of its lease (10 s), the replacement of a leader that also died
+ * (12 s), the grace period for the node's return (3 s), a first attempt to publish the will that other nodes do not accept (10 s),
+ * and the leader's retry (30 s).
  */
 const AFTER_FAULT_MS = 65_000
 /** Time for a DISCONNECT to reach the coordination store, so that the will is deleted everywhere. */
 const DISCONNECT_RECORDED_MS = 1000
-/** Maximum time by which faults can extend a will's deadline: each lasts under 30 s, with a leader in between. */
+/** Maximum time by which faults can postpone a will. Each fault lasts under 30 s, and between faults a leader can publish the will. */
 const LATEST_MS = 600_000
 
 /**

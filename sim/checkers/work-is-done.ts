@@ -5,10 +5,10 @@ import type { ConsumerAckRecord, DeliveryRecord, History } from '../clients/hist
 import { payloadOf } from '../clients/history.ts'
 import { type Checker, filterMatches, type OwnershipChange, seconds, type Violation } from './checker.ts'
 
-/** The outcome for durable queues, which most runs do not have. */
+/** The data recorded for durable queues, in runs with `--queues` or `--connectors`. */
 export interface QueueOutcome {
   readonly queues: readonly QueueOptions[]
-  /** When each queue was first routed by every node. Messages sent after that must reach it. */
+  /** By queue, when all nodes first routed messages to it. Messages sent after that must reach it. */
   readonly routedMs: ReadonlyMap<string, number>
   /** The history of queue publishers and consumers. */
   readonly history: History

@@ -76,7 +76,7 @@ export interface SubscriptionRecord {
   readonly subackMs: number
   unsubscribeSentMs: number | undefined
   unsubackMs: number | undefined
-  /** When the subscription's session ended, after which no guarantee applies to it. */
+  /** When the client learned from Session Present 0 that the subscription's session had ended. */
   endedMs: number | undefined
 }
 
@@ -100,7 +100,7 @@ export interface DeliveryRecord {
   readonly isRetained: boolean
   readonly atMs: number
   readonly writtenMs: number
-  /** True if this is not a new delivery: its QoS 2 packet id awaits PUBREL, or the client has left this connection. */
+  /** True if this does not count as a new delivery: its QoS 2 packet id awaits PUBREL, or it arrived on a connection the client had left. */
   readonly isRetransmission: boolean
   /** The delivery attempt number of a durable queue message. */
   readonly attempt?: number

@@ -145,7 +145,7 @@ export class SimClient {
     this.#subscriptions.remove(wanted)
   }
 
-  /** Returns false if the client is offline or has too many messages in flight. `isEmpty` deletes the retained message. */
+  /** Returns false if the client is offline or has too many messages in flight. `isEmpty` with `retain` deletes the retained message. */
   publish(
     topic: string,
     qos: QoS,

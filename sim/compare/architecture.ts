@@ -5,7 +5,7 @@ export interface Architecture {
   readonly name: string
   /** A one-sentence description. */
   readonly design: string
-  /** The rates per second that a reconnect storm demands of this architecture. */
+  /** The session claims and subscription changes per second that a reconnect storm causes in this architecture. */
   readonly needed: Demand
   readonly cells: Readonly<Record<PropertyName, PropertyValue>>
 }

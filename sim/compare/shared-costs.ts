@@ -24,7 +24,7 @@ export interface SharedCosts {
   /** Rates that a reconnect storm demands if sessions migrate. `neededAtHome` assumes that they stay on fixed nodes. */
   readonly needed: Demand
   readonly neededAtHome: Demand
-  /** Distinct exact filters and per-device wildcards in the cluster, excluding other wildcards and groups. */
+  /** Distinct wildcard-free filters and per-device wildcards in the cluster, excluding other wildcards and shared subscriptions. */
   readonly filters: number
   readonly subscriptions: number
   readonly roundTrip: Figure
@@ -34,7 +34,7 @@ export interface SharedCosts {
   /** Bytes per filter in an index that stores whole filters, as the local index does. */
   readonly bytesPerFilter: Figure
   readonly plainIndex: Figure
-  /** Assumed total bytes of all session records. The next two are totals for subscriptions and retained messages. */
+  /** Assumed total bytes of all session records. `subscriptionRecords` and `hybridRetained` (retained messages) are totals too. */
   readonly sessionRecords: Figure
   readonly subscriptionRecords: Figure
   readonly hybridRetained: Figure
@@ -113,7 +113,7 @@ export function sharedCosts(plan: ComparePlan, constants: Constants, simulations
 /** LAN defaults of hashicorp/memberlist, and the size of one change including its filter. */
 const MEMBERLIST = { intervalMs: 200, fanOut: 3, packetBytes: 1400, retransmit: 4, changeBytes: 60 } as const
 
-/** Returns the simulated P99, or an assumed value if the simulation was interrupted or exceeded the last bucket. */
+/** Returns the simulated P99 of subscription propagation, or an assumed value if the run was interrupted or P99 exceeds the histogram. */
 export function spreadP99(
   result: SpreadResult | undefined,
   { plan }: Pick<SharedCosts, 'plan'>,

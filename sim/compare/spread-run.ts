@@ -21,7 +21,7 @@ export interface SpreadTask {
 }
 
 export interface SpreadResult {
-  /** Number of deltas that nodes read from coordination store records; zero in gossip mode. */
+  /** Number of subscription-change batches that nodes read from the coordination store; zero in gossip mode. */
   readonly recorded: number
   /** Number of change batches that all nodes acknowledged. */
   readonly spread: number

@@ -16,7 +16,7 @@ import {
 } from './run-names.ts'
 import { sweptFields, type Scenario } from './scenario.ts'
 
-/** Budget for the P99 propagation time. It and the budget for missed messages below are from docs/PERFORMANCE.md. */
+/** Target for the P99 of subscription propagation. This and `MISSED_SHARE_MAX` are from docs/PERFORMANCE.md. */
 const PROPAGATION_MS_MAX = 100
 const MISSED_SHARE_MAX = 0.0001
 

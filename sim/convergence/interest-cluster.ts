@@ -15,10 +15,10 @@ import { PropagationLog } from './propagation-log.ts'
 /** Approximate fraction of the time for which a simulated process is stalled by random pauses. */
 const PAUSED_SHARE = 0.1
 
-/** Number of background work slices per second in an idle process. */
+/** An idle process's background CPU time is charged in this many equal slices per second. */
 const IDLE_SLICES_PER_SECOND = 20
 
-/** Stream frames sent since the start, by type. */
+/** Frames sent over direct node-to-node streams (not gossip) since the start, by type, and their total bytes. */
 interface FrameCounts {
   deltas: number
   applied: number

@@ -34,7 +34,7 @@ export interface InterestNodeOptions {
   readonly frames: FrameCosts
   /** Called when a frame is sent. */
   readonly onSent: (from: InterestNode, to: NodeId, frame: InterestFrame | undefined, bytes: number) => void
-  /** Called when the node sends a delta, by which time its pending changes have a sequence number. */
+  /** Called when the node sends a batch of subscription changes, by which time they have a sequence number. */
   readonly onAnnounced: (node: InterestNode) => void
 }
 

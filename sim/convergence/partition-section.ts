@@ -47,7 +47,7 @@ export function partitionSections(convergence: Convergence): readonly Section[] 
   ]
 }
 
-/** Returns the baseline: the most pairs that diverged before the partition. */
+/** Returns the peak number of node pairs with an outdated view before the partition. The cluster has converged once it is back to that. */
 function baselinePairs({ divergence }: PointResult, from: number): number {
   return Math.max(0, ...divergence.filter(([at]) => at < from).map(([, pairs]) => pairs))
 }

@@ -43,7 +43,7 @@ export interface PointCosts {
   readonly pauseMs: number
   readonly gossipSendMs: number
   readonly gossipReceiveMs: number
-  /** Cost of processing a received change. */
+  /** CPU time to process one received subscription change. */
   readonly gossipChangeMs: number
   readonly gossipHopMsP50: number
   readonly gossipHopMsP99: number
@@ -129,7 +129,7 @@ export interface PointResult {
     readonly asked: number
     readonly bytes: number
   }
-  /** Stream frames by type, and their total bytes. */
+  /** Frames sent over direct node-to-node streams (not gossip), by type, and their total bytes. */
   readonly stream: {
     readonly deltas: number
     readonly applied: number

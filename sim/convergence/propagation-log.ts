@@ -98,7 +98,7 @@ export class PropagationLog {
   }
 }
 
-/** Counts the sent and missed probes of one kind. */
+/** Counts the probe messages published after a SUBACK, and those that were not routed to the subscriber's node. */
 export class MissCount implements Misses {
   sent = 0
   missed = 0

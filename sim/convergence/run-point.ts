@@ -29,7 +29,7 @@ type Counts = Pick<PointResult, 'gossip' | 'stream'> & {
   readonly time: { readonly ms: number }
 }
 
-/** `onProgress` receives the completed fraction, from 0 to 1. */
+/** Simulates one combination of a sweep's settings. `onProgress` receives the completed fraction, from 0 to 1. */
 export async function runPoint(
   settings: PointSettings,
   costs: PointCosts,
@@ -188,7 +188,6 @@ class PointRun {
     this.#divergence.push([Math.round(atMs) / 1000, this.#cluster.divergentPairs])
   }
 
-  /** Returns the cumulative counters. */
   #counts(): Counts {
     const { gossip, frames, nodes, cores, clock } = this.#cluster
     const sum = (key: 'deltasSent' | 'gaps' | 'repairs'): number =>

@@ -78,7 +78,7 @@ export class CpuCore {
       this.#busyMs += (isStall === true ? 0 : costMs) + spentMs
       if (spentMs === 0) return this.#end()
       this.#clock.schedule(spentMs, () => this.#end())
-      // The spent time now elapses on the virtual clock, so it must not also count as an offset.
+      // The time added with `spend` now elapses on the virtual clock, so `aheadMs` must not count it as well.
       this.#aheadMs = 0
     })
   }

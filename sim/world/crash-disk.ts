@@ -21,7 +21,7 @@ export class CrashDisk {
   /** Mean write latency, in ms. */
   writeMs = 1
   isFull = false
-  /** The `openings.current` of the store that last wrote to this disk. */
+  /** The id (`openings.current`) of the store instance that last wrote to this disk. The next one reports it as `openings.previous`. */
   lastOpening: string | undefined
 
   constructor(random: Random) {
@@ -113,7 +113,7 @@ export class CrashDiskStore implements Store {
     this.#progress.onFailed(listener)
   }
 
-  /** Adds the trailer to every batch, because a simulated crash may keep any prefix of the batches. */
+  /** Appends `trailer`'s operations to every batch, not once per write, because a simulated crash may keep any prefix of the batches. */
   setWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
     this.#trailer = trailer
   }

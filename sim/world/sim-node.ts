@@ -27,7 +27,7 @@ import { StoreClient } from './store-client.ts'
 import type { World } from './world.ts'
 
 const RESTART_MS = 1000
-/** Time within which a broker persists the fact that its wall clock was changed. */
+/** Time that a broker needs to persist a jump of its wall clock. If it ends sooner, it may miscalculate its downtime at the next start. */
 const CLOCK_SAVED_MS = 2000
 /** Maximum drain time during a graceful shutdown. */
 const DRAIN_MS = 10_000
@@ -57,7 +57,7 @@ export class SimNode {
   #lostMachines = 0
   readonly #world: World
   #process: SimProcess | undefined
-  /** A starting process that is still determining the name under which it may join. */
+  /** A starting process that is still determining its member name, which gets a new suffix after a failover. */
   #settling: { readonly clock: ProcessClock; readonly store: StoreClient } | undefined
   #name: NodeId
   /** The name last used to join from this disk. */
@@ -155,7 +155,7 @@ export class SimNode {
         ...{ lastName: this.#lastName, title: mark?.title },
       }),
     )
-    // The change log makes the first write, which must precede the broker's `PacedStore`.
+    // `openChangeLog` writes to the store, so it must finish before the broker wraps it in a `PacedStore`, which no write may bypass.
     const opened = settled.then(async name => {
       if (this.#settling !== settling) throw new Error('the process has ended')
       const replicated = new ReplicatedStore(this.#disk.open(clock), clock)

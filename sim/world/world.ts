@@ -67,7 +67,7 @@ export class World {
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   readonly storeReplacedMs: number[] = []
-  /** For each client, when a node first logged `TAIL_LATE` while migrating the client's session. */
+  /** By client id, when a new owner first stopped waiting for the previous owner's last messages (`TAIL_LATE`), which may break their order. */
   readonly tailsLate = new Map<string, number>()
   /** Times at which a node marked a peer as lagging. */
   readonly peerLagTimesMs: number[] = []
@@ -82,7 +82,7 @@ export class World {
   readonly storeContext: StoreClientContext
   /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
   onProcess: (broker: BrokerNode) => void = () => undefined
-  /** The connector types of the brokers that start from now on. */
+  /** The connector implementations given to brokers that start after this is set. */
   connectors: ConnectorAdapters | undefined
   readonly mode: SubscriptionMode
   readonly copies: number

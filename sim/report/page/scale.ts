@@ -41,7 +41,7 @@ function linear(values: readonly number[], { ticks, hasZero }: ScaleOptions): Sc
   }
 }
 
-/** Tolerance that keeps rounding errors from adding a step. */
+/** Tolerance that keeps floating-point error from extending an axis by one tick or dropping its last tick. */
 const EPSILON = 1e-9
 
 /** Rounds to the nearest 1, 2 or 5 times a power of ten. */
