@@ -71,7 +71,7 @@ describe('the SUBACK barrier', () => {
     assert.equal(harness.broker.stats.barriersMissed, 1)
   })
 
-  it('at level `all` restores the subscription that the SUBSCRIBE replaced on timeout', async () => {
+  it('at level `all` restores, on timeout, the subscription that the SUBSCRIBE replaced', async () => {
     const client = await harness.connect('c')
     client.send(subscribe('a', undefined, 0))
     await harness.settle()

@@ -98,7 +98,7 @@ describe('a grant from authentication', () => {
     assert.deepEqual(topicsOf(root), ['secret/1'])
   })
 
-  it('filters, on reconnect, the messages that were queued for the offline client after a broker restart', async () => {
+  it('has its ACL applied on reconnect to messages that were queued for the offline client after a broker restart', async () => {
     const clock = Object.assign(new VirtualClock(), { defer: queueMicrotask }) // writes complete at once
     const store = new MemoryStore({ clock })
     const kept = { username: 'u', clean: false, properties: { sessionExpiryInterval: 600 } }

@@ -22,7 +22,7 @@ async function sendFirst(harness: MqttHarness, bytes: string): Promise<void> {
 
 const cases: readonly Case[] = [
   [
-    'a CONNECT without authentication where anonymous clients are off',
+    'a CONNECT when no authentication source is configured and anonymous clients are off',
     ...([
       'warn',
       'not-authorized',
@@ -115,7 +115,7 @@ const cases: readonly Case[] = [
     { connectionsMax: 1 },
   ],
   [
-    'a claim that is refused',
+    'a CONNECT whose session cannot be claimed',
     ...(['warn', 'unavailable', ['pump', 'ann'], /coordination store/] as const),
     harness => {
       harness.ownership.answer = () => ({ status: 'refused', reason: 'unavailable' })

@@ -44,7 +44,7 @@ describe('a node that is out of space', () => {
     assert.deepEqual(subscriber.of('publish'), [])
   })
 
-  it('delivers and counts a new retained message from an MQTT 3.1.1 client, but does not retain it', async () => {
+  it('delivers a new retained message from an MQTT 3.1.1 client, but does not retain it and counts it as refused', async () => {
     const subscriber = await harness.connect('subscriber')
     await harness.subscribe(subscriber, '#')
     publisher = await harness.connect('older', {}, 4)
@@ -81,7 +81,7 @@ describe('a node that is out of space', () => {
     )
   })
 
-  it('refuses new persistent sessions with 0x97 or return code 3, and all new sessions once space is exhausted', async () => {
+  it('refuses new persistent sessions with 0x97 or return code 3, and clean sessions too once its memory is exhausted', async () => {
     const known = await harness.connect('known', durable)
     known.vanish()
     harness.room.isFull = true

@@ -75,7 +75,7 @@ describe('OutputBuffer', () => {
 })
 
 describe('a client with a large in-flight window', () => {
-  it('receives a burst of retained messages many times larger than its output buffer', async () => {
+  it('receives a burst of retained messages many times larger than one 64 KiB socket write', async () => {
     const harness = new MqttHarness({
       inflightMax: 1000,
       queueMessagesMax: 10_000,
@@ -111,7 +111,7 @@ describe('a client with a large in-flight window', () => {
     assert.equal(acknowledging.of('publish').length, 2001)
   })
 
-  it('receives all of a QoS 1 backlog many times larger than its output buffer, in packet identifier order', async () => {
+  it('receives all of a QoS 1 backlog many times larger than one 64 KiB socket write, in packet identifier order', async () => {
     const harness = new MqttHarness({
       inflightMax: 1000,
       queueMessagesMax: 10_000,

@@ -54,7 +54,7 @@ describe('$SYS/broker', () => {
     }
     for (const [name, value] of Object.entries(expected)) assert.equal(values.get(name), String(value), name)
     assert.match(values.get('uptime') ?? '', /^\d+ seconds$/)
-    // The broker's own retained topics, 'r', and the two queued messages.
+    // The stored messages are the retained ones (the $SYS topics and 'r') plus the two queued on 'q'.
     const retained = Number(values.get('retained messages/count'))
     assert.equal(Number(values.get('messages/stored')), retained + 2)
     assert.equal(values.get('store/messages/count'), values.get('messages/stored'))

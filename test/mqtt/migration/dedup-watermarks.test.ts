@@ -8,7 +8,7 @@ function watermarks(firstIncarnation: number, count: number): MessageId[] {
 }
 
 describe('DedupWatermarks', () => {
-  it('holds two incarnations for each of 80 members, as after a rolling restart', () => {
+  it('holds the highest message id of two incarnations for each of 80 members, as after a rolling restart', () => {
     const floors = new DedupWatermarks(watermarks(1, 80))
     floors.raise(watermarks(1001, 80))
     assert.ok([...watermarks(1, 80), ...watermarks(1001, 80)].every(id => floors.covers(id)))

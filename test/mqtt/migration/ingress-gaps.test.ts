@@ -26,7 +26,7 @@ describe('IngressGaps', () => {
     assert.ok(gaps.isEmpty)
   })
 
-  it('exclude an id that has arrived since, but not its neighbours', () => {
+  it('stop covering a message id once that message arrives, but still cover the ids next to it', () => {
     const gaps = new IngressGaps()
     gaps.open('a', [], [at(1, 3)])
     gaps.fill(at(1, 2))

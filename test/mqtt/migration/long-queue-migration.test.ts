@@ -101,7 +101,7 @@ describe('A migrating session with a long queue', function () {
     assert.deepEqual(holders(), ['b'])
   })
 
-  it('has messages that reach the restarted old owner stored after the end of the queue under transfer', async () => {
+  it('has new messages stored behind the part of its queue that is being transferred, even after the old owner restarts', async () => {
     await queued()
     await connectAndResume(b)
     await cluster.kill(a)

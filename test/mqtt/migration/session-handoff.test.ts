@@ -150,7 +150,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.equal(cluster.recordOf('x')?.node, 'a')
   })
 
-  it('is requested again if the client returns to the owner before the compare-and-swap of its record', async () => {
+  it('is requested from its owner again if its client returns there before the claimant’s compare-and-swap', async () => {
     await subscriber()
     await cut()
     const elsewhere = b.dial('x', { clean: true })
@@ -168,7 +168,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.equal(cluster.recordOf('x')?.node, open[0] === back ? 'a' : 'b')
   })
 
-  it('is not given up by a node that has staged it and does not know that its compare-and-swap succeeded', async () => {
+  it('is not given up by a new owner that has stored its snapshot but does not know that its compare-and-swap succeeded', async () => {
     ;(await subscriber()).vanish()
     const elsewhere = b.dial('x')
     await cluster.advance(4)

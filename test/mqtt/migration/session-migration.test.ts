@@ -327,7 +327,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual(given(), [true])
     })
 
-    it('does not wait for a timed-out old owner again after a second migration', async () => {
+    it('does not wait again, after a second migration, for a migration tail that has already timed out', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -438,7 +438,7 @@ describe('A session that migrates between nodes', function () {
       await cluster.advance(10)
       client.vanish()
       const dialled = b.dial('x')
-      await cluster.advance(100) // frozen until its client's publication is accepted
+      await cluster.advance(100) // the migration waits until c accepts the client's PUBLISH
       c.publish('t/1', 'followed', 2)
       await cluster.advance(100)
       assert.deepEqual([textsOf(still), presentOf(dialled)], [['followed'], undefined])
@@ -452,7 +452,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(again), textsOf(again), isGoneFrom(a)], [true, ['followed'], true])
     })
 
-    describe('after the publisher’s node has restarted with one of them in its outbox', () => {
+    describe('after the publisher’s node has restarted with one such message in its outbox', () => {
       let client: MemoryClient
 
       /** The publisher's node has one message for the old owner in its outbox, and has sent a later one directly. */
@@ -545,7 +545,7 @@ describe('A session that migrates between nodes', function () {
       })
     }
 
-    it('is counted in tailsLate if it returns to the old owner before those messages arrive there', async () => {
+    it('has its migration tail counted as late (stats.tailsLate) if it returns to the old owner before those messages arrive there', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -612,7 +612,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), textsOf(still)], [[], ['once']])
     })
 
-    it('receives no duplicate from its first owner of a message delivered on the second, after the third restarts', async () => {
+    it('does not get a message from its first owner that its second owner delivered, even after its third owner restarts', async () => {
       const client = await subscriber(a, 2)
       client.vanish()
       c.gate.hold('a')
@@ -632,7 +632,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(again), textsOf(again), isGoneFrom(a)], [true, ['late'], true])
     })
 
-    it('receives no duplicate from its first owner of a message queued on the second, after the third restarts', async () => {
+    it('does not get a message again from its first owner that its second owner queued, even after its third owner restarts', async () => {
       const client = await subscriber(a, 2)
       client.vanish()
       c.gate.hold('a')
@@ -729,7 +729,7 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const atMs of [1, 2, 3, 4]) {
-      it(`keeps the message order when it returns to a timed-out old owner that publishes ${atMs} ms after the CONNECT`, async () => {
+      it(`keeps the message order when it returns to an old owner whose tail timed out, and a message is published there ${atMs} ms after the CONNECT`, async () => {
         await subscriberAway()
         c.gate.hold('a') // keeps node a relaying
         const there = acknowledging(b.dial('x'))
@@ -970,7 +970,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), b.broker.stats.tailsLate], [['0', '1'], 0])
     })
 
-    it('has a held-back message resent under the same packet identifier if its new owner crashes right after sending it', async () => {
+    it('has a message that waited for the tail resent under the same packet identifier if its new owner crashes right after sending it', async () => {
       await subscriberAway()
       c.gate.hold('a')
       const client = b.dial('x')
@@ -1073,7 +1073,7 @@ describe('A session that migrates between nodes', function () {
       'through the node that received it',
       'to the node that crashed',
     ]) {
-      it(`receives once a message that a publisher retransmits after its node crashed, having migrated ${way}`, async () => {
+      it(`receives a message once if the publisher’s node crashes, the session migrates ${way}, and the publisher retransmits it`, async () => {
         acknowledging(await subscriber(b, 2, 'still'))
         const client = acknowledging(await subscriber(c, 2))
         client.vanish()
@@ -1224,7 +1224,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual(textsOf(again), ['tail'])
     })
 
-    it(`is not released to a${cleanStart ? ' clean-start' : ''} claim with the token of an earlier ownership by the same node`, async () => {
+    it(`is not released to a${cleanStart ? ' clean-start' : ''} claim with the fencing token of an earlier ownership by the same node`, async () => {
       await subscriber(a)
       const token = cluster.tokenOf('x')
       b.dial('x')
@@ -1469,7 +1469,7 @@ describe('A session that migrates between nodes', function () {
     )
   })
 
-  it('reports busy if it is already frozen and is asked to freeze under a newer token, and freezes after a thaw', async () => {
+  it('reports busy to a migration with a newer fencing token while it is frozen for another, and accepts it once unfrozen', async () => {
     a.dial('x')
     await cluster.advance(50)
     const { departures, sessions } = a.broker.sessions

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import type { StagedOrigin, StoredSession } from '../../../src/core/ports/storage/session-journal.ts'
 import { StagedSession } from '../../../src/mqtt/migration/staged-session.ts'
 
-describe('A staged session', () => {
+describe('A staged session (stored by its new owner before the migration is committed)', () => {
   it('is restored with 500,000 queued messages, more than the argument limit of a function call', () => {
     const token = { epoch: 1, revision: 1 }
     const stored: StoredSession = {

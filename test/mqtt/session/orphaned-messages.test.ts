@@ -159,7 +159,7 @@ describe('Shared-subscription messages that a session can no longer deliver', fu
     assert.deepEqual(await storedIn(a), ['x'])
   })
 
-  it('are not created by a migration, only when the session later ends on its new owner', async () => {
+  it('are not redispatched when their session migrates, only when it later ends on its new owner', async () => {
     ;(await member(a, 'x')).vanish()
     await publish(a, range(5))
     const y = cluster.acknowledging(await member(c, 'y', 1, {}))

@@ -47,7 +47,7 @@ describe("the totals of a node's session queues", () => {
     await harness.subscribe(slow, 'a', 1)
     await publish(1, 8)
     await harness.clock.advance(BACKPRESSURE_TIMEOUT_MS)
-    assert.equal(checkedTotal(harness.broker), 6) // the limit plus one, queued before the publisher was held
+    assert.equal(checkedTotal(harness.broker), 6) // queueMessagesMax, plus the message that triggered backpressure
     assert.equal(harness.broker.stats.droppedQueueFull, 2)
     for (const { messageId } of slow.of('publish')) slow.send({ cmd: 'puback', messageId: messageId ?? 0 })
     await harness.settle()

@@ -86,7 +86,7 @@ describe('a long session queue', function () {
     assert.ok(client.of('publish').length >= WINDOW)
   })
 
-  it('drops and counts the copies of a QoS 2 message for offline clients once they exceed one atomic write', async () => {
+  it('drops and counts the copies of a QoS 2 message for offline clients once their total size exceeds limits.atomicWriteBytesMax', async () => {
     await start({ packetBytesMax: 2 ** 25, queueBytesMax: 2 ** 26 })
     const payload = Buffer.alloc(limits.atomicWriteBytesMax / 16)
     for (const device of range(0, 20)) {

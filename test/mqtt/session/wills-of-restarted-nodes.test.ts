@@ -90,7 +90,7 @@ describe('The delayed will of a client that disconnected before its node crashed
   it('is published by a node that keeps the session after an interrupted migration', async () => {
     const there = b.dial('x')
     while (a.broker.sessions.sessions.get('x')?.departure === undefined) await cluster.advance(1)
-    await cluster.advance(2) // until the departure is on disk
+    await cluster.advance(2) // until the old owner has stored that the session is migrating
     await cluster.kill(b)
     await cluster.kill(a)
     a = await cluster.restart(a)

@@ -178,7 +178,6 @@ export class MqttHarness {
   readonly local = new TrieLocalIndex()
   readonly warnings: { readonly message: string; readonly fields: LogFields | undefined }[] = []
   readonly infos: { readonly message: string; readonly fields: LogFields | undefined }[] = []
-  /** The recorded client events. */
   readonly events: ClientEvent[] = []
   /** The node's free capacity, which the test controls. */
   readonly room = { ...unlimitedCapacity }

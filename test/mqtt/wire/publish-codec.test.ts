@@ -171,8 +171,8 @@ describe('PublishDecoder and PublishEncoder', () => {
       ['a property length beyond the packet', [0x30, 4, 0, 1, 0x74, 9], 5],
       ['an unknown property', [0x30, 6, 0, 1, 0x74, 2, 0x7e, 1], 5],
       ['a duplicate property', [0x30, 8, 0, 1, 0x74, 4, 0x01, 0, 0x01, 0], 5],
-      ['a property of another packet', [0x30, 7, 0, 1, 0x74, 3, 0x21, 0, 1], 5],
-      ['a flag that is neither 0 nor 1', [0x30, 6, 0, 1, 0x74, 2, 0x01, 2], 5],
+      ['a property of another packet type', [0x30, 7, 0, 1, 0x74, 3, 0x21, 0, 1], 5],
+      ['a Payload Format Indicator of 2', [0x30, 6, 0, 1, 0x74, 2, 0x01, 2], 5],
     ]
   for (const [name, bytes, level] of malformed) {
     it(`refuse ${name}`, () => {
