@@ -2,10 +2,10 @@ import ts from 'typescript'
 import type { Specification } from './statement.ts'
 
 /**
- * Finds the normative ids in the titles of mocha tests. A title writes a statement of MQTT 5.0 as `[MQTT-3.1.2-1]` and one of
+ * A mocha test whose title cites normative statements. A title writes a statement of MQTT 5.0 as `[MQTT-3.1.2-1]` and one of
  * MQTT 3.1.1 as `[MQTT-3.1.2-1 v3.1.1]`: the two specifications give the same numbers to different statements.
  *
- * It reads source text and never runs it. A test that does not run (`it.skip`, `xit`, no body, a skipped `describe`) is
+ * `scanTests` reads source text and never runs it. A test that does not run (`it.skip`, `xit`, no body, a skipped `describe`) is
  * not found, so it covers nothing.
  */
 export interface ScannedTest {
