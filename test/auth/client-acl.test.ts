@@ -96,7 +96,7 @@ describe('ClientAcl', () => {
     assert.equal(write(ClientAcl.parse([deny('a', { qos: [] }), everything], client), 'a'), false)
   })
 
-  it('widens a deny rule whose placeholder cannot be resolved', () => {
+  it('denies every topic below the fixed prefix of a deny rule whose placeholder cannot be resolved', () => {
     for (const topic of [
       '${username}',
       'x${clientid}/b',
@@ -147,13 +147,13 @@ describe('ClientAcl', () => {
       assert.equal(write(ClientAcl.parse([deny('eq #'), everything], client), 't/x'), true)
     })
 
-    it('allows subscribing to exactly that filter, and reading the topics that it matches', () => {
+    it('allows subscribing to exactly the filter of an allow rule, and reading the topics that it matches', () => {
       const acl = { sub: ['eq t/#', 't/own'] }
       assert.deepEqual(accepted(acl, ['t/#', 't/x', 't/x/+', 't/own']), ['t/#', 't/own'])
       assert.equal(read(ClientAcl.parse(acl, client), 't/x'), true)
     })
 
-    it('denies that filter, and wider filters unless a rule allows them', () => {
+    it('denies subscribing to the filter of a deny rule, and to overlapping wildcard filters unless a rule allows them', () => {
       const acl = [deny('eq c/+/key'), { ...everything, topic: 'c/+/key' }]
       assert.deepEqual(accepted(acl, ['c/+/key', 'c/#', '#', '+/+/key', 'c/1/key']), ['c/1/key'])
       assert.deepEqual(accepted([deny('eq #'), everything], ['#', 'c/#']), ['c/#'])

@@ -146,7 +146,12 @@ describe('client certificates', function () {
       ['is not valid yet', 'issuing', { flags: dates(2120, 2121) }, /CRL is not valid yet/],
       ['is signed by another CA of the same name', 'impostor', {}, /not signed by its CA/],
       ['is a delta CRL', 'issuing', { extensions: ['2.5.29.27=critical,DER:020101'] }, /no CRL/],
-      ['is another partition', 'issuing', { extensions: partition('http://ca.invalid/1') }, /no CRL/],
+      [
+        'covers another distribution point',
+        'issuing',
+        { extensions: partition('http://ca.invalid/1') },
+        /no CRL/,
+      ],
     ] as const) {
       it(`are invalid if the CRL ${what}`, async () => {
         await start(['root', 'issuing'], pki.crl(by, options))

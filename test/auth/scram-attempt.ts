@@ -7,7 +7,7 @@ import type {
 } from '../../src/core/ports/enhanced-authentication.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 
-/** Runs one step of a synchronous method and returns its outcome. */
+/** Runs one step of an authentication exchange that responds synchronously, and returns its outcome. */
 export function stepOf(
   exchange: AuthenticationExchange,
   data: Uint8Array | string | undefined,

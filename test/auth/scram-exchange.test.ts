@@ -135,7 +135,7 @@ describe('ScramExchange', () => {
     ['channel binding', 'p=tls-exporter,,n=alice,r=abc', /channel binding/],
     ['a mandatory extension', 'n,,m=new,n=alice,r=abc', /extension/],
     ['a mandatory extension at the end', 'n,,n=alice,r=abc,m=new', /extension/],
-    ['another identity', 'n,a=bob,n=alice,r=abc', /act as "bob"/],
+    ['the authorization identity of another user', 'n,a=bob,n=alice,r=abc', /act as "bob"/],
     ['an empty authorization identity', 'n,a=,n=alice,r=abc', /authorization identity/],
     ['no header', 'n=alice,r=abc', /header/],
     ['an unknown header', 'N,,n=alice,r=abc', /header/],
@@ -162,7 +162,7 @@ describe('ScramExchange', () => {
     ['an empty message', '', /header/],
     ['no message', undefined, /missing/],
   ] as const) {
-    it(`fails the exchange for ${what} in the first message`, () => {
+    it(`fails at the client-first step, given ${what}`, () => {
       const exchange = method.begin()
       assertFailure(stepOf(exchange, first), detail)
       assertFailure(stepOf(exchange, 'n,,n=alice,r=abc'), /over/)
@@ -184,7 +184,7 @@ describe('ScramExchange', () => {
     ['a mandatory extension', (m: string) => m.replace(',p=', ',m=new,p='), /extension/],
     ['a proof of zeros', (m: string) => m.replace(/p=.*/, `p=${'A'.repeat(43)}=`), /wrong password/],
   ] as const) {
-    it(`refuses ${what} in the final message`, () => {
+    it(`fails at the client-final step, given ${what}`, () => {
       const exchange = method.begin()
       const serverFirst = challengeOf(exchange, 'n,,n=alice,r=abc')
       assertFailure(
