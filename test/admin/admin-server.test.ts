@@ -258,7 +258,7 @@ describe('createAdminServer', () => {
       })
     })
 
-    it('refuses an unknown page with 404, and a bad query with 400', async () => {
+    it('refuses an unknown session-list cursor with 404, and an invalid query with 400', async () => {
       assert.equal((await call('/api/v1/sessions?next=gone')).status, 404)
       for (const query of ['limit=0', 'limit=1001', 'limit=x', 'connected=perhaps', 'perfix=a']) {
         assert.equal((await call(`/api/v1/sessions?${query}`)).status, 400, query)

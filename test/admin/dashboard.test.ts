@@ -89,7 +89,7 @@ describe('the dashboard', () => {
     )
   })
 
-  it('gets 401 without a token, 502 for an unreachable member and 400 for a request forwarded twice', async () => {
+  it('gets, for a request to another member, 401 without a token, 502 if it is unreachable and 400 if forwarded twice', async () => {
     const url = await start('node-0', TOKENS[0])
     await start('node-1')
     const headers = { authorization: `Bearer ${TOKENS[0]}` }

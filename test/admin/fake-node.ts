@@ -240,7 +240,7 @@ export class FakeControl implements NodeControl {
     return idle
   }
 
-  /** The offline nodes that were forgotten. In `forgetNode`, "live" is a member and "gone" is offline. */
+  /** Records each `forgetNode('gone')`. "gone" is offline, "live" is a member, "moved" has failed over, "copied" has a replica. */
   readonly forgotten: string[] = []
 
   forgetNode(

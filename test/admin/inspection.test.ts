@@ -177,7 +177,7 @@ describe('inspecting a cluster through the admin API', () => {
       await sleeper.disconnect()
       const sender = await mesh.connect(1, 'sender')
       const names = Array.from({ length: 60 }, (_, index) => `sleeper/${index}`)
-      // The first message is so large that the others need a second read.
+      // The first message is so large that the others need a second read from the store.
       for (const name of names)
         await sender.publishAsync(name, name === names[0] ? Buffer.alloc(1_000_000) : name, { qos: 1 })
 

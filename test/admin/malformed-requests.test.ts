@@ -80,7 +80,7 @@ describe('the admin server', () => {
 
   describe('behind a load balancer that sends the PROXY protocol', () => {
     const v1 = Buffer.from('PROXY TCP4 203.0.113.7 192.0.2.1 40000 8080\r\n')
-    // The LOCAL command, followed by four bytes of padding.
+    // A version 2 header with the LOCAL command and four bytes of padding.
     const v2 = Buffer.from('0d0a0d0a000d0a515549540a2000000404000100', 'hex')
 
     it('answers /ready after a v1 or v2 header, also if the bytes arrive in two writes', async () => {

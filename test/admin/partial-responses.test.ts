@@ -53,7 +53,7 @@ describe('admin responses when a worker does not respond', () => {
     assert.deepEqual((await get<SessionPageView>(`/api/v1/sessions?next=${first.next}`)).silent, ['edge.w1'])
   })
 
-  it('return 404 for an unknown or partly evicted cursor, instead of omitting sessions', async () => {
+  it('return 404 for a session-list cursor that any one worker does not know, instead of omitting sessions', async () => {
     await start('edge.w1')
     for (const next of ['page-2~evicted', 'made-up', 'a~b~c'])
       assert.equal((await fetch(`${url}/api/v1/sessions?next=${next}`)).status, 404, next)
