@@ -18,7 +18,7 @@ describe('grapevine sim calibrate', () => {
     assert.match(stderr, /repeat: expected a whole number from 1 to 100, got 0/)
   })
 
-  it('rejects an unknown part, and --only combined with --skip', async () => {
+  it('rejects an unknown calibration part in --only, and --only combined with --skip', async () => {
     const { code, stderr } = await runCli(['sim', 'calibrate', '--only', 'gossip,rumour'])
     assert.equal(code, 2)
     assert.match(stderr, /only: unknown part "rumour"; the parts are gossip, structures, /)
@@ -26,7 +26,7 @@ describe('grapevine sim calibrate', () => {
     assert.equal(both.code, 2)
   })
 
-  it('rejects an unknown value of --skip', async () => {
+  it('rejects a value of --skip other than etcd', async () => {
     const { code, stderr } = await runCli(['sim', 'calibrate', '--skip', 'gossip'])
     assert.equal(code, 2)
     assert.match(stderr, /skip/)
