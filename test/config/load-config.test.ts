@@ -56,7 +56,7 @@ describe('loadConfig', () => {
     assert.equal(origins.get('mqtt.port'), 'default')
   })
 
-  it('ranks flag over variable over file over preset over default, and records the origin', async () => {
+  it('ranks flag over variable over file over the command’s own default over the global default, and records the origin', async () => {
     const { config, origins } = await load({
       yaml: 'mqtt:\n  port: 1\n  receiveMax: 1\n  keepAliveMax: 1\n',
       env: { GRAPEVINE_MQTT__PORT: '2', GRAPEVINE_MQTT__RECEIVE_MAX: '2' },
