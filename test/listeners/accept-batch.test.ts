@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { AcceptBatch } from '../../src/listeners/accept-batch.ts'
 
 describe('AcceptBatch', () => {
-  /** Runs one event loop turn of `turnMs` per entry, accepting a connection where it is true. Returns how many are read after each. */
+  /** Runs one event loop turn per entry of `accepts`; true accepts a connection. Returns how many are being read after each turn. */
   function startedAfter(turnMs: number, accepts: readonly boolean[]): number[] {
     const deferred: (() => void)[] = []
     let [nowMs, started] = [0, 0]
@@ -15,15 +15,15 @@ describe('AcceptBatch', () => {
     })
   }
 
-  it('starts the accepted connections in the first turn that brings no new one', () => {
+  it('starts reading from accepted connections in the first event loop turn that accepts no new one', () => {
     assert.deepEqual(startedAfter(0.1, [true, true, true, false, true, false, false]), [0, 0, 0, 3, 3, 4, 4])
   })
 
-  it('starts them after four milliseconds although connections keep arriving', () => {
+  it('starts reading from accepted connections after four milliseconds even if more keep arriving', () => {
     assert.deepEqual(startedAfter(2, [true, true, true, true]), [0, 2, 2, 4])
   })
 
-  it('adds no turn of delay on a busy event loop', () => {
+  it('starts reading at the end of the same event loop turn if that turn took longer than four milliseconds', () => {
     assert.deepEqual(startedAfter(10, [true, true]), [1, 2])
   })
 })

@@ -214,7 +214,7 @@ describe('WebSocket listener', () => {
     }
   })
 
-  it('drops connections that are not yet upgraded on close, and keeps WebSockets open', async () => {
+  it('drops connections that are not yet upgraded when it is closed, and keeps established WebSockets open', async () => {
     const client = open()
     await once(client, 'open')
     const idle = connect(port, '127.0.0.1')
