@@ -108,7 +108,7 @@ describe('dead letters of durable queues', function () {
       assert.equal((await take(subscriber)).payload.toString(), 'next')
     })
 
-  it('keep their original topic for put-back after they were redriven and failed again', async () => {
+  it('are republished (put-back) to their original topic after they were redriven and failed again', async () => {
     await create('d-dead')
     await create('d', { deadLetters: 'd-dead' })
     const consumer = await connect('$queue/d')

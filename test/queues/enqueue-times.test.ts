@@ -22,7 +22,7 @@ describe('enqueue times', () => {
     assert.equal(restarted.next(), 5_000_003)
   })
 
-  it('exceed a watermark that was reported before the clock was set back', () => {
+  it('exceed the lower bound that watermark() returned earlier, even if the wall clock was set back since', () => {
     let wallMs = 5000
     const times = new EnqueueTimes({ wallNow: () => wallMs })
     const watermarkUs = times.watermark()
@@ -30,11 +30,11 @@ describe('enqueue times', () => {
     assert(times.next() > watermarkUs)
   })
 
-  it('are not parsed from an older message whose client id looks like queue metadata', () => {
+  it('are not parsed from a message of an older release whose publisher’s client id looks like queue metadata', () => {
     assert.deepEqual(metadataOf(legacy), { enqueuedUs: 0, deliveries: 0, isRedriven: false })
   })
 
-  it('come from the stored samples for messages of an older release', () => {
+  it('are estimated from stored (time, position) samples for messages that an older release stored without one', () => {
     const times = new EnqueueTimes({ wallNow: () => 9000 })
     times.samples = [[1000, 10], [2000, 20]] // prettier-ignore
     assert.deepEqual([5, 15, 20].map(position => times.of(position, legacy)), [undefined, 1_000_000, 2_000_000]) // prettier-ignore

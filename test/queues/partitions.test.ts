@@ -111,7 +111,7 @@ describe('a durable queue with partitions', function () {
   })
 
   for (const inflightMax of [1, 5])
-    it(`limits a consumer to ${inflightMax} messages across all partitions and delivers every message`, async () => {
+    it(`limits a consumer to ${inflightMax} messages in flight across all partitions and delivers every message`, async () => {
       const name = await make({ inflightMax })
       const publisher = await come(0, 'publisher')
       for (const number of numbers(30)) await publish(publisher, `${name}/x`, String(number))
@@ -121,27 +121,27 @@ describe('a durable queue with partitions', function () {
       for (let count = 0; count < 30; count++) {
         held.push((await consumer.take('publish')).messageId)
         if (count % 10 === 9) assert((await statusOf(name)).underWay <= inflightMax)
-        // An idle partition keeps one credit.
+        // Each of the two other partitions may reserve one of the consumer's in-flight slots while it is idle.
         if (held.length === Math.max(1, inflightMax - 2)) done(consumer, held.shift())
       }
       for (const messageId of held) done(consumer, messageId)
       await until(name, ({ messages }) => messages === 0)
     })
 
-  it('gives a busy partition the credit that idle partitions do not use', async () => {
+  it('gives a busy partition the share of a consumer’s in-flight limit that idle partitions do not use', async () => {
     const name = await make({ inflightMax: 6 })
     const consumer = await come(1, 'consumer')
     await consumer.subscribe(`$queue/${name}`, { qos: 1 })
     await until(name, ({ partitions }) => partitions.every(({ consumers }) => consumers.length === 1))
     const publisher = await come(0, 'publisher')
     for (const number of numbers(10)) await publish(publisher, `${name}/x`, String(number), 'one key')
-    // The idle partitions keep one credit each.
+    // The two idle partitions reserve one of the six in-flight slots each.
     for (let count = 0; count < 4; count++) await consumer.take('publish')
     await consumer.settle()
     assert.equal((await statusOf(name)).underWay, 4)
   })
 
-  it('refuses direct publications only for partitions that are full', async () => {
+  it('refuses publications to $queue/NAME only for partitions that are full', async () => {
     const name = await make({ maxBytes: 3 * 2048 })
     const publisher = await come(0, 'publisher')
     const send = async (key: string): Promise<number | undefined> => {

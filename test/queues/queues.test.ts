@@ -112,7 +112,7 @@ describe('a durable queue', function () {
     assert.deepEqual(payloads.toSorted(), ['m0', 'm1'])
   })
 
-  it('retries a refused message and dead-letters it after attemptsMax', async () => {
+  it('retries a message refused with PUBACK 0x80 and dead-letters it after attemptsMax', async () => {
     const dead = await make()
     const name = await make({ attemptsMax: 2, deadLetters: dead })
     const consumer = await come(0, 'consumer')
@@ -157,7 +157,7 @@ describe('a durable queue', function () {
     assert((await statusOf(name)).oldestMs !== null)
   })
 
-  it('dead-letters a rejected message immediately', async () => {
+  it('dead-letters a message rejected with PUBACK 0x99 immediately', async () => {
     const dead = await make()
     const name = await make({ deadLetters: dead })
     const consumer = await come(1, 'consumer')
@@ -325,7 +325,7 @@ describe('a durable queue', function () {
         assert.equal((await statusOf(name)).underWay, 2)
         assert.equal(await say(consumer, name, 'ack', idOf(two), 2), 0)
         await until(name, ({ messages }) => messages === 1)
-        // The message times out although the other one was acknowledged.
+        // m1 times out although the later m2 was acknowledged.
         const again = await consumer.take('publish')
         done(consumer, again.messageId)
         assert.deepEqual([again.payload.toString(), attemptOf(again)], ['m1', '2'])
@@ -465,7 +465,7 @@ describe('a durable queue', function () {
     assert.equal(again.dup, false)
   })
 
-  it('redelivers after answerMs, and marks the late consumer as silent until it responds', async () => {
+  it('redelivers after answerMs, and reports the late consumer as unresponsive (isSilent) until it responds', async () => {
     const name = await make({ answerMs: 1500, inflightMax: 1 })
     const silent = await come(0, 'silent')
     await silent.subscribe(`$queue/${name}`, { qos: 1 })
@@ -539,7 +539,7 @@ describe('a durable queue', function () {
     assert.deepEqual(topics, [`$queue/${name}/${name}/x`, `$queue/${name}/y`])
   })
 
-  it('refuses QoS 0, No Local, unknown queues, undeclared filters and $share, and grants QoS 2 as QoS 1', async () => {
+  it('refuses subscriptions with QoS 0, No Local, an unknown queue, an undeclared filter or $share, and grants QoS 2 as QoS 1', async () => {
     const name = await make()
     const client = await come(0, 'client')
     const subscriptions = [
@@ -567,7 +567,7 @@ describe('a durable queue', function () {
   })
 
   for (const node of [0, 1])
-    it(`refuses direct publications from node ${node} when full, and drops nothing`, async () => {
+    it(`refuses publications to $queue/NAME from node ${node} when full, and drops nothing`, async () => {
       const name = await make({ maxBytes: 4096 })
       const publisher = await come(node, 'publisher')
       const send = async (topic: string, qos: 1 | 2, messageId: number): Promise<number | undefined> => {

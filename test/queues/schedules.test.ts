@@ -42,7 +42,7 @@ describe('a message of a durable queue', function () {
     assert.equal(got.length, 2)
   })
 
-  it('is parked while the dead-letter queue is full or undeclared', async () => {
+  it('waits in its own queue (parked) instead of being dead-lettered while the dead-letter queue is full or undeclared', async () => {
     assert.deepEqual(await play('no room for dead letters'), { parked: [1, 1, 0], letters: 1 })
   })
 
@@ -61,7 +61,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([left, got], [4, ['p-1', 'p-2', 'p-3', 'p-4']])
   })
 
-  it('is not delivered by an ordered queue before it is committed', async () => {
+  it('is not delivered by an ordered queue before it is committed to disk', async () => {
     assert.deepEqual(await play('a slow disk'), { before: [], after: [['p-1', 1]] })
   })
 
@@ -88,7 +88,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([after.toSorted(), got], [['node-0', 'node-1'], 9]) // prettier-ignore
   })
 
-  it('cannot be sent to a partitioned queue until every member supports partitions and the queue can be declared', async () => {
+  it('has no partitioned queue to go to while any member lacks partition support, because declaring one is refused', async () => {
     assert.deepEqual(await play('partitions with an older node'), { before: ['node-1'], after: 'declared' })
   })
 

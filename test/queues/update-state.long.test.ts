@@ -27,7 +27,7 @@ describe('an update of a durable queue on simulated nodes', function () {
     assert.deepEqual(await play('inflightMax changes under a consumer of three partitions'), { held: [2, 5] })
   })
 
-  it('sends parked dead letters to a new dead-letter queue, and retries them if deadLetters is removed', async () => {
+  it('sends messages that wait to be dead-lettered to a new dead-letter queue, and retries them if deadLetters is removed', async () => {
     const { retried, ...counts } = await play('the dead-letter queue is replaced or removed')
     assert.deepEqual(counts, { parked: 2, left: 0, dead: 1 })
     assert.deepEqual(
@@ -44,7 +44,7 @@ describe('an update of a durable queue on simulated nodes', function () {
     })
   })
 
-  it('is refused as a whole if an older member would not apply one of its changes', async () => {
+  it('is refused as a whole if a member on an older release would not apply one of its changes', async () => {
     const { refused, accepted, declaration } = await play('an update with an older member')
     assert.match(JSON.stringify(refused), /"unsupported".*filters cannot be changed .*\(node-1\)/)
     assert.equal(accepted, 'updated')
