@@ -19,7 +19,7 @@ describe('filter shapes', () => {
     )
   })
 
-  it('are announced under a group that release 0.1.0 reads as the only partition of a queue', () => {
+  it('are announced under a shared-subscription group name that release 0.1.0 reads as the only partition of a queue', () => {
     const group = summaryGroup('LL#')
     assert.equal(shapeOfSummary(group), 'LL#')
     assert.ok(isPartitionRoute(group))

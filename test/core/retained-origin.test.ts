@@ -5,7 +5,7 @@ import { publisherKeyOf, RetainedOrigins } from '../../src/core/retained-origin.
 describe('RetainedOrigins', () => {
   const origins = new RetainedOrigins()
 
-  it('produces a positive safe integer that contains the publisher key of the client id, for any incarnation', () => {
+  it('produces a positive safe integer that contains the publisher key (a hash of the client id), for any incarnation', () => {
     fc.assert(
       fc.property(fc.string({ minLength: 1 }), fc.nat({ max: 2 ** 52 - 1 }), (clientId, incarnation) => {
         const origin = origins.originOf(clientId, incarnation)
@@ -19,12 +19,12 @@ describe('RetainedOrigins', () => {
     assert.equal(origins.originOf('client', 0x1234), 7_767_280_193_819_188)
   })
 
-  it('gives 100,000 client ids distinct publisher keys', () => {
+  it('hashes 100,000 client ids to distinct publisher keys', () => {
     const keys = new Set(Array.from({ length: 100_000 }, (_, i) => origins.keyOf(`client-${i}`)))
     assert.equal(keys.size, 100_000)
   })
 
-  it('yields no publisher key for an empty client id or for an origin written by version 0.1.0', () => {
+  it('identifies no publisher for an empty client id or for an origin written by version 0.1.0', () => {
     assert.equal(publisherKeyOf(origins.originOf('', 7)), undefined)
     assert.equal(publisherKeyOf(2 ** 40 + 7), undefined)
   })
