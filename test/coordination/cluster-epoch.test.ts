@@ -109,7 +109,7 @@ describe('ClusterEpoch', () => {
     assert.match(a.logger.lines.join('\n'), /restored from a backup, or emptied/)
   })
 
-  it('issues tokens in the new epoch even if verifyStored ran while the node was re-registering', async () => {
+  it('issues fencing tokens in the new epoch even if the node verified its stored sessions while it was re-registering', async () => {
     const [a] = (await startWithDisks('a', 'b')) as [SimNode, SimNode]
     const looked = Promise.withResolvers<undefined>()
     const transact = a.store.transact.bind(a.store)
@@ -268,7 +268,7 @@ describe('ClusterEpoch', () => {
       }
     }
 
-    it('stay with a node that has joined but not verified them yet', async () => {
+    it('stay with a node that has joined but not yet checked their ownership records', async () => {
       await restart()
       await cluster.settled(a.join())
       cluster.replaceStore()
@@ -469,7 +469,7 @@ describe('ClusterEpoch', () => {
   })
 })
 
-describe('Presence across restarts and pauses', () => {
+describe('Cluster membership across restarts and pauses', () => {
   let cluster: SimCluster
 
   beforeEach(() => {
@@ -560,7 +560,7 @@ describe('Presence across restarts and pauses', () => {
     assert.equal(b.coordinator.mayAcknowledge(), false)
   })
 
-  it('deletes its witness list when it leaves', async () => {
+  it('deletes its relies/ key, which lists the members that may grant it peer leases, when it leaves', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await cluster.advance(1000)
     assert.equal(cluster.keys('/relies/').length, 2)

@@ -211,7 +211,7 @@ describe('Coordinator: claims', () => {
     assert.deepEqual([recordOf('x')?.how, recordOf('x')?.expiry], ['clean', 0])
   })
 
-  it('confirms the staged state of a migrated session after a crash and a local reconnect, but not after a clean start', async () => {
+  it('confirms the session state received in a migration as valid after a local reconnect and a crash, but not after a clean start', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const from = { nodeId: 'a', token: (await claimed(a, 'x', kept)).token }
     const moved = await claimed(b, 'x', kept)
@@ -250,7 +250,7 @@ describe('Coordinator: claims', () => {
       assert.equal(b.coordinator.ownership.claims.stats.sessionsLost, 0)
     })
 
-    it('write a lost/ key for the dead owner in the transaction that replaces the ownership record', async () => {
+    it('write a lost/ key, which tells the dead owner that it lost the session, in the transaction that replaces the ownership record', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       const { incarnation } = a.coordinator
@@ -263,7 +263,7 @@ describe('Coordinator: claims', () => {
       await cluster.settled(claiming)
     })
 
-    it('differ from takeovers from a live owner, which write no lost/ key', async () => {
+    it('differ from takeovers from a live owner, which leave no lost/ key to notify that owner', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await claimed(b, 'x', kept)

@@ -263,7 +263,7 @@ describe('Coordinator: session ownership', () => {
     assert.deepEqual(await cluster.settled(a.claim('x')), { status: 'refused', reason: 'unavailable' })
   })
 
-  describe('stored sessions and resumable tokens', () => {
+  describe('sessions on disk, and the resumable token (the fencing token under which stored state may be resumed)', () => {
     async function restarted(node: SimNode): Promise<SimNode> {
       await cluster.settled(node.coordinator.leave())
       await node.transport.close()
@@ -311,7 +311,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual(second.resumableToken, first.token)
     })
 
-    it('reports which stored sessions were superseded', async () => {
+    it('reports the stored sessions that have since been released or claimed by another node', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = []
       for (const clientId of ['same', 'taken', 'gone', '__proto__']) {
@@ -389,7 +389,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual([a.surrendered, adopted], [['elsewhere'], ['own']])
     })
 
-    it('does not surrender a session that stopped being unclaimed during the ownership check after a lost lease', async () => {
+    it('does not surrender a stored session that leaves the list of unclaimed sessions while their owners are checked after a lost lease', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = [{ clientId: 'x', token: (await claimed(a, 'x')).token }]
       const again = await restarted(a)

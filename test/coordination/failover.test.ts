@@ -53,7 +53,7 @@ describe('replica records and failover', () => {
     return ((entry && decodeReplicaRecord(entry))?.copies ?? []).map(({ name }) => name)
   }
 
-  it('counts a replica as possibly in the replica record until the store confirms its removal', async () => {
+  it('treats a replica as possibly eligible for failover until the store confirms its removal from the replica record', async () => {
     assert.deepEqual([recorded(), ledger.possible], [['copy-1'], [COPY]])
     a.store.setContact('cut')
     ledger.want(undefined)
@@ -64,7 +64,7 @@ describe('replica records and failover', () => {
     assert.deepEqual([recorded(), ledger.possible], [[], []])
   })
 
-  it('counts both the old and the new replica as possibly in the replica record while the write response is lost', async () => {
+  it('treats both the old and the new replica as possibly eligible for failover while the response to the record update is lost', async () => {
     const other = { nodeId: 'c', name: 'copy-2' }
     a.store.setContact('deaf')
     ledger.want(other)
@@ -75,7 +75,7 @@ describe('replica records and failover', () => {
     assert.deepEqual([recorded(), ledger.possible], [['copy-2'], [other]])
   })
 
-  it('keeps counting a replica that was promoted while the node tried to remove it, so that nothing more is committed', async () => {
+  it('keeps a replica among those that commits must wait for if it was promoted while the node tried to remove it from the record', async () => {
     a.store.setContact('cut')
     a.setMesh(false)
     ledger.want(undefined)
@@ -385,7 +385,7 @@ describe('a session whose node is down', () => {
     assert.equal(answer, 'claimed')
   })
 
-  it('is kept when a request to retire the node names an earlier incarnation', async () => {
+  it('stays with that node, which is not retired by a request that names an earlier incarnation', async () => {
     await begin('wait')
     const { incarnation } = a.coordinator
     await a.kill()

@@ -274,8 +274,8 @@ describe('LeaderDuties', () => {
 
     for (const [title, isAwaited, hasSuccessor] of [
       ['does not scan the session records after a failover or restart', true, true],
-      ['scans the session records if the expected successor does not come', true, false],
-      ['scans the session records if no successor is expected', false, false],
+      ['scans the session records if a pending failover does not happen', true, false],
+      ['scans the session records if no failover is pending', false, false],
     ] as const) {
       it(title, async () => {
         const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
@@ -350,7 +350,7 @@ describe('LeaderDuties', () => {
   })
 
   describe('housekeeping', () => {
-    it('deletes lost/ and dead/ keys only once a newer incarnation is registered', async () => {
+    it('deletes the keys that record the death (dead/) and lost sessions (lost/) of an incarnation only once a newer one is registered', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const { incarnation } = b
       await cluster.own(b, 'x', { expiry: 3600 })
@@ -368,7 +368,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.keysWith('/dead/'), [])
     }).timeout(20_000)
 
-    it('deletes the relies/ and dead/ keys of an incarnation together, once it can no longer hold peer leases', async () => {
+    it('deletes the list of peer lease grantors (relies/) and the death record (dead/) of an incarnation only once it can hold no peer leases', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const relies = cluster.keys.relies('b', b.incarnation)
       await cluster.write([{ type: 'put', key: relies, value: new TextEncoder().encode('["a/1"]') }])

@@ -4,7 +4,7 @@ import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { LEASE_TTL_MS, SimCluster, type SimNode } from './support/sim-cluster.ts'
 
 describe('Membership', () => {
-  it('keeps seenUpTo at or above the revision of every join, including those of members that have since left', async () => {
+  it('reports having seen a store revision (seenUpTo) at or above that of every join, including those of members that have since left', async () => {
     const cluster = new SimCluster()
     const [a] = (await cluster.start('a')) as [SimNode]
     const watcher = (): Membership =>
@@ -22,7 +22,7 @@ describe('Membership', () => {
     await cluster.advance(10)
     const joinOfB = early.lastJoinAt
     assert.ok(joinOfB > joinOfA && early.seenUpTo >= joinOfB)
-    // A member description update is not a join, so no node need wait for it.
+    // Updating the description of a member rewrites its key, but must not count as a join.
     a.coordinator.setHealth('ails')
     await cluster.advance(100)
     assert.equal(early.lastJoinAt, joinOfB)

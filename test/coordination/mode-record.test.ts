@@ -28,7 +28,7 @@ function after(phases: number): ModeRecord {
   return record
 }
 
-describe('the record of the routing mode (gossip or etcd)', () => {
+describe('the record of the subscription mode (whether subscriptions propagate by gossip or through etcd)', () => {
   it('round-trips through its encoding in every phase and after a switch', () => {
     const records = [idle, ...[0, 1, 2, 3, 4].map(after), aborted(begun, currentOf(begun), 'why', 2000)]
     for (const record of records) assert.deepEqual(decodeMode(encodeMode(record)), record)
@@ -68,13 +68,13 @@ describe('the record of the routing mode (gossip or etcd)', () => {
     assert.equal(after(4).last?.outcome, 'switched')
   })
 
-  it('cannot abort a mode switch in the stop-old phase', () => {
+  it('cannot abort a mode switch in its last phase, stop-old', () => {
     const record = after(3)
     assert.throws(() => aborted(record, currentOf(record), 'why', 1))
   })
 })
 
-describe('judgePhase', () => {
+describe('judgePhase, which advances or aborts a switch of the subscription mode', () => {
   const judge = (record: ModeRecord, evidence: Partial<PhaseEvidence>): ModeRecord | undefined =>
     judgePhase(record, currentOf(record), {
       incarnations: INCARNATIONS,

@@ -49,7 +49,7 @@ describe('SessionChannel', () => {
     ['of a type nobody handles', '{"v":1,"type":"unheard"}'],
     ['without a type', '{"v":1}'],
     ['whose type is a property of every object', '{"v":1,"type":"constructor"}'],
-    ['its handler refuses', '{"v":1,"type":"greeting","text":7}'],
+    ['that its handler refuses', '{"v":1,"type":"greeting","text":7}'],
     ['that is not JSON', '{"v":1,'],
     ['that is too long', `{"v":1,"type":"greeting","text":"${'x'.repeat(5000)}"}`],
     ['with a first byte nobody handles', '\u0003abc'],
@@ -76,7 +76,7 @@ describe('SessionChannel', () => {
   }
 
   it('accepts a burst of 60,000 frames, as sent by 10,000 concurrent session migrations', async () => {
-    // Per session: one request, one `moved` and four tail answers.
+    // Each migration sends about six frames: a takeover request, a `moved` notice and four acknowledgements of tail messages.
     await send(60_000)
     assert.ok(here.isUp('there'))
     assert.equal(channel.flooded, 0)

@@ -103,7 +103,7 @@ describe('SessionClaims', () => {
     assert.equal(rig.recordOf('x')?.expiry, 60)
   })
 
-  it('marks only records with expiry 0 and no will as volatile', async () => {
+  it('marks only records with expiry 0 and no will as volatile, so that an embedded store need not persist them', async () => {
     const { state } = rig.service
     const before = state.revision
     await rig.claim(a, 'kept')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { TailTurns } from '../../coordination/transfer/tail-turns.ts'
 
-describe('TailTurns', () => {
+describe('TailTurns (a turn permits sending the remaining messages of one migrated session to a node)', () => {
   const told: string[] = []
   const taker = (name: string) => ({ onTurn: () => void told.push(name) })
   let turns: TailTurns

@@ -82,7 +82,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     assert.equal(askedNodes.at(-1), 'node-2')
   })
 
-  it('waits for the `routed` frame from a new owner that supports it, and polls only after a timeout', async () => {
+  it('waits for a `routed` frame (all nodes route to the new owner) if the new owner supports it, and polls only after a timeout', async () => {
     tail.close()
     routedSenders.add('node-0')
     askedNodes = []

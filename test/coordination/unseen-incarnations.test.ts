@@ -64,7 +64,7 @@ describe('UnseenIncarnations', () => {
     assert.deepEqual(changes, [nameOf(c), '', nameOf(b), ''])
   })
 
-  it('drops incarnations whose witnesses have all been gone for longer than a peer lease', async () => {
+  it('drops an incarnation once all members that could grant it peer leases have been down for longer than a peer lease lasts', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await a.kill()
     await b.kill()

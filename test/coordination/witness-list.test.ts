@@ -9,7 +9,7 @@ const refs = (names: string): IncarnationRef[] => Array.from(names, nodeId => ({
 const namesOf = (witnesses: readonly IncarnationRef[] = []): string =>
   witnesses.map(({ nodeId }) => nodeId).join('')
 
-describe('A witness list whose write is applied but not confirmed', () => {
+describe('A witness list (the members that may grant a node peer leases) whose write is applied but not confirmed', () => {
   let clock: VirtualClock
   let list: WitnessList
   let stored: string

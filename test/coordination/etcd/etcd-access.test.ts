@@ -155,7 +155,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
         await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
       })
 
-      it('renews a lease from the standby renewal thread', async () => {
+      it('renews a lease from the thread that takes over renewals while the event loop is blocked', async () => {
         const store = await open(login('grapevine', 'secret'))
         const { leaseId } = await store.grantLease(600_000)
         const renewed = new Promise<LeaseRenewal>(resolve => store.leaseStandby.onRenewed(resolve))

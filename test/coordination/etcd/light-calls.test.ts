@@ -104,7 +104,7 @@ describe('Calls to a real etcd that bypass the etcd3 client library', function (
       assert.equal((await noticeAfterStart('b')).entry, undefined)
     })
 
-    it('is deleted by announceStart if no replica record names the disk of the node', async () => {
+    it('is deleted later in the startup (announceStart) if no replica record names the disk of the node', async () => {
       await mkdir(join(dataDir, 'store'))
       assert.ok((await noticeAfterStart('c')).entry)
       await new RestartNotice({ store, clock, logger, keys }, 60_000).announceStart('c', 'a disk', () => 0)

@@ -15,7 +15,7 @@ const TIMEOUT_MS = 1000
 
 /**
  * `open`: calls pass through. `cut`: requests are dropped. `deaf`: requests are applied but responses are lost. `mute`:
- * transactions are applied, but their responses are lost if `hasHeld` is true; other calls are dropped.
+ * transactions are applied, but the response is lost if one succeeded (see `hasHeld`); other calls are dropped.
  */
 export type Contact = 'open' | 'cut' | 'deaf' | 'mute'
 
