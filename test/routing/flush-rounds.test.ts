@@ -4,7 +4,7 @@ import { frameKind } from '../../routing/wire/forward-codec.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 
-describe('FlushRounds', () => {
+describe('FlushRounds, which waits until peers have delivered what they had queued for this node', () => {
   let clock: VirtualClock
   let network: SimPeerNetwork
   let a: ForwardingNode
@@ -61,7 +61,7 @@ describe('FlushRounds', () => {
     assert.equal(second.isDone, true)
   })
 
-  it('batches requests, sending at most one round per 4 ms per peer', async () => {
+  it('batches 80 flushes within 40 ms into at most 12 FLUSH frames to its two peers', async () => {
     let asks = 0
     const send = a.transport.send.bind(a.transport)
     a.transport.send = (nodeId, channel, frame) => {

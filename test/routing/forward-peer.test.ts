@@ -3,7 +3,7 @@ import { ForwardPeer } from '../../routing/forward/forward-peer.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 
 describe('ForwardPeer', () => {
-  it('detects lag even when the remaining time is below the resolution of the clock', async () => {
+  it('detects a lagging peer even when the time left until its deadline is below the resolution of the clock', async () => {
     const clock = new VirtualClock(undefined, 100)
     await clock.advance(1e9)
     const dueMs = clock.now() + 1000

@@ -39,7 +39,7 @@ describe('ForwardPeers', () => {
     assert.equal(a.kept, 0)
   })
 
-  it('does not spool for a node that sent FORGET', async () => {
+  it('does not spool for a node that announced with a FORGET frame that it leaves without sessions', async () => {
     const acceptance = new CountedAcceptance()
     b.forwarder.farewell()
     await clock.advance(10)
@@ -54,7 +54,7 @@ describe('ForwardPeers', () => {
     assert.equal(a.kept, 0)
   })
 
-  it('redispatches the unaccepted shared-subscription messages sent to a node that leaves with FORGET', async () => {
+  it('redispatches the unaccepted shared-subscription messages sent to a node that leaves without sessions (FORGET)', async () => {
     const acceptance = new CountedAcceptance()
     const returned: string[] = []
     a.forwarder.onUndelivered((nodeId, { payload }, { group }) => {
@@ -76,7 +76,7 @@ describe('ForwardPeers', () => {
   it('does not redispatch a refused message a second time when the refusing node leaves [MQTT-4.8.2-5]', async () => {
     const returned: string[] = []
     a.forwarder.onUndelivered((_, { payload }) => void returned.push(String(payload)))
-    b.isJournaling = b.isHeld = true // blocks acceptance
+    b.isJournaling = b.isHeld = true // b commits nothing, so it accepts no message
     a.forwarder.forward('b', publication('kept back', 1), undefined)
     a.forwarder.forwardToGroup('b', publication('2', 2), { group: 'g', filter: 't' }, undefined, 0)
     await clock.advance(50)

@@ -42,7 +42,7 @@ describe('KeptInterest', () => {
   })
 
   it('matches every topic for a node that went offline with unknown interest, until it is forgotten', () => {
-    kept.node('b').setKnown(false) // a gap, under repair
+    kept.node('b').setKnown(false) // as while missed subscription changes of b are being fetched
     kept.keep(['b'], nobody)
     kept.clear('b')
     assert.deepEqual(index.match('anything'), ['b'])

@@ -8,7 +8,7 @@ import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ForwardingNode, publication } from './support/forwarding-node.ts'
 
 describe('MessageIds', () => {
-  it('numbers ids from 1 within its incarnation, with a separate series for reserved ids', () => {
+  it('numbers ids from 1 within its incarnation, with a separate series for ids reserved in advance, as for wills', () => {
     const ids = new MessageIds()
     assert.equal(ids.next(), undefined)
     ids.start(7)
@@ -36,7 +36,7 @@ describe('SeenMessages', () => {
     assert.ok(!seen.has({ incarnation: 3, number: 7 }))
   })
 
-  it('does not infer from a relayed id that lower numbers have arrived', () => {
+  it('does not infer that lower numbers have arrived from an id relayed by a node other than its origin', () => {
     const seen = new SeenMessages()
     seen.add({ incarnation: 1, number: 3 })
     seen.add({ incarnation: 1, number: 9 }, true)

@@ -29,7 +29,7 @@ function described(matches: readonly LocalMatch[]): string[] {
     .sort()
 }
 
-describe('TrieLocalIndex with packed subscriptions', () => {
+describe('TrieLocalIndex with packed subscriptions (the compact form used for offline sessions)', () => {
   it('matches and announces exactly what an index without packing does', () => {
     const step = fc.record({
       action: fc.constantFrom('add', 'add', 'remove', 'pack', 'pack', 'add and pack'),

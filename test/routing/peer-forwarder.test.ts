@@ -209,7 +209,7 @@ describe('PeerForwarder', () => {
     assert.equal(woken, 1)
   })
 
-  it('does not deliver a publication that expired in transit', async () => {
+  it('does not deliver a publication that expired while the link was down', async () => {
     a.transport.disconnect('b')
     const acceptance = new CountedAcceptance()
     a.forwarder.forward('b', publication('late', 1, clock.wallNow() + 1), acceptance)

@@ -66,7 +66,7 @@ describe('SharedGroups', () => {
     assert.equal(shared('local-first').choose(away, publication('x', 1)), 'a')
   })
 
-  it('chooses the same node on every ingress under sticky and hash-topic', () => {
+  it('chooses the same node, whichever node the message is published on, under sticky and hash-topic', () => {
     const onA = { local: localGroup(1), remote: remoteGroup({ b: 1, c: 1 }) }
     const onB = { local: localGroup(1), remote: remoteGroup({ c: 1, a: 1 }) }
     for (const strategy of ['sticky', 'hash-topic'] as const) {
@@ -211,7 +211,7 @@ describe('a shared subscription across nodes', () => {
   }
 
   for (const qos of [1, 2] as const) {
-    it(`delivers each QoS ${qos} message once to a connected member, despite stale member counts at the ingress`, async () => {
+    it(`delivers each QoS ${qos} message once to a connected member, despite stale member counts on the publishing node`, async () => {
       setState(b, { isConnected: false })
       const acceptance = publish(a, 1, 30, qos)
       await clock.advance(50)
@@ -449,7 +449,7 @@ describe('a shared subscription across nodes', () => {
     const acceptance = publish(a, 1, 2, 1) // one message goes to a, the other to d
     await clock.advance(1)
     assert.equal(empty.forwarder.receiverStats.refused, 1)
-    a.transport.disconnect('d') // before the REFUSE arrives
+    a.transport.disconnect('d') // the link is lost before the REFUSE frame reaches a
     await clock.advance(500)
     assert.deepEqual(all(), [1, 2])
     assert.equal(acceptance.outstanding, 0)
@@ -483,7 +483,7 @@ describe('a shared subscription across nodes', () => {
     assert.deepEqual([all(), again.kept], [[1, 2, 3], 0])
   })
 
-  for (const how of ['crashed before the handover', 'kept running'] as const) {
+  for (const how of ['crashed before another node accepted it', 'kept running'] as const) {
     it(`receives every refused outbox message when the sending node ${how}`, async () => {
       const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
       const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
@@ -492,7 +492,7 @@ describe('a shared subscription across nodes', () => {
       publish(sender, 1, 3, 1)
       await clock.advance(1100)
       sender.sharedElsewhere = [remoteGroup({ d: 1, c: 1 })]
-      sender.know(empty, c) // c does not know it yet
+      sender.know(empty, c) // c does not list the sender as a member yet, so it accepts nothing
       empty.know(sender)
       while (sender.shared.stats.redispatched < 3) await clock.advance(1)
       await clock.advance(20)
@@ -518,7 +518,7 @@ describe('a shared subscription across nodes', () => {
     publish(sender, 1, 3, 1)
     await clock.advance(1100)
     sender.sharedElsewhere = [remoteGroup({ c: 1 })]
-    sender.know(empty, c) // c does not know it yet
+    sender.know(empty, c) // c does not list the sender as a member yet, so it accepts nothing
     empty.know(sender)
     while (sender.shared.stats.redispatched < 3) await clock.advance(1)
     await clock.advance(20)
@@ -599,7 +599,7 @@ describe('a shared subscription across nodes', () => {
       await clock.advance(200)
     })
 
-    it('is served by that node, which skips another group that has known members elsewhere', async () => {
+    it('is skipped by that node if the group has known members elsewhere, while that node serves a group that has none', async () => {
       const { subscriber, ...subscription } = member(b)
       const deliver: typeof subscriber.deliver = ({ payload }) =>
         got.get('h')?.push(Buffer.from(payload).toString())
@@ -658,7 +658,7 @@ describe('a shared subscription across nodes', () => {
       assert.equal(acceptance.outstanding + later.outstanding, 0)
     })
 
-    it('spools for that node the messages of an ended session if it becomes unreachable before accepting them', async () => {
+    it('spools a message reassigned from an ended session if that node becomes unreachable before accepting it', async () => {
       b.isJournaling = b.isHeld = true
       const acceptance = new CountedAcceptance()
       fresh.router.reassignShared(publication('1', 1), { group: 'g', filter: 't' }, acceptance)
@@ -679,7 +679,7 @@ describe('a shared subscription across nodes', () => {
     })
   })
 
-  it('is served by each node locally when the ingress cannot determine the groups', async () => {
+  it('is served by each node locally when the publishing node cannot determine the matching groups', async () => {
     a.interested = ['b', 'c']
     Object.assign(a, { sharedElsewhere: undefined })
     publish(a, 1, 1, 1)

@@ -91,7 +91,7 @@ describe('member selection in a shared subscription', () => {
   ] as const
 
   for (const { strategy, of, by } of kinds) {
-    it(`${strategy} picks one member per ${of}, regardless of ingress and QoS`, async () => {
+    it(`${strategy} picks one member per ${of}, regardless of the publishing node and the QoS`, async () => {
       const group = await started(strategy)
       for (let key = 0; key < 20; key++) {
         const receivers = new Set<string | undefined>()
@@ -151,7 +151,7 @@ describe('member selection in a shared subscription', () => {
       for (let next = members.peek(); next !== undefined; next = members.peek())
         b.index.remove('t/+', 'g', next.subscriber)
     }
-    c.sharedElsewhere = onB // stale knowledge
+    c.sharedElsewhere = onB // c still believes that b has members
     const message = { ...publication('back', 1), ...of }
     c.router.publish(message, new CountedAcceptance())
     await group.clock.advance(1)

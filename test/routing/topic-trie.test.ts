@@ -22,15 +22,19 @@ function levelsBehindPlus(filters: readonly string[]): number {
 
 describe('TopicTrie', () => {
   const sets = [
-    { shape: 'everything of + and x', filters: combinations(10), topic: x(10) },
-    { shape: 'long ways that end in nothing', filters: combinations(6, `/${x(60)}/end`), topic: x(67) },
+    { shape: 'every combination of + and x', filters: combinations(10), topic: x(10) },
     {
-      shape: 'ways that part at each level',
+      shape: 'long filters that fail to match only at their last level',
+      filters: combinations(6, `/${x(60)}/end`),
+      topic: x(67),
+    },
+    {
+      shape: 'filters that branch off at each level',
       filters: Array.from({ length: 60 }, (_, at) => `${x(at + 1)}/+/${x(60)}/end`),
       topic: x(120),
     },
     {
-      shape: 'ten thousand of one device each',
+      shape: 'ten thousand per-device filters',
       filters: Array.from({ length: 10_000 }, (_, at) => `devices/${at}/+/state`),
       topic: 'devices/77/lamp/state',
       visits: 5,

@@ -80,7 +80,7 @@ describe('TopicTreeRetainedIndex', () => {
     assert.deepEqual([index.byteCount, index.size], [0, 0])
   })
 
-  it('continues a walk past topics that are deleted during it', () => {
+  it('continues an incremental match (walk) past topics that are deleted during it', () => {
     const index = indexOf('a/1', 'a/2', 'b', 'c/1', 'c/2')
     const next = index.walk('#')
     assert.equal(next()?.topic, 'a/1')
