@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { AppliedReports } from '../../gossip/applied-reports.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 
-describe('AppliedReports', () => {
+describe('AppliedReports, which batches the acknowledgements of applied subscription changes', () => {
   let clock: VirtualClock
   let told: string[]
 

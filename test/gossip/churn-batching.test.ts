@@ -29,7 +29,7 @@ describe('Subscription changes under sustained churn', function () {
     return world.clock.now() - startMs
   }
 
-  /** Adds 300 sessions per second to the busy node. */
+  /** Subscribes the busy node to 30 new filters every 10 ms, the load of 300 new sessions per second with 10 filters each. */
   async function churn(ms: number, afterEach = (): void => undefined): Promise<void> {
     for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 10) {
       subscribe(busy, 30)

@@ -9,7 +9,7 @@ import { MemoryRecords } from './memory-records.ts'
 
 const CLUSTER = 'test'
 
-/** A node's local interest and its feed writer. */
+/** A node's local interest, and the FeedWriter that writes it to in-memory records. */
 class WriterHarness {
   readonly clock = new VirtualClock()
   readonly records = new MemoryRecords(this.clock)
@@ -59,7 +59,7 @@ class WriterHarness {
   }
 }
 
-describe('FeedWriter', () => {
+describe('FeedWriter, which writes the interest of a node to the coordination store', () => {
   it('writes a snapshot and then deltas, which together equal the announced interest', async () => {
     const node = new WriterHarness()
     for (let i = 0; i < 100; i++) node.toggle(`before/${i}`)
@@ -110,7 +110,7 @@ describe('FeedWriter', () => {
       if (node.image() === undefined) unreadable++
       logValues = Math.max(logValues, node.records.all('d/').length)
     }
-    // Between two writes, the stored pattern set may not match the base record; a reader then has to retry.
+    // A snapshot can take several writes. In between, its stored patterns may not match the record describing it, so a reader retries.
     assert.ok(unreadable < 8, `${unreadable} times`)
     await node.clock.advance(500)
     node.assertComplete()
@@ -124,7 +124,7 @@ describe('FeedWriter', () => {
     assert.equal(new Set(node.records.all('p/').map(({ name }) => name.split('/')[1])).size, 1)
   }).timeout(30_000)
 
-  it('rewrites everything for a new generation and deletes the old records', async () => {
+  it('writes a new snapshot when the Bloom filter is resized (a new generation), and deletes the old segments', async () => {
     const node = new WriterHarness()
     node.writer.start()
     for (let i = 0; i < 30_000; i++) {

@@ -123,8 +123,14 @@ describe('InterestExchange with members that forge or flood', () => {
     ['a digest of another incarnation', [encodeDigest({ ...empty, incarnation: 2 })]],
     ['a digest of an oversized Bloom filter', [encodeDigest({ ...empty, bits: 27 })]],
     ['an acknowledgement for another incarnation', [encodeApplied(5, 0)]],
-    ['a nested about frame', [encodeAbout('x', encodeAbout('y', encodeDigest(empty)))]],
-    ['a delta inside an about frame', [encodeAbout('x', encodeStreamedDelta(delta('x', 3, 1, ['a'])))]],
+    [
+      'an `about` frame (a report on an offline node) nested in another',
+      [encodeAbout('x', encodeAbout('y', encodeDigest(empty)))],
+    ],
+    [
+      'a delta inside an `about` frame (a report on an offline node)',
+      [encodeAbout('x', encodeStreamedDelta(delta('x', 3, 1, ['a'])))],
+    ],
     ['a delta of another node', [encodeStreamedDelta(delta('node-x', 3, 1, ['a']))]],
   ]
   for (const [name, frames] of lies) {
@@ -156,7 +162,7 @@ describe('InterestExchange with members that forge or flood', () => {
     assert.deepEqual(b.seen('node-a'), ['real'])
   })
 
-  it('ignores an acknowledgement of a sequence that was never announced', async () => {
+  it('rejects an acknowledgement of a sequence number that was never announced', async () => {
     const [a, b] = await pair()
     b.gossip.loses = () => true
     let isApplied: boolean | undefined

@@ -261,7 +261,7 @@ describe('InterestExchange', () => {
       assert.equal(b.exchange.stats.repairs, 1)
     })
 
-    it('does not request a repair for a delta that arrives shortly after the digest that covers it', async () => {
+    it('does not request a repair for a delta that arrives shortly after a digest that already includes it', async () => {
       const [a, b] = await pair()
       const delayed: Uint8Array[] = []
       b.gossip.loses = message => delayed.push(message.slice()) > 0

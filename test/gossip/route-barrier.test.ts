@@ -4,7 +4,7 @@ import type { AppliedLevel } from '../../src/core/ports/routing.ts'
 import { InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
 
-describe('a route barrier', () => {
+describe('a route barrier (the wait until other members have applied a subscription change)', () => {
   let world: InterestWorld
   let nodes: InterestNode[]
   let a: InterestNode
@@ -110,7 +110,7 @@ describe('a route barrier', () => {
     assert.deepEqual(outcomes, [true])
   })
 
-  it('treats members that setUnseen() reports as not having applied the change, which blocks `all` and can block `quorum`', async () => {
+  it('treats unseen members (running, but not in the member list) as not having applied the change, which blocks `all` and can block `quorum`', async () => {
     await cluster(3)
     a.exchange.setUnseen(1)
     a.subscribe('new')
@@ -130,7 +130,7 @@ describe('a route barrier', () => {
     assert.equal(isApplied(), true)
   })
 
-  it('also covers a member that joins while the barrier is pending', async () => {
+  it('also waits for a member that joins while the barrier is pending', async () => {
     await cluster(2)
     deafen(1)
     a.subscribe('new')
@@ -170,7 +170,7 @@ describe('a route barrier', () => {
     assert.equal(a.exchange.isAppliedUpTo(newMs), true)
   })
 
-  it('covers a new shared subscription and an unsubscribe', async () => {
+  it('waits for a new shared subscription and an unsubscribe to be applied', async () => {
     await cluster(2)
     a.subscribe('gone')
     await world.advance(50)
