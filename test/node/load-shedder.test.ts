@@ -9,7 +9,7 @@ describe('Load shedding', () => {
   let shedder: LoadShedder
   let harness: MqttHarness
   let warnings: unknown[]
-  /** Runs the next `count` samples, each `delayMs` late. */
+  /** Runs the shedder's next `count` samples of the event loop delay, each `delayMs` late. */
   let sample: (count: number, delayMs: number) => Promise<void>
 
   beforeEach(() => {

@@ -5,7 +5,7 @@ import { ModeWorld, type ModeNode } from './support/mode-world.ts'
 const PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']
 const NODES = ['node-0', 'node-1', 'node-2']
 
-/** Offset of the first hash in a delta from a node with a six-byte name. A log record has an additional prefix. */
+/** Offset of the first filter hash in a delta from a node with a six-byte name. In the coordination store, a delta has an extra prefix. */
 const GOSSIP_HASH_AT = 1 + 1 + 8 + 8 + 1 + 6 + 4 + 4 + 1
 const LOG_HASH_AT = 2 + 4 + GOSSIP_HASH_AT
 
@@ -59,7 +59,7 @@ describe('switching the subscription mode', () => {
     assert.equal(published(), before)
     assert.ok(second.exchange.feeds.stats.recordedDeltas > 50)
     await assertMode(world, 'etcd')
-    // Neither the gossip feed nor the coordination store feed needed a repair.
+    // No repair was needed, so no change was lost, either in gossip or in the coordination store.
     for (const { exchange } of world.nodes) assert.equal(exchange.stats.repairs, 0)
   }).timeout(60_000)
 
@@ -197,7 +197,7 @@ describe('switching the subscription mode', () => {
     assert.ok(first !== undefined && second !== undefined)
     world.hasChurn = false
     await world.advance(500)
-    // The last position of the first segment, which is written as a list of positions.
+    // A sparse Bloom filter segment (an `s/` record) is stored as a list of bit positions. This corrupts the last position.
     second.store.alter = (key, value) => (key.includes('/s/') ? corrupted(value, value.length - 1) : value)
     await world.begin(first, 'etcd')
     const { last } = await world.end()

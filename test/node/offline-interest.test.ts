@@ -74,7 +74,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     return node.broker
   }
 
-  /** Messages spooled for the first node. */
+  /** Returns how many messages `node` has spooled for `nodes[0]`, the node that the tests take offline. */
   const outboxOf = (node: SimNode): number =>
     at(node)
       .forwarder.peers.queues()
@@ -181,7 +181,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     assert.equal(outboxOf(a) - everything, 2, 'one for each of its filters')
   })
 
-  it('is unknown to a node that was paused during its last change, so that node spools the message anyway', async () => {
+  it('is unknown to a node that was paused during the last subscription change, which therefore still spools a matching message', async () => {
     const [dead, a, b, c] = nodes
     const subscribed = await subscriber(dead, 'early')
     a.stop()

@@ -120,7 +120,7 @@ describe('Messages published while a node is offline', function () {
     simulate(async () => {
       const [a, b] = nodes
       await subscriber(a)
-      b.broker?.remoteIndex.node(a.nodeId).setKnown(false) // as during the repair of a gap
+      b.broker?.remoteIndex.node(a.nodeId).setKnown(false) // as while b fetches subscription changes that it missed
       kill(a)
       await world.clock.advance(DEATH_MS)
       assert.deepEqual(b.broker?.offlineNodes.unknown, [a.nodeId])

@@ -115,7 +115,7 @@ describe('A replicated node with an offline session', function () {
       await world.clock.advance(500)
       publisher.publish('devices/7/command', 1)
       await world.clock.advance(3000)
-      other.crash('killed by the test') // with the message in its outbox
+      other.crash('killed by the test') // the published message is still in the outbox of node-1
       home.boot()
       await world.clock.advance(3 * READY_MS)
       assert.deepEqual(holders(), ['node-0'])

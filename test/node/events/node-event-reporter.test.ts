@@ -8,7 +8,7 @@ function member(nodeId: string, more: Partial<Member> = {}): Member {
   return { nodeId, incarnation: 1, state: 'ready', ...nowhere, ...more }
 }
 
-describe('NodeEventReporter', () => {
+describe('NodeEventReporter (all members pick the same one, the reporter, to send node.left)', () => {
   const [a, b, c] = [member('a'), member('b'), member('c')]
   let clock: VirtualClock
   let reporters: Map<string, NodeEventReporter>

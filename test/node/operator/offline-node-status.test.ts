@@ -8,7 +8,7 @@ import {
 
 type Cluster = Parameters<typeof offlineNodeStatus>[0]
 
-/** `members` maps each member's id to its node. */
+/** `members` maps each member id to the configured id of the node that the member belongs to. */
 function clusterOf(
   members: Readonly<Record<string, string>>,
   absentNodes: readonly string[],

@@ -26,7 +26,6 @@ class FakeReplication implements StoreReplication {
     this.replicaHost = nodeId
   }
 
-  /** Sets whether the replica is in sync. */
   setInSync(inSync: boolean): void {
     this.isInSync = inSync
     const { replicaHost: nodeId = '' } = this

@@ -55,7 +55,7 @@ describe('The host chosen for a replica', () => {
     )
   })
 
-  it('has at most 3 replicas if a machine with 12 workers replicates to one with 4', () => {
+  it('hosts at most 3 replicas if a machine with 12 workers replicates to one with 4', () => {
     assert.equal(mostKept([...machine('a', 12), ...machine('b', 4)]), 3)
   })
 
