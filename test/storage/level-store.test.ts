@@ -247,7 +247,7 @@ async function lastCommitOf(child: ChildProcess): Promise<number> {
   return committed
 }
 
-/** Collects the complete lines that the child prints until it exits. */
+/** Collects the lines that the child prints until it exits. */
 async function linesOf(child: ChildProcess): Promise<string[]> {
   assert.ok(child.stdout)
   const lines: string[] = []

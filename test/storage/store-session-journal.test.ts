@@ -16,10 +16,10 @@ describe('StoreSessionJournal', function () {
       ['session', 'session/a%2Fb/0'],
       ['subscription', 'session/a%2Fb/1/x/y'],
       ['queued message', 'session/a%2Fb/2/0000000000000007'],
-      ['released message', 'session/a%2Fb/2/0000000000000008'],
-      ['received identifier', 'session/a%2Fb/3/65535'],
+      ['released QoS 2 message', 'session/a%2Fb/2/0000000000000008'],
+      ['received QoS 2 packet id', 'session/a%2Fb/3/65535'],
       ['will', 'session/a%2Fb/4'],
-      ['known publication', 'session/a%2Fb/5/3-9'],
+      ['message id kept for deduplication', 'session/a%2Fb/5/3-9'],
     ] as const) {
       it(`fails with STORE_CORRUPT naming the key when a bit of a ${what} was flipped`, async () => {
         const dir = await temporaryDir()

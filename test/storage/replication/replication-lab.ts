@@ -59,7 +59,7 @@ export class ReplicationLab {
   #follower!: Process & { readonly copying: LocalStoreReplication }
   #incarnations = 0
   #machineRun = 1
-  /** The replica that the ledger currently names. */
+  /** The replica that the simulated ledger currently lists as in sync, and thus eligible for failover. */
   #record: NamedReplica | undefined
   /** Every state of the owner's replicated rows, in order. The replica must equal one from index `#floor` on. */
   #states: { readonly life: number; readonly sequence: number; readonly content: string }[] = []
@@ -311,7 +311,7 @@ export class ReplicationLab {
     disk.crash()
   }
 
-  /** A ledger that writes one value at a time and learns of each write's success after a delay. */
+  /** Simulates the ledger of in-sync replicas. It writes one value at a time, and learns of each write's success after a delay. */
   #ledger(clock: ProcessClock): ReplicaLedger {
     const listeners: (() => void)[] = []
     const ledger = { possible: this.#record === undefined ? [] : [this.#record] }
@@ -357,7 +357,7 @@ export function sealed(key: string, value: string): Uint8Array {
   return seal(key, bytes)
 }
 
-/** Returns the body of a sealed record, or the whole of a replica's metadata row. */
+/** Returns a record without its header and checksum, or the whole of a replica's metadata row. */
 function text(value: Uint8Array | undefined): string | undefined {
   if (value === undefined) return undefined
   const isSealed = (value[0] as number) < 0x20

@@ -118,8 +118,8 @@ describe('A replica of a node’s store', function () {
   })
 
   for (const [what, lie] of [
-    ['groups that were never sent', { number: 1000 }],
-    ['groups of another incarnation', { life: 77, number: 1 }],
+    ['commit groups that were never sent', { number: 1000 }],
+    ['commit groups of another incarnation', { life: 77, number: 1 }],
   ] as const) {
     it(`is not trusted when it claims to have ${what}`, async () => {
       const lab = await syncedLab()
@@ -188,7 +188,7 @@ describe('A replica of a node’s store', function () {
     )
   })
 
-  it('takes a new name after its host loses power, and recovers the lost writes', async () => {
+  it('is renamed after its host loses power, since the old name vouched for complete data, and recovers the lost writes', async () => {
     const lab = await syncedLab()
     const nameOf = (): unknown => (JSON.parse(lab.replicaValue('copy') ?? '') as { name: string }).name
     const name = nameOf()
@@ -218,7 +218,7 @@ describe('A replica of a node’s store', function () {
       }
   })
 
-  /** The runs cover a replica ahead of its owner, lost ledger responses, power loss, and key churn during a resync. */
+  /** The faults produce a replica ahead of its owner, unconfirmed updates of the in-sync ledger, power loss, and key churn during a resync. */
   it('contains every committed write whenever it is eligible for failover, under random faults', async () => {
     for (let seed = 1; seed <= 80; seed++) await runAtRandom(seed)
   })

@@ -84,7 +84,7 @@ describe('The resync of a replica after its owner restarts', () => {
       await lab.restartOwner({ whileDown })
     })
 
-    comparesAfter('if the replica lacks more writes than the log holds', async lab => {
+    comparesAfter('if the replica lacks more writes than the change log of the owner holds', async lab => {
       lab.cut()
       for (let i = 0; i < 200; i++) lab.put(`session/${i}/0`, 'later')
       await lab.advance(50)
@@ -92,7 +92,7 @@ describe('The resync of a replica after its owner restarts', () => {
     })
 
     for (const damage of ['corrupt', 'missing'])
-      comparesAfter(`if an entry of the log is ${damage}`, async lab => {
+      comparesAfter(`if an entry of the change log is ${damage}`, async lab => {
         lab.cut()
         for (const client of [1, 2, 3]) lab.put(`session/${client}/0`, 'later')
         await lab.advance(50)
@@ -103,7 +103,7 @@ describe('The resync of a replica after its owner restarts', () => {
         await lab.restartOwner()
       })
 
-    comparesAfter('with a replica host that does not support resuming', async lab => {
+    comparesAfter('with a replica host whose release cannot resync from a change log', async lab => {
       lab.isHostOld = true
       await lab.restartOwner()
     })
