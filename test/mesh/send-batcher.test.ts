@@ -87,7 +87,7 @@ describe('batchSends', () => {
     assert.equal(Buffer.concat(fake.sent).toString(), 'abcd')
   })
 
-  it('omits messages that the hold callback withholds', async () => {
+  it('does not send messages for which the hold callback returns true', async () => {
     const { fake, stream } = batched(message => message[0] === 1)
     for (const first of [0, 1, 2]) stream.send(Uint8Array.of(first))
     await endOfTurn()
