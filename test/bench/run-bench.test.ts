@@ -107,7 +107,7 @@ describe('runBench', function () {
     assert.match(htmlReport(report), /two nodes/)
   })
 
-  it('measures the load generator against bare sockets', async () => {
+  it('runs the load generator against a stub server instead of a broker, without loss', async () => {
     const bare = { ...spec, qos: 0 as const }
     const report = await run([
       flowScenario({ id: 'bare', title: '', description: '', spec: bare, against: 'bare' }),

@@ -33,7 +33,7 @@ describe('LatencyRecorder', () => {
     assert.equal(p99Ms, maxMs)
   })
 
-  it('counts each message of a chunk, even if they share a send time', () => {
+  it('counts every message that arrives in one socket read, even those with the same send time', () => {
     const recorder = new LatencyRecorder()
     recorder.measure(0, 100)
     recorder.chunkStart(20)
