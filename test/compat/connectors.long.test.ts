@@ -14,7 +14,7 @@ import { releasedSoftware } from './released-software.ts'
 /** The last release without connectors. */
 const RELEASE = 'cd82b21270cb123dca1060973ab2d9b22b40e6d3'
 
-describe('a connector in a cluster with a member that runs cd82b21', function () {
+describe('a connector in a cluster with a member that runs cd82b21, a release without connectors', function () {
   this.timeout(600_000)
   let directory: string
   let etcd: PrivateEtcd
@@ -79,7 +79,7 @@ describe('a connector in a cluster with a member that runs cd82b21', function ()
     await rm(directory, { recursive: true })
   })
 
-  it('cannot be created, but sends that member’s messages, and keeps its backlog through a failover to it', async () => {
+  it('can be created only while the old member is down, then sends its messages, and keeps the backlog in a failover to it', async () => {
     let [current, old] = [await start('new'), await start('old')]
     await untilReplicated(current, old)
     assert.match(await apply(current), /CONNECTORS_UNSUPPORTED.*\(old\)/)

@@ -91,7 +91,7 @@ function valuesOf({ kind, choices, schema }: ConfigKey): readonly unknown[] {
   return [minimum, maximum].filter(bound => bound !== undefined)
 }
 
-/** Records the commands with their arguments and flags, by passing their builders a stand-in for yargs. */
+/** Records the commands with their arguments and flags, by passing their builders a fake yargs instance. */
 async function describeCommands(lines: Lines): Promise<void> {
   const commands: { readonly parent: string; readonly module: CommandModule }[] = []
   const keys = new Set(configKeys().map(({ path }) => path))
