@@ -74,7 +74,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     })
   }
 
-  /** Returns the function that heals the partition. */
+  /** Cuts the network between `one` and each of `others`, in both directions. Returns a function that restores it. */
   function partition(one: Name, ...others: Name[]): () => void {
     const cut = others.flatMap(other => [route(one, other), route(other, one)])
     const heals = cut.map(({ proxy }) => proxy.partition())
@@ -107,7 +107,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
         routes.push(added)
       }
     await Promise.all(names.map(name => startCluster(name, directory)))
-    // A partition that migrates has no summary of the remote interest at first.
+    // Wait for balancing to end, because a link partition that has just migrated does not know the remote subscriptions yet.
     await untilAllLinks(
       'are balanced',
       ({ partitions }) => new Set(partitions.map(one => one.nodeId)).size === 2,
@@ -123,7 +123,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     for (const step of cleanup.reverse()) await step()
   })
 
-  it('lose nothing, loop nothing and converge across partitions, and send no unsubscribed topics', async () => {
+  it('lose and loop no message, agree on retained messages after network partitions, and send no unsubscribed topics', async () => {
     const regions = await Promise.all(
       names.map(async name => {
         const [client, subscriber] = [await connect(brokers[name][0]), await connect(brokers[name][1])]
@@ -142,7 +142,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
       })),
     )
 
-    // A link sends everything until it has the remote interest, and a subscription takes effect only once it has crossed.
+    // Until a link knows the remote cluster's current subscriptions, it may send unwanted topics or withhold wanted ones.
     let round = 0
     await until('every link filters by the remote interest', async () => {
       round++
@@ -202,7 +202,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     await untilAllLinks('are empty', ({ messages }) => messages === 0)
 
     const violations = () => regions.flatMap(({ received }) => deliveryViolations(publishers, received))
-    // The assertions say more than a timeout would.
+    // A timeout is ignored, because the assertion below lists the missing messages.
     await until('all messages arrive', () => violations().length === 0).catch(() => undefined)
     assert.deepEqual(violations().slice(0, 20), [])
 

@@ -56,7 +56,7 @@ describe('HTTP sink', () => {
     })
   })
 
-  it('rejects messages only for 400, 413 and 422', async () => {
+  it('rejects messages on HTTP 400, 413 and 422, and fails the send for a retry on other errors', async () => {
     const sink = await connect()
     for (const status of [301, 400, 403, 404, 413, 422, 429, 500]) {
       server.answer = request => ({ status: isEmpty(request) ? 200 : status })

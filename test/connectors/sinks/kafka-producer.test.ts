@@ -9,7 +9,7 @@ const bytes = fc
 const record = fc.record({
   topic: fc.constant('lake'),
   partition: fc.nat(2),
-  // The client encodes differences of 2^31 ms or more incorrectly.
+  // Timestamps stay less than 2^31 ms apart, because the Kafka client encodes larger deltas incorrectly.
   timestamp: fc.bigInt(2n ** 41n, 2n ** 41n + 2n ** 31n - 1n),
   key: bytes,
   value: fc.oneof(

@@ -13,7 +13,7 @@ interface Arrival {
 const filters = ['load/#']
 const payloadsOf = (arrivals: readonly Arrival[]): string[] => arrivals.map(({ payload }) => payload)
 
-/** Asserts that each id has one payload, each payload not in `resent` has one id, and each client id is correct. */
+/** Asserts that each id has one payload, each payload has one id unless its publisher `resent` it, and each client id is correct. */
 function assertIdentified(arrivals: readonly Arrival[], resent: ReadonlySet<string>): void {
   const ambiguous = (key: 'id' | 'payload', other: 'id' | 'payload') =>
     [...Map.groupBy(arrivals, arrival => arrival[key]).values()].filter(
@@ -56,7 +56,7 @@ describe('a sink whose destination is down for a minute and whose owner is lost 
     }
   })
 
-  it('stores one PostgreSQL row for every acknowledged message', async () => {
+  it('stores every acknowledged message in PostgreSQL', async () => {
     const server = await PostgresServer.start()
     const rows = () =>
       server.query<Arrival>(
