@@ -30,7 +30,7 @@ export interface ByteStreamPair {
 
 /** Records a stream's events and any that violate the contract. */
 class Recorder implements ByteStreamListener {
-  /** Makes the stream free the memory of each chunk. */
+  /** Tells the stream that `onData` copies each chunk, so that the stream may free the chunk's memory. */
   readonly hasCopied = true
   readonly chunks: Buffer[] = []
   readonly closes: (string | undefined)[] = []

@@ -142,7 +142,7 @@ export function peerTransportContract(
     assert.deepEqual([...(b.frames[0]?.frame ?? [])], [1, 2, 3])
   })
 
-  it('delivers sendPiece data behind its header bytes, in order with the frames passed to send', async () => {
+  it('delivers sendPiece data in frames that start with the given header, in order with the frames passed to send', async () => {
     const [a, b] = await linkedPair()
     const head = Uint8Array.of(1, 2)
     const source = Uint8Array.from({ length: 200 }, (_, i) => i)

@@ -521,7 +521,7 @@ export function sessionJournalContract(
       assert.deepEqual((await restored()).map(positionsOf), [[6]])
     })
 
-    it('stores orphaned messages passed to leave separately from the queue of the session', async () => {
+    it('stores the orphaned shared-subscription messages passed to leave() separately from the queue of the session', async () => {
       journal.putSession(session('c'))
       journal.enqueue('c', message(1))
       const orphanSet = journal.leave(session('c'), [message(4), message(5)])
