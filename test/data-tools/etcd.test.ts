@@ -129,7 +129,7 @@ describe('data directories and etcd', function () {
     })
 
     for (const release of readdirSync(dataDirectories)) {
-      it(`converts the data directories of ${release}`, async () => {
+      it(`converts the data directories written by release ${release}`, async () => {
         await cp(join(dataDirectories, release), path('dev'), { recursive: true })
         const expected = await readExpected(path('dev'))
         const fresh = await startPrivateEtcd()
