@@ -12,7 +12,7 @@ tests:
     promql_expr_test:
       - { expr: ALERTS, eval_time: 5m, exp_samples: [] }
 
-  - name: a lagging replica fires, with and without workers
+  - name: GrapevineCopyBehind fires for a lagging replica, with and without workers
     interval: 1m
     input_series:
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="0"}', values: 3+0x5 }
@@ -28,7 +28,7 @@ tests:
           - { labels: '{alertname="GrapevineCopyBehind",instance="a",worker="1"}', value: 1 }
           - { labels: '{alertname="GrapevineCopyBehind",instance="b"}', value: 1 }
 
-  - name: a node that is down is missing, also while its promoted replicas are members
+  - name: GrapevineMemberMissing fires for a node that is down, even while its promoted replicas are members
     interval: 1m
     input_series:
       - { series: 'up{job="grapevine",instance="a"}', values: 1+0x9 }
@@ -44,7 +44,7 @@ tests:
         exp_samples: [{ labels: '{instance="a"}', value: 1 }]
       - { <<: *missing, eval_time: 9m }
 
-  - name: a node that is scraped but has left the cluster is missing, without workers
+  - name: GrapevineMemberMissing fires for a node without workers that is scraped but has left the cluster
     interval: 1m
     input_series:
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a"}', values: 1+0x5 }

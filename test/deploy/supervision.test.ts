@@ -54,7 +54,7 @@ describe('a node under a supervisor', function () {
       await startAndStop({ GRAPEVINE_NODE__ZONE: '' })
     })
 
-    it('has its own image tag in each Compose service that builds it', async () => {
+    it('has a distinct image tag in each Compose service that builds the image', async () => {
       const { services } = parse(await readFile(join(deploy, 'container/compose.yaml'), 'utf8'), {
         merge: true,
       }) as { services: Record<string, { build?: object; image?: string }> }
@@ -101,7 +101,7 @@ describe('a node under a supervisor', function () {
     })
   })
 
-  it('exports the metric of the GrapevineStandsIn alert even without replication', async () => {
+  it('exports grapevine_stand_ins, the failover gauge that alerts query, even without replication', async () => {
     const mesh = await RealMesh.start({
       nodeIds: ['a'],
       store: 'shared',
