@@ -33,7 +33,7 @@ describe('A broker that is permanently lost with its disk', function () {
     assert.equal(sessionPresent, true)
   })
 
-  it('fails over to a third machine when the disk of its replica host cannot hold the replica', async () => {
+  it('fails over to a third machine when its first replica host cannot create the replica on disk', async () => {
     await Promise.all([boot('b'), boot('c')])
     await writeFile(join(dataDir('b'), 'copies', 'a'), 'a file in the place of the copy')
     await boot('a', { copiesMin: 2 })
