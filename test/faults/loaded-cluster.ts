@@ -92,8 +92,8 @@ export class LoadedCluster {
   }
 
   /**
-   * Kills the node with SIGKILL and lets the shared subscription duplicate unacknowledged messages. If a peer is
-   * lagging, any message may be duplicated: acknowledged ones in its outbox may have reached a member unconfirmed.
+   * Kills the node with SIGKILL. `assertDeliveries` then allows shared-subscription duplicates of the messages that were unacknowledged.
+   * If a node is lagging, it allows duplicates of all messages so far, because one still in an outbox may already have reached a member.
    */
   async kill(nodeId: string): Promise<void> {
     if (await this.#hasLaggingPeer())

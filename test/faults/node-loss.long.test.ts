@@ -33,7 +33,7 @@ describe('a cluster that permanently loses one broker after another, with its di
     await loseNodes(10, 10_000)
   })
 
-  it('loses no acknowledged message and duplicates none at QoS 2, after one crash and one silent machine loss @ci', async function () {
+  it('loses no acknowledged message and duplicates none at QoS 2, after a crash and a silent loss (no TCP close) @ci', async function () {
     this.timeout(300_000)
     cluster.pace(900)
     await loseNodes(2, 200)
@@ -51,7 +51,7 @@ describe('a cluster that permanently loses one broker after another, with its di
       await replicasInSync(lab, nodeIds)
       const index = death % nodeIds.length
       const nodeId = nodeIds[index] as string
-      // A lost machine does not close its connections.
+      // Every second loss is silent: the network is cut first, because a lost machine does not close its connections.
       const isSilent = death % 2 === 1
       const others = ['etcd', ...nodeIds.filter(other => other !== nodeId)]
       if (isSilent) for (const other of others) await lab.network.cut(nodeId, other)

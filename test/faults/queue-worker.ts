@@ -7,7 +7,7 @@ export class QueueWorker {
   readonly #queue: string
   readonly #answerTo: (payload: string, attempt: number) => number
   #socket: PacketSocket | undefined
-  /** Payloads that it has acknowledged as processed. */
+  /** Payloads that this consumer has acknowledged as processed. */
   readonly done = new Set<string>()
 
   /** `answerTo` returns the PUBACK reason code for a delivery. */
