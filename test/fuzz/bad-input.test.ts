@@ -167,7 +167,7 @@ describe('A broker that receives malformed or unusual input while it serves othe
         await client.settle()
       })
 
-      it('a half-closed connection is closed', async () => {
+      it('a connection that the client half-closes is closed by the broker', async () => {
         const socket = await rawSocket()
         socket.resume()
         socket.end(connectFrame({ version, payload: [field(broker.unique())] }))

@@ -31,8 +31,8 @@ export const badStrings: readonly [Buffer, ...Buffer[]] = [
   ].map(text => Buffer.from(text)),
   Buffer.from([0x61, 0xed, 0xa0, 0x80, 0x61]), // a lone high surrogate
   Buffer.from([0xed, 0xbf, 0xbf]), // a lone low surrogate
-  Buffer.from([0xc0, 0xaf]), // overlong
+  Buffer.from([0xc0, 0xaf]), // an overlong encoding of '/'
   Buffer.from([0xf4, 0x90, 0x80, 0x80]), // above U+10FFFF
   Buffer.from([0x61, 0xff]),
-  Buffer.from([0xe2, 0x82]), // truncated
+  Buffer.from([0xe2, 0x82]), // a truncated three-byte sequence
 ]

@@ -65,7 +65,7 @@ export class FuzzRun {
     return next - first
   }
 
-  /** Asserts that the well-behaved clients still work, a new client is served, and no `levels` gauge leaked. */
+  /** Asserts that the well-behaved clients still work, a new client is served, and the gauges in `levels` return to their initial values. */
   async assertUnharmed(): Promise<void> {
     this.#assertRunning()
     try {
