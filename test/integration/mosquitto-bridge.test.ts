@@ -7,7 +7,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 const STATE = '$SYS/broker/connection/gate/state'
 
 /**
- * The messages that a client receives below `root`, in order, as `topic payload`, followed by `retained` if flagged.
+ * The messages that a client receives below `root`, in order, as `topic payload`, followed by `retained` if RETAIN is set.
  */
 class Received {
   readonly lines: string[] = []
@@ -126,7 +126,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
       assert.deepEqual(await later.until('kept/there b retained'), ['kept/there b retained'])
     })
 
-    it('reports its disconnection and return, and catches up on retained messages', async () => {
+    it('has its disconnection and return published in its $SYS state topic, and catches up on retained messages', async () => {
       await mosquitto.kill()
       await bridgeIs('0')
       const here = await mesh.connect(1, 'publisher')

@@ -35,7 +35,7 @@ describe('large retained messages in a mesh of three nodes', function () {
   it('are stored on two nodes and reach subscribers of the third, even when one of the two is down', async () => {
     const holders = new RetainedHolders('', CLUSTER)
     holders.setNodes([{ nodeId: 'node-0' }, { nodeId: 'node-1' }, { nodeId: 'node-2' }])
-    // Pick a topic that the third node does not hold, and publish it there.
+    // Pick a topic whose payload is not stored on the third node, and publish it on that node.
     const topic = Array.from({ length: 100 }, (_, i) => `plan/${i}`).find(
       candidate => !holders.of(candidate).includes('node-2'),
     ) as string
