@@ -99,7 +99,7 @@ describe('grapevine rebalance', function () {
       assert.deepEqual([...reasons], [0x9c])
     })
 
-    it('refuses a step that is malformed or has no ready target', async () => {
+    it('refuses a POST /api/v1/rebalance request that is malformed or names no ready target node', async () => {
       const post = async (body: object): Promise<number> => {
         const init = {
           method: 'POST',

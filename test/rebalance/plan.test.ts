@@ -16,7 +16,7 @@ const planned = (nodes: readonly NodeLoad[], limit?: number): string[] =>
   planTransfers(nodes, 'offline', limit).map(({ from, to, count }) => `${count} ${from} → ${to}`)
 
 describe('the rebalance planner', () => {
-  it('treats a deviation of up to 10 % from the mean, per kind of session, as balanced', () => {
+  it('tolerates 10 % deviation from the mean, and more for offline sessions if the session totals are balanced', () => {
     assert.deepEqual(unevenKinds([node('a', [110], 90), node('b', [90], 110)]), [])
     assert.deepEqual(unevenKinds([node('a', [111], 100), node('b', [89], 100)]), [])
     assert.deepEqual(unevenKinds([node('a', [111]), node('b', [89])]), ['offline'])
@@ -33,7 +33,7 @@ describe('the rebalance planner', () => {
     assert.deepEqual(unevenKinds([node('a', [0], 100), node('b', [100], 0)]), ['connected'])
   })
 
-  it('fills an empty node from all fuller ones, and scales a limited round down', () => {
+  it('fills an empty node from all fuller ones, and scales the transfers down to a limit on their total', () => {
     const nodes = [node('a', [400]), node('b', [400]), node('c', [400]), node('d', [0])]
     assert.deepEqual(planned(nodes), ['100 a → d', '100 b → d', '100 c → d'])
     assert.deepEqual(planned(nodes, 30), ['10 a → d', '10 b → d', '10 c → d'])

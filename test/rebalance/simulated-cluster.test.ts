@@ -139,7 +139,7 @@ describe('rebalancing after an empty fourth node joins three loaded ones', funct
     )
   })
 
-  it('answers a step after two seconds when the target stalls, and counts the pending offers as done', async () => {
+  it('responds to a migration request after two seconds if the target stalls, and counts unfinished migrations as done', async () => {
     await begin()
     world.node('node-3').stop()
     const startMs = world.clock.now()
