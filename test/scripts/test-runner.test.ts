@@ -100,7 +100,7 @@ describe('the test runner', () => {
     for (const [path, description] of Object.entries(expected)) {
       const { group, programs, needsNamespaces } = describeFile(path)
       const found = [group, ...programs, ...(needsNamespaces ? ['root'] : [])]
-      // A file may come to need more programs.
+      // Extra entries in `found` are allowed, because a file may come to need more programs.
       assert.deepEqual(
         description.split(' ').filter(word => !found.includes(word)),
         [],
