@@ -138,7 +138,7 @@ describe('Invariant checkers of chaos runs', () => {
     finds(run, 'order')
   })
 
-  it('the order checker exempts a session only from the time at which its migration tail was recorded as late', () => {
+  it('the order checker exempts a migrated session only after its new owner stopped waiting for the old owner’s last messages', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const second = run.publish(publisher, 2, 40)
     const third = run.publish(publisher, 3, 45)
@@ -475,7 +475,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run, 'wills')
     })
 
-    it('reports a will published before its delay, and leaves a duplicate will to exactly-once', () => {
+    it('reports a will published before its delay, and leaves a duplicate will to the exactly-once checker', () => {
       const { run, lost, watcher, will } = withWill()
       Object.assign(lost, { abandonedMs: 1000, closedMs: 1000 })
       run.deliver(watcher, will, 2000, { payload: 'will:mortal:2' })
@@ -500,7 +500,7 @@ describe('Invariant checkers of chaos runs', () => {
   })
 
   describe('the shared-groups checker, in a run without faults,', () => {
-    /** A group of two members that both received the same message. */
+    /** Builds a run in which both members of a shared subscription received the same message. */
     function twiceInGroup(): { run: OutcomeBuilder; shared: PublishRecord; other: ConnectionRecord } {
       const { run, publisher, subscriber } = wellBehaved()
       const [one, other] = ['one', 'other'].map(clientId => {
@@ -532,7 +532,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(lost.run, 'shared-groups')
     })
 
-    /** One member is offline from 1 s on, and the other stays connected. The broker reads a message at 6 s. */
+    /** Builds a run with one group member offline from 1 s on and the other connected. The broker reads a message at 6 s. */
     function oneAway(qos: QoS): {
       run: OutcomeBuilder
       shared: PublishRecord

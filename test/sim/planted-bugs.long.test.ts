@@ -29,7 +29,7 @@ const cases: readonly (readonly [bug: PlantedBug, seed: number, checker: string]
   ['production code throws', 2, 'comes-to-rest'],
 ]
 
-/** Bugs with the expected violation text, so that none passes because of an unrelated violation. */
+/** Bugs whose violation text must also match a pattern, so that an unrelated violation cannot make their tests pass. */
 const complaints: readonly (readonly [checker: string, bug: PlantedBug, complaint: RegExp])[] = [
   ['work-is-done', 'rejected queue messages are treated as completed', /was never completed in /],
   ['work-is-done', 'a message of a queue goes to two consumers', /although nothing had failed/],

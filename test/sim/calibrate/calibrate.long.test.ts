@@ -38,7 +38,7 @@ describe('calibrate', function () {
       assert.ok(model > 0 && real > 0, `${what}: model ${model}, real ${real}`)
   })
 
-  it('marks the constants of skipped parts as assumed', async () => {
+  it('keeps the shipped value of an etcd constant, marked as assumed, when the etcd measurements are skipped', async () => {
     const { constants } = await calibrate(smallLab(), { parts: partsWithoutEtcd, today: '2026-11-27' })
     assert.equal(constants.values['gossip.cpuUsPerSend'].origin, 'measured')
     const { value, origin, how } = constants.values['etcd.writeMsP50']

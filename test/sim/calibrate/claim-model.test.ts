@@ -6,7 +6,7 @@ import { shippedConstants, type ConstantName } from '../../../sim/constants/cons
 /** Costs of a store that takes 1 ms for a transaction of one claim and 12.9 ms for one of 120. */
 const costs: StoreCosts = { perWrite: 0, perTransaction: 0.9, perClaim: 0.1, extraDelayP99: 0 }
 
-describe('modelClaims', () => {
+describe('modelClaims, a queueing model of the etcd transactions that claim sessions', () => {
   it('executes single claims sequentially when a log write has no fixed cost', async () => {
     const { perSecond, p50 } = await modelClaims({ how: 'single', load: { underWay: 16 } }, costs)
     assert.ok(Math.abs(perSecond - 1000) < 20, String(perSecond))
@@ -30,7 +30,7 @@ describe('modelClaims', () => {
     assert.ok(p99 > 12 && p99 < 40, String(p99))
   })
 
-  it('exceeds 8,500 claims per second with batching, at costs that allow 1,000 single claims', async () => {
+  it('exceeds 8,500 claims per second with batching, at costs that allow 1,000 per second without batching', async () => {
     const { perSecond } = await modelClaims({ how: 'batched', load: { underWay: 500 } }, costs)
     assert.ok(perSecond > 8500 && perSecond <= 9450, String(perSecond))
   })

@@ -28,7 +28,7 @@ describe('isWithin', () => {
     assert.equal(isWithin({ ...rate, model: 4 }), false)
   })
 
-  it('ignores differences below the absolute floor', () => {
+  it('ignores absolute differences smaller than tolerance.floor', () => {
     assert.equal(
       isWithin({ ...delay, model: 0.4, real: 1.3, tolerance: { better: 0, worse: 0, floor: 1 } }),
       true,

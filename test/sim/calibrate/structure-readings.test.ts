@@ -3,7 +3,7 @@ import type { Lab } from '../../../sim/calibrate/lab.ts'
 import type { Reading } from '../../../sim/calibrate/reading.ts'
 import { readStructures } from '../../../sim/calibrate/structure-readings.ts'
 
-/** `size` yields thousands of items, so that about 100 KB of unrelated memory freed meanwhile is only noise. */
+/** At this `size` the structures hold thousands of items, so about 100 KB of unrelated memory freed during a reading is only noise. */
 const lab: Lab = {
   ...{ cores: null, windowMs: 600, repetitions: 1, size: 0.1 },
   signal: new AbortController().signal,

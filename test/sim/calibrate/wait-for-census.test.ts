@@ -30,7 +30,7 @@ const counts = { census: { sessions: null } }
 const counted = { census: { sessions: [] } }
 
 describe('waitForCensus', () => {
-  it('waits until whichever node is the leader has finished the session census', async () => {
+  it('waits until whichever node is the leader has finished counting the sessions of the cluster', async () => {
     await withAdmin([follows], async follower => {
       await withAdmin([follows, counts, counted], async (leader, looks) => {
         await waitForCensus(labWith(new AbortController().signal), [follower, leader])

@@ -66,7 +66,7 @@ describe('capacityPlan', () => {
     assert.deepEqual([wildcardFilters, sharedGroups], [3000, 300])
   })
 
-  it('sorts the additional sizes and omits duplicates and the client count of the workload', () => {
+  it('sorts the client counts in --sizes, and omits duplicates and the client count of the workload', () => {
     assert.deepEqual(
       plan({ sizes: '300000000,10000000,200000000,200000000' }).sizes,
       [200_000_000, 300_000_000],

@@ -36,7 +36,7 @@ function near(actual: number, expected: number): void {
 describe('capacity arithmetic', () => {
   const records = constantsWith({ 'etcd.bytesPerRecordOnDisk': 150, 'etcd.bytesPerRecordInMemory': 1000 })
 
-  it('sizes 10 million records at 1.5 GB of database and 10 GB of memory', () => {
+  it('sizes 10 million session records at 1.5 GB of etcd database and 10 GB of etcd memory', () => {
     const { databaseBytes, memoryBytes } = coordinationLoad(plan().workload, 'sticky', records)
     near(databaseBytes, 1.5e9)
     near(memoryBytes, 10e9)
@@ -55,8 +55,8 @@ describe('capacity arithmetic', () => {
     near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.5)
   })
 
-  it('calculates 11 GB of history per hour for 20,000 rewrites of 150 B per second', () => {
-    // Choose the interval so that the (nodes - 1) / nodes of reconnects that migrate make 20,000 per second.
+  it('calculates 11 GB of etcd history per hour for 20,000 rewrites per second of 150 B session records', () => {
+    // With 20 nodes, 95 % of reconnects migrate their session. Choose the interval that gives 20,000 migrations per second.
     const workload = { ...plan().workload, reconnectMinutes: (10e6 * 0.95) / 20_000 / 60 }
     const { claimsPerSecond, historyBytesPerHour } = coordinationLoad(workload, 'hourly', records)
     near(claimsPerSecond, 20_000)
@@ -69,7 +69,7 @@ describe('capacity arithmetic', () => {
     near(historyBytes, 10e6 * 0.95 * 150)
   })
 
-  it('sizes 5 million exact filters per node at 2^26 bits, or 8 MiB for each of 19 peers', () => {
+  it('sizes the Bloom filter for 5 million wildcard-free filters at 2^26 bits, and the table of all peers at 20 × 8 MiB', () => {
     const { workload } = plan({ 'device-wildcards': '0', 'wildcard-share': '0', 'shared-share': '0' })
     const { exactFiltersPerNode, bits, tableBytes } = expectedStructures(workload)
     assert.equal(exactFiltersPerNode, 5_000_000)
@@ -82,7 +82,7 @@ describe('capacity arithmetic', () => {
     near(coordinationLoad(plan().workload, 'storm', records).connectsPerSecond, 16_667)
   })
 
-  it('needs no claim when a persistent session reconnects to its owner', () => {
+  it('needs no etcd claim when a client reconnects to the node that owns its persistent session', () => {
     assert.equal(coordinationLoad(plan().workload, 'sticky', records).claimsPerSecond, 0)
     const { workload } = plan({ 'persistent-share': '0' })
     const { claimsPerSecond, releasesPerSecond } = coordinationLoad(workload, 'sticky', records)
@@ -124,7 +124,7 @@ describe('capacity arithmetic', () => {
     near(failover, routing + (clients + kernel + subscriptions) / 4)
   })
 
-  it('calculates 66 Mbit/s per node, plus 20 for forwards, at one 1 KB message per client per minute', () => {
+  it('calculates 67 Mbit/s inbound per node, plus 20 Mbit/s for forwards, at one 1 KB message per client per minute', () => {
     const structures = { ...expectedStructures(plan().workload), wastedPerMessage: 0 }
     const { publishes, forwards, bytesIn } = nodeTraffic(plan().workload, structures)
     near(publishes, 8333)

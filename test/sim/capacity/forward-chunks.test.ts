@@ -13,7 +13,7 @@ function near(actual: number, expected: number, share: number): void {
   assert.ok(Math.abs(actual / expected - 1) < share, `${actual} is not about ${expected}`)
 }
 
-describe('arrivalsPerTurn', () => {
+describe('arrivalsPerTurn, the mean number of messages handled per event loop turn', () => {
   it('is one on an idle core and grows with utilization', () => {
     near(arrivalsPerTurn(0), 1, 1e-9)
     // Real nodes woke 4,490 to 4,600 times per second for 5,000 messages/s of 84 µs each.
@@ -23,7 +23,7 @@ describe('arrivalsPerTurn', () => {
   })
 })
 
-describe('chunksPerSecond', () => {
+describe('chunksPerSecond, the rate of the encrypted chunks that carry forwarded messages to peers', () => {
   it('sends one chunk per forward at low load, for any number of peers', () => {
     near(chunksPerSecond(toOne, 0), 5000, 1e-9)
     near(chunksPerSecond({ perSecond: 2500, peers: 19, arrivals: 10_000 }, 0), 2500, 1e-9)
@@ -43,7 +43,7 @@ describe('chunksPerSecond', () => {
 })
 
 describe('settledChunks', () => {
-  it('finds the chunk rate that is consistent with the CPU load it causes', () => {
+  it('finds the rate of encrypted chunks to peers that is consistent with the CPU load it causes', () => {
     const chunks = settledChunks(toOne, 80, 0.02)
     near(chunks, chunksPerSecond(toOne, 0.02 + (chunks * 80) / 1e6), 1e-6)
     assert.ok(chunks < 5000)

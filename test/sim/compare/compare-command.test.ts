@@ -58,7 +58,7 @@ describe('sim compare', () => {
 
   it('sizes the all-in-etcd store at 50 GB of subscriptions, 2 GB of sessions and 4.4 GB of retained messages', () => {
     assert.equal(figure(named('all in etcd'), 'storeBytes'), 50e9 + 2e9 + 4.4e9)
-    // The limits are 80 % of 8 GB, and 5,000 writes per second for 15,833 migrations and their subscriptions.
+    // etcd's limits are 80 % of 8 GB and 5,000 writes/s, but a reconnect storm migrates 15,833 sessions/s with their subscriptions.
     assert.ok(figure(named('all in etcd'), 'clientsMax') < 1.2e6)
   })
 

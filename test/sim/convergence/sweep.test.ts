@@ -83,7 +83,7 @@ describe('a simulation of subscription propagation', function () {
     assert.equal(result.misses.all.missed, 0)
   })
 
-  it('switches from gossip to streams at a high change rate', async () => {
+  it('sends subscription changes over direct peer streams at a high change rate, but not at a low one', async () => {
     const [few, many] = await resultsOf({ nodes: 5, changesPerSecond: [10, 400], seconds: 3 })
     assert.equal(few?.stream.deltas, 0)
     assert.ok((many?.stream.deltas ?? 0) > 0)
@@ -101,7 +101,7 @@ describe('a simulation of subscription propagation', function () {
     assert.equal(neverApplied, 0)
   })
 
-  it('reports a fault when the cores are overloaded', async () => {
+  it('reports that the cluster did not form when the cores are overloaded', async () => {
     const { fault } = await resultOf(
       { nodes: 20, nodesPerCore: 20, profile: 'this-machine' },
       { streamFrameMs: 50 },

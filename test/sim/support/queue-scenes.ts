@@ -12,7 +12,7 @@ const useless = { reasonCode: 0x99, delayMs: 10 }
 const held = undefined
 
 const scenes = {
-  /** The queue's owner stores a forwarded message and crashes before its ACCEPT reaches the publisher's node. */
+  /** The queue's owner stores a forwarded message and crashes before its acknowledgement (ACCEPT frame) reaches the publisher's node. */
   async 'acceptance lost with the owner'(stage: Stage) {
     const queue = await stage.declare()
     const owner = stage.ownerOf(queue)
@@ -56,7 +56,7 @@ const scenes = {
     return { left: stage.statusOf(queue)?.messages, slow: stage.got('slow'), got: stage.got('w') }
   },
 
-  /** The consumer acknowledges the first message after twice `answerMs`, and the others immediately. */
+  /** The consumer acknowledges the first message after twice the acknowledgement timeout (`answerMs`), and the others immediately. */
   async 'the only consumer is late'(stage: Stage) {
     const queue = await stage.declare({ inflightMax: 1 })
     const worker = stage.client(

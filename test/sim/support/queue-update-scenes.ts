@@ -61,7 +61,7 @@ export const updateScenes = {
     return { held }
   },
 
-  /** Each of two queues starts with one parked message, because its dead-letter queue does not exist. */
+  /** Each of two queues starts with one rejected message that is held back (parked), because its dead-letter queue does not exist. */
   async 'the dead-letter queue is replaced or removed'(stage: Stage) {
     await stage.declare({ name: 'dead' })
     const [node] = stage.world.nodes as [SimNode]

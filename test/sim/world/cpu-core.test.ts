@@ -17,7 +17,7 @@ describe('CpuCore', () => {
     assert.equal(core.busyMs, 15)
   })
 
-  it('adds a wake-up cost to a job that finds it idle, and charges no time for observe()', async () => {
+  it('adds a wake-up cost to a job that finds the core idle, and charges no time for observe()', async () => {
     const clock = new VirtualClock()
     const core = new CpuCore(clock, 3)
     const doneAtMs: number[] = []
