@@ -17,7 +17,7 @@ const NAME = 'outage'
 const nodeIds = ['a', 'b', 'c'] as const
 
 export interface OutageDestination {
-  /** The connector's configuration without `name`. It must export `load/#`. */
+  /** The connector's configuration without `name`. It must send the topics `load/#` to the destination. */
   readonly connector: object
   /** Contents of the secret files, by name. */
   readonly secrets?: Readonly<Record<string, string>>

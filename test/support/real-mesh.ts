@@ -21,7 +21,7 @@ export interface RealMeshOptions {
   readonly config?: Readonly<Record<string, object>>
 }
 
-/** For tests that publish on one node right after a SUBACK from another. The default barrier waits only 200 ms. */
+/** For tests that publish on one node right after a SUBACK from another. By default, SUBACK waits only 200 ms for other nodes. */
 export const strictBarrier = { routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 } } as const
 
 /** In-process nodes with a real coordination store, libp2p over TCP and LevelDB on disk, and MQTT.js clients. */

@@ -140,7 +140,7 @@ class SimLinkEnd {
   }
 }
 
-/** One node's transport on a `SimPeerNetwork`. Members beyond `PeerTransport` serve the network and tests. */
+/** One node's transport on a `SimPeerNetwork`. Fields and methods that `PeerTransport` lacks are for the network and tests. */
 export class SimPeerTransport implements PeerTransport {
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
   readonly ends = new Map<string, SimLinkEnd>()
@@ -208,7 +208,7 @@ export class SimPeerTransport implements PeerTransport {
     return this.#upEnd(nodeId)?.send(channel, frame) === true
   }
 
-  /** Sends each piece as its own frame. */
+  /** Sends `head` and the given range of `source` as one frame. Consecutive calls are never merged into one frame. */
   sendPiece(
     nodeId: NodeId,
     channel: PeerChannel,
