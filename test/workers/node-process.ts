@@ -1,7 +1,7 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { cleanEnvironment, grapevine } from '../cli/run-cli.ts'
 
-/** Flags for tests that publish on one worker right after a SUBACK from another. The default waits only 200 ms. */
+/** Flags for tests that publish on one worker right after a SUBACK from another. By default, SUBACK waits only 200 ms. */
 export const strictBarrierFlags = { 'routing.subackBarrier': 'all', 'routing.barrierTimeoutMs': '30000' }
 
 /** Runs `grapevine start` in a child process. */

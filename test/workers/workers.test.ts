@@ -160,7 +160,7 @@ describe('a node with workers', function () {
   it('keeps the bytes that arrive while a socket is in transit to its worker', async () => {
     await start(2)
     const workers = processTree(node.pid).slice(1)
-    // The primary process closes an empty connection itself, after it has polled the earlier ones.
+    // Waits until the primary process has polled the earlier connections: it closes an empty connection itself, after those.
     const polled = (): Promise<unknown> => once(createConnection(node.mqttPort, '127.0.0.1').end(), 'close')
     const early = await Promise.all(names(10).map(() => RawClient.open(node.mqttPort, 4)))
     for (const worker of workers) process.kill(worker, 'SIGSTOP')
@@ -197,7 +197,7 @@ describe('a node with workers', function () {
       names(20).map(async clientId => {
         const client = await RawClient.open(node.mqttPort, 5)
         client.send({ cmd: 'connect', protocolVersion: 5, clientId, clean: false, properties: EXPIRY })
-        await node.until(() => node.stderr.match(/"listeners":/g)?.length === 3) // logged by each worker start
+        await node.until(() => node.stderr.match(/"listeners":/g)?.length === 3) // logged once per worker start
         const connack = await client.expect('connack')
         assert.deepEqual([connack.reasonCode, connack.sessionPresent], [0, true])
         return client
@@ -216,7 +216,7 @@ describe('a node with workers', function () {
     const outcomes = waiting.map((client, i) =>
       client.connect({ clientId: `c${i}`, clean: true }).catch(() => client.closed()),
     )
-    // The primary process closes this connection itself, after it has read the earlier ones.
+    // Wait until the primary process has read the earlier connections: it closes this empty connection itself, after those.
     await once(createConnection(node.mqttPort, '127.0.0.1').end(), 'close')
     for (const worker of workers) process.kill(worker, 'SIGKILL')
     await assert.doesNotReject(Promise.all(outcomes))
