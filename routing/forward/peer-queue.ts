@@ -229,7 +229,10 @@ export class PeerQueue {
     return taken.filter(({ isRefused }) => !isRefused)
   }
 
-  /** Marks the node as offline or back. While it is offline, publishers do not wait for it and outbox overflow is dropped. */
+  /**
+   * Marks the node as offline or back. While it is offline, publishers do not wait for it: the in-memory window is
+   * stored even if it exceeds the outbox's limits, and held or later publications that do not fit are dropped.
+   */
   setOffline(isOffline: boolean): void {
     this.#isOffline = isOffline
     if (!isOffline) {
@@ -323,11 +326,11 @@ export class PeerQueue {
     return this.#outbox.count < outboxMessagesMax && this.#outbox.byteCount + frame.length <= outboxBytesMax
   }
 
-  /** Writes waiting publications to the outbox until it is full. */
+  /** Writes waiting publications to the outbox until it is full. An offline peer's in-memory window is always written. */
   #storeWaiting(): void {
     const { stats } = this.#components
     for (let entry = this.#outgoing.firstUnstored; entry !== undefined;) {
-      if (!this.#fits(entry.frame)) return
+      if (!this.#isOffline && !this.#fits(entry.frame)) return
       const sequence = this.#outbox.add(entry.frame, entry.expiresAtMs, entry.publisher)
       stats.stored++
       this.#outbox.taken(this.#outbox.last)

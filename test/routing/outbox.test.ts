@@ -219,6 +219,25 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(reborn.received, ['1', '2'])
   })
 
+  it('exceeds its limit to store the messages in flight when the peer goes offline', async () => {
+    await meet({ outboxMessagesMax: 2 })
+    await b.transport.close()
+    const acceptance = new CountedAcceptance()
+    publish(a, numbers(1, 5), acceptance)
+    assert.equal(acceptance.outstanding, 5)
+    a.know()
+    assert.equal(acceptance.outstanding, 0)
+    publish(a, ['dropped'], acceptance)
+    await clock.advance(10)
+    assert.deepEqual([a.kept, a.forwarder.stats.outboxDropped], [5, 1])
+    const reborn = node('b', 3)
+    a.know(reborn)
+    reborn.know(a)
+    await clock.advance(500)
+    assert.deepEqual(reborn.received, numbers(1, 5))
+    assert.equal(a.kept, 0)
+  })
+
   it('drops and counts messages for an offline peer while this node is out of space', async () => {
     await meet()
     a.know()
