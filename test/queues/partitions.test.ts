@@ -218,6 +218,7 @@ describe('a durable queue with partitions', function () {
       assert.equal((await resize(5)).status, 409) // The old partitions have not been drained yet.
       const got = new Map<string, number[]>()
       const underWay = new Set<string>()
+      const overlapping: string[] = []
       for (const node of [0, 1, 2]) {
         const consumer = await come(node, `c${node}`)
         await consumer.subscribe(`$queue/${name}`, { qos: 1 })
@@ -225,18 +226,19 @@ describe('a durable queue with partitions', function () {
           for (;;) {
             const { payload, messageId } = await consumer.take('publish')
             const [key = '', number] = payload.toString().split(' ')
-            assert(!underWay.has(key), `two of ${key} at once`)
+            if (underWay.has(key)) overlapping.push(key)
             underWay.add(key)
             got.set(key, [...(got.get(key) ?? []), Number(number)])
             await delay(1)
             underWay.delete(key)
             done(consumer, messageId)
           }
-        })().catch(() => undefined)
+        })().catch(() => undefined) // `take` rejects when the consumer disconnects
       }
       await publishing
       await publishSome(60, 70)
       await until(name, ({ messages, partitions }) => messages === 0 && partitions.length === after)
+      assert.deepEqual(overlapping, [], 'two messages of one key were in flight at once')
       assert.deepEqual([...got].sort(), numbers(keys).map(key => [String(key), numbers(70)])) // prettier-ignore
     })
 
