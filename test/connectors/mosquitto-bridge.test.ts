@@ -11,6 +11,7 @@ import { convertText } from '../config/mosquitto/conversion.ts'
 import { Authority } from '../support/authority.ts'
 import { Mosquitto } from '../support/mosquitto.ts'
 import { freePorts } from '../support/private-etcd.ts'
+import { RawClient } from '../support/raw-client.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 
 interface Observer {
@@ -139,13 +140,20 @@ describe('a bridge to Mosquitto', function () {
     const topics = [{ filter: 'in/#', direction: 'in' }]
     const first = await startNode([{ name: 'up', type: 'mqtt', urls: [`mqtt://127.0.0.1:${port}`], topics }])
     await first.untilConnector('up', /"state":"connected"/)
+    // The session is persistent, because the bridge may import the message before the subscriber reconnects.
+    const resume = async (address: string): Promise<RawClient> => {
+      const client = await RawClient.open(Number(address.split(':').at(-1)), 4)
+      cleanups.push(() => client.drop())
+      await client.connect({ clientId: 'local', clean: false })
+      return client
+    }
+    await (await resume(first.node.mqttAddress)).subscribe('in/#', { qos: 1 })
     await first.node.stop()
     const remote = await observe(`127.0.0.1:${port}`, 'none')
-    // Retain the message, because the local subscriber may connect after the bridge has imported it.
-    await remote.client.publishAsync('in/a', 'buffered', { qos: 1, retain: true })
+    await remote.client.publishAsync('in/a', 'buffered', { qos: 1 })
     const { node } = await startNode([])
-    const local = await observe(node.mqttAddress, '#')
-    await until(() => local.received().includes('in/a=buffered'))
+    const { topic, payload } = await (await resume(node.mqttAddress)).expect('publish')
+    assert.deepEqual([topic, String(payload)], ['in/a', 'buffered'])
   })
 })
 

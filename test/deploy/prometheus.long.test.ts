@@ -104,7 +104,7 @@ describe('Prometheus with the configuration in deploy/, scraping three nodes und
     for (const expression of expressions)
       await cluster.lab.until(
         `there is an answer to ${expression}`,
-        async () => (await ask(expression)) !== 0,
+        async () => ((await ask(expression)) ?? 0) > 0,
       )
   })
 
