@@ -13,6 +13,7 @@ const valueOf = (i: number): Buffer => Buffer.alloc(i % 40, i)
 
 describe('a long scan of a LevelStore', function () {
   this.timeout(120_000)
+  const hasOneCpu = availableParallelism() === 1
   let dir: string
   let store: Store
   let threadPages = 0
@@ -25,7 +26,7 @@ describe('a long scan of a LevelStore', function () {
   }
 
   before(async function () {
-    if (availableParallelism() === 1) this.skip()
+    if (hasOneCpu) this.skip()
     process.on('worker', onWorker)
     dir = await temporaryDir()
     store = await openLevelStore(dir)
@@ -34,6 +35,7 @@ describe('a long scan of a LevelStore', function () {
   })
 
   after(async () => {
+    if (hasOneCpu) return
     process.off('worker', onWorker)
     await store.close()
     await rm(dir, { recursive: true })

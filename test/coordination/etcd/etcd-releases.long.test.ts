@@ -30,8 +30,8 @@ describe('coordination on commonly deployed etcd releases', function () {
         const isOnPath = version === '3.4'
         const folder = isOnPath ? undefined : buildEtcd(version)
         if (folder !== undefined) env['PATH'] = folder + delimiter + (env['PATH'] ?? '')
-        const { stdout } = spawnSync('etcd', ['--version'], { env, encoding: 'utf8' })
-        if (stdout.includes(`etcd Version: ${version}`)) return
+        const { status, stdout } = spawnSync('etcd', ['--version'], { env, encoding: 'utf8' })
+        if (status === 0 && stdout.includes(`etcd Version: ${version}`)) return
         const remedy = isOnPath ? 'on Debian, install etcd-server' : 'install Go, with which it is built'
         console.log(`      skipped: there is no etcd ${version} here; ${remedy}`)
         this.skip()
