@@ -6,11 +6,16 @@
  */
 import type { BanCandidate, Ban, BanControl, BanTarget } from '../../src/core/ports/operator/bans.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import type {
+  CoordinationEntry,
+  CoordinationOperation,
+  CoordinationStore,
+  CoordinationWatch,
+} from '../../src/core/ports/coordination-store.ts'
 import { limits } from '../../src/core/limits.ts'
 import { parseRecord } from '../records/member-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
-import { resultOf } from '../store/store-calls.ts'
+import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import { nameOf, namesOf, networkOf, networksWith, parseName, type Network } from './ban-targets.ts'
 
 interface BansContext {
@@ -25,6 +30,8 @@ export class Bans implements BanControl {
   readonly #bans = new Map<string, Ban>()
   /** Parsed CIDR ranges of the network bans, under the same keys. */
   readonly #networks = new Map<string, Network>()
+  /** The mod revision of each cached ban, under the same keys. */
+  readonly #revisions = new Map<string, number>()
   readonly #watches: CoordinationWatch[] = []
 
   constructor(context: BansContext) {
@@ -33,23 +40,24 @@ export class Bans implements BanControl {
 
   start(disconnect: (matches: (client: BanCandidate) => boolean) => void): void {
     const { store, keys } = this.#context
-    const learn = (key: string, value: Uint8Array): void => {
+    const learn = ({ key, value, modRevision }: CoordinationEntry): void => {
       const unwanted = parseName(key.slice(keys.bans.length))
       const untilMs = parseRecord(value)?.['untilMs']
       if (unwanted !== undefined)
-        this.#set({ ...unwanted, untilMs: typeof untilMs === 'number' ? untilMs : undefined })
+        this.#set({ ...unwanted, untilMs: typeof untilMs === 'number' ? untilMs : undefined }, modRevision)
     }
     this.#watches.push(
       store.watch(keys.bans, {
         onReset: entries => {
           this.#bans.clear()
           this.#networks.clear()
-          for (const { key, value } of entries) learn(key, value)
+          this.#revisions.clear()
+          for (const entry of entries) learn(entry)
           if (this.#bans.size > 0) disconnect(client => this.isBanned(client))
         },
         onEvents: events => {
           for (const event of events) {
-            if (event.type === 'put') learn(event.entry.key, event.entry.value)
+            if (event.type === 'put') learn(event.entry)
             else this.#delete(event.key.slice(keys.bans.length))
           }
           if (this.#bans.size > 0) disconnect(client => this.isBanned(client))
@@ -90,17 +98,17 @@ export class Bans implements BanControl {
     if (this.#bans.size - over.length >= limits.bansMax && !this.#bans.has(name)) return false
     const value = new TextEncoder().encode(JSON.stringify({ untilMs: ban.untilMs ?? null }))
     const forgotten = over.slice(0, EXPIRED_DELETES_MAX)
-    resultOf(
+    const { revision } = resultOf(
       await store.transact({
         compare: [],
         success: [
           { type: 'put', key: keys.bans + name, value },
-          ...forgotten.map(([other]) => ({ type: 'delete', key: keys.bans + other }) as const),
+          ...forgotten.map(([other]) => this.#deleteIfUnchanged(other)),
         ],
         failure: [],
       }),
     )
-    this.#set(ban)
+    this.#set(ban, revision)
     return true
   }
 
@@ -123,15 +131,24 @@ export class Bans implements BanControl {
     await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
   }
 
-  #set(ban: Ban): void {
+  /** The cache may lag behind the store, where another node may have renewed the ban. */
+  #deleteIfUnchanged(name: string): CoordinationOperation {
+    const key = this.#context.keys.bans + name
+    const compare = [isAtRevision(key, this.#revisions.get(name) ?? 0)]
+    return { type: 'transaction', transaction: { compare, success: [{ type: 'delete', key }], failure: [] } }
+  }
+
+  #set(ban: Ban, modRevision: number): void {
     const name = nameOf(ban)
     const network = networkOf(ban)
     this.#bans.set(name, ban)
+    this.#revisions.set(name, modRevision)
     if (network !== undefined) this.#networks.set(name, network)
   }
 
   #delete(name: string): void {
     this.#bans.delete(name)
+    this.#revisions.delete(name)
     this.#networks.delete(name)
   }
 

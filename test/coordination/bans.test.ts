@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict'
+import { Bans } from '../../coordination/members/bans.ts'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import { CutOffStore } from './support/cut-off-store.ts'
+
+describe('Bans', () => {
+  it('deletes expired bans when it adds one, except those that another node has renewed', async () => {
+    const clock = new VirtualClock()
+    const service = new SimCoordinationService(clock)
+    const keys = new CoordinationKeys('test')
+    const store = new CutOffStore(service.connect(), clock)
+    const lagging = new Bans({ store, keys, clock })
+    const other = new Bans({ store: service.connect(), keys, clock })
+    lagging.start(() => {})
+    const ban = async (node: Bans, value: string, untilMs?: number): Promise<void> => {
+      await Promise.all([node.ban({ by: 'client', value, untilMs }), clock.advance(10)])
+    }
+    await ban(other, 'renewed', clock.wallNow() + 1000)
+    await ban(other, 'expired', clock.wallNow() + 1000)
+    store.silenceWatches()
+    await ban(other, 'renewed')
+    await clock.advance(2000)
+    await ban(lagging, 'new')
+    assert.deepEqual(
+      service.state.range(keys.bans).map(({ key }) => key.slice(keys.bans.length)),
+      ['client/new', 'client/renewed'],
+    )
+  })
+})
