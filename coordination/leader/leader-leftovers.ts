@@ -41,7 +41,7 @@ export class LeaderLeftovers {
       const page = entries.slice(at, at + VERDICTS_MAX)
       const records = await this.#readRecords(term, note, page)
       const verdicts = page.flatMap((will, index) => this.#judge(note, will, records[index]) ?? [])
-      if (verdicts.length > 0) left -= await wills.apply(term, verdicts)
+      if (verdicts.length > 0) left -= (await wills.apply(term, verdicts)).length
       await term.pause(PAUSE_MS)
     }
     return left

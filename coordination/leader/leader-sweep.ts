@@ -248,10 +248,10 @@ export class LeaderSweep {
       const wills = await this.#readWills(term, page)
       const verdicts = page.flatMap((found, index) => this.#judge(bucket, found, wills[index]) ?? [])
       if (verdicts.length === 0) continue
-      const held = await this.#context.wills.apply(term, verdicts)
-      this.stats.sessionsEnded += verdicts.filter(({ operations }) => operations.length > 0).length
+      const applied = await this.#context.wills.apply(term, verdicts)
+      this.stats.sessionsEnded += applied.filter(({ operations }) => operations.length > 0).length
       // A failed comparison means that a record changed meanwhile, so read the bucket again.
-      if (held < verdicts.length) this.#wake(bucket, this.#context.timeline.now())
+      if (applied.length < verdicts.length) this.#wake(bucket, this.#context.timeline.now())
       await term.pause(WRITE_PAUSE_MS)
     }
   }

@@ -70,10 +70,10 @@ export class LeaderWills {
   }
 
   /**
-   * Applies at most VERDICTS_MAX verdicts and publishes their wills. Returns how many were applied. Throws like
+   * Applies at most VERDICTS_MAX verdicts and publishes their wills. Returns those that were applied. Throws like
    * `LeaderTerm.write`.
    */
-  async apply(term: LeaderTerm, verdicts: readonly Verdict[]): Promise<number> {
+  async apply(term: LeaderTerm, verdicts: readonly Verdict[]): Promise<readonly Verdict[]> {
     const firings = verdicts.map(({ will }) => will && this.#firing(will))
     const success = verdicts.map(({ compare, operations, will }, index): CoordinationOperation => {
       const firing = firings[index]
@@ -90,7 +90,7 @@ export class LeaderWills {
     this.#recoverAtMs = 0
     const result = await term.write([], success)
     this.#recoverAtMs = recoverAtMs
-    if (result === undefined) return 0
+    if (result === undefined) return []
     const held = verdicts.map((_, index) => {
       const answer = result.results[index]
       return answer?.type === 'transaction' && answer.result.succeeded
@@ -105,7 +105,7 @@ export class LeaderWills {
       return [{ ...will, key, createRevision: result.revision, modRevision: result.revision }]
     })
     await this.#publishAll(term, due)
-    return held.filter(Boolean).length
+    return verdicts.filter((_, index) => held[index] === true)
   }
 
   /** Publishes wills left in `firing/` by an earlier leader or a lost response. Throws like `LeaderTerm.write`. */

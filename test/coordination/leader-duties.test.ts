@@ -262,6 +262,25 @@ describe('LeaderDuties', () => {
       assert.deepEqual(clientsOf(cluster), ['alive', 'ever'])
     }).timeout(20_000)
 
+    it('does not count a session as ended if another node claims it just before the deletion', async () => {
+      const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+      await cluster.own(a, 'alive')
+      await cluster.own(b, 'claimed')
+      const { state } = cluster.service
+      const key = cluster.keys.session('claimed')
+      const claim = { type: 'put', key, value: state.get(cluster.keys.session('alive'))!.value } as const
+      const transact = a.store.transact.bind(a.store)
+      a.store.transact = transaction => {
+        if (JSON.stringify(transaction).includes(JSON.stringify({ type: 'delete', key })))
+          state.transact({ compare: [], success: [claim], failure: [] })
+        return transact(transaction)
+      }
+      await b.killAtOnce()
+      await cluster.clock.advance(NOTICED_MS)
+      assert.deepEqual(state.get(key)?.value, claim.value)
+      assert.equal(a.duties.stats.sessionsEnded, 0)
+    })
+
     it('keeps the records of persistent sessions once their node has restarted, and deletes the others', async () => {
       const [, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.own(b, 'quarter', { expiry: 60 })
