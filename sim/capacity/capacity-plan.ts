@@ -153,7 +153,7 @@ export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
 }
 
 /** Caps the defaults of `--wildcard-filters` and `--shared-groups` at the number of such subscriptions in the workload. */
-function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, string>): Workload {
+export function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, string>): Workload {
   const subscriptions = workload.clients * workload.subscriptionsPerClient
   const fitted = (flag: string, count: number, share: number): number =>
     given.has(flag) || share === 0 ? count : Math.min(count, Math.max(1, Math.round(subscriptions * share)))
@@ -165,7 +165,7 @@ function withFittedDefaults(workload: Workload, given: ReadonlyMap<string, strin
 }
 
 /** Counts each worker as a node. A message between two workers of one node then counts as crossing nodes. */
-function ofMembers(asked: Workload): Workload {
+export function ofMembers(asked: Workload): Workload {
   const { nodes, workers, crossNodeShare } = asked
   const apart = (1 - crossNodeShare) * (1 - 1 / workers)
   return { ...asked, nodes: nodes * workers, crossNodeShare: crossNodeShare + apart }

@@ -1,6 +1,8 @@
 import {
   contradictions,
   limitParameters,
+  ofMembers,
+  withFittedDefaults,
   workloadParameters,
   type Limits,
   type Workload,
@@ -12,7 +14,12 @@ export const compareParameters = {
   seed: whole(1, 0, 2 ** 32 - 1, 'random seed of the simulations'),
   replicas: whole(3, 1, 9, 'members of etcd or its equivalent; also the replication factor'),
   roundTripMs: real(0.5, 0.01, 10_000, 'round trip time between two machines, ms'),
-  syncMs: real(1, 0.001, 1_000, 'fsync latency, ms'),
+  syncMs: real(
+    1,
+    0.001,
+    1_000,
+    'fsync latency in the custom Raft and hashing models, ms; the etcd figures already include it',
+  ),
   spreadNodes: whole(20, 2, 50, 'nodes in the propagation simulation'),
   spreadChanges: whole(200, 10, 10_000, 'subscriptions made in the propagation simulation'),
   spreadChangesPerSecond: real(
@@ -25,6 +32,9 @@ export const compareParameters = {
 } as const
 
 export interface ComparePlan {
+  /** The workload as requested. */
+  readonly asked: Workload
+  /** `asked`, with every worker counted as a node. */
   readonly workload: Workload
   readonly limits: Limits
   readonly compare: ValuesOf<typeof compareParameters>
@@ -33,10 +43,10 @@ export interface ComparePlan {
 /** Parses the flag values in `given`. Throws CONFIG_INVALID listing every error. */
 export function comparePlan(given: ReadonlyMap<string, string>): ComparePlan {
   const faults: string[] = []
-  const workload = readParameters(workloadParameters, given, faults)
+  const asked = withFittedDefaults(readParameters(workloadParameters, given, faults), given)
   const limits = readParameters(limitParameters, given, faults)
   const compare = readParameters(compareParameters, given, faults)
-  if (faults.length === 0) faults.push(...contradictions(workload))
+  if (faults.length === 0) faults.push(...contradictions(asked))
   refuse('the workload', faults)
-  return { workload, limits, compare }
+  return { asked, workload: ofMembers(asked), limits, compare }
 }

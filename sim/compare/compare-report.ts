@@ -20,12 +20,11 @@ const COLUMNS = 3
 const marks: Readonly<Record<Origin, string>> = { measured: 'm', simulated: 's', assumed: 'a' }
 
 export function compareReport(result: CompareResult): Report {
-  const { workload } = result.plan
-  const { nodes, clients, subscriptionsPerClient } = workload
+  const { nodes, workers, clients, subscriptionsPerClient } = result.plan.asked
   return {
     title: 'Grapevine: architectures compared',
     subtitle:
-      `${nodes} nodes, ${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
+      `${nodes} nodes${workers === 1 ? '' : ` with ${workers} workers each`}, ${millionsText(clients)} clients, ${millionsText(clients * subscriptionsPerClient)} subscriptions` +
       (result.isComplete ? '' : ' (interrupted: not everything was simulated)'),
     sections: [
       matrixSection(result),
@@ -197,13 +196,13 @@ function reasonSection({ name, cells }: Architecture): Section {
 }
 
 function assumptionSection({ plan }: CompareResult): Section {
-  const { workload, limits, compare } = plan
+  const { asked, limits, compare } = plan
   return {
     heading: 'Workload and limits; each is a flag',
     tables: [
       {
         columns: [{ heading: 'Flag' }, { heading: 'Value', isNumeric: true }],
-        rows: [...Object.entries(workload), ...Object.entries(limits), ...Object.entries(compare)].map(
+        rows: [...Object.entries(asked), ...Object.entries(limits), ...Object.entries(compare)].map(
           ([name, value]) => [`--${flagOf(name)}`, countText(value)],
         ),
       },

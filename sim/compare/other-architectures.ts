@@ -111,7 +111,7 @@ function everythingInEtcd(shared: SharedCosts): Architecture {
 function customRaft(shared: SharedCosts): Architecture {
   const { plan, sessionRecords, subscriptionRecords, hop, roundTrip, plainIndex } = shared
   const { replicas, syncMs } = plan.compare
-  const intervalMs = 100
+  const intervalMs = Math.max(100, syncMs)
   return model(
     shared,
     'custom Raft',
@@ -162,6 +162,7 @@ function customRaft(shared: SharedCosts): Architecture {
 
 function consistentHashing(shared: SharedCosts): Architecture {
   const { connectsOfNodes, hop, memberlistPropagationMs, memberlistChangesPerSecond, plainIndex } = shared
+  const { syncMs } = shared.plan.compare
   return model(
     shared,
     'hashing + gossip',
@@ -176,9 +177,13 @@ function consistentHashing(shared: SharedCosts): Architecture {
       ),
       publishMs: computed('two hops', [hop, assumed(2, 'hops, as above')], product),
       claimMs: computed(
-        'two of three replicas respond',
-        [shared.roundTrip, assumed(10, 'P99 is ten times the round trip')],
-        product,
+        'two of three replicas fsync and respond',
+        [
+          shared.roundTrip,
+          assumed(10, 'P99 is ten times the round trip'),
+          assumed(syncMs, `an fsync takes ${syncMs} ms (--sync-ms)`),
+        ],
+        (trip, factor, sync) => trip * factor + sync,
       ),
       claimsWall: connectsOfNodes,
       changesWall: memberlistChangesPerSecond,

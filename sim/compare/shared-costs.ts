@@ -155,7 +155,8 @@ export function clientsUntilFull(
   store: Figure & { readonly limit: number },
   node: Figure,
 ): Figure {
-  const memory = plan.limits.memoryPerNodeGb * 1e9
+  // Each worker has its own routing structures.
+  const memory = (plan.limits.memoryPerNodeGb * 1e9) / plan.workload.workers
   return computed(
     'scaled from the workload: a storm’s claims and changes, the store size and the routing memory, each against ' +
       'its limit',

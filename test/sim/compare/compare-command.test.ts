@@ -94,6 +94,36 @@ describe('sim compare', () => {
     }
   })
 
+  /** Returns only the calculated figures: the aborted signal skips the simulations. */
+  const calculate = (given: Record<string, string>): Promise<CompareResult> =>
+    runCompare(comparePlan(new Map(Object.entries(given))), { ...options, signal: AbortSignal.abort() })
+
+  it('counts each worker as a node, and reports the flags as given', async () => {
+    const workers = await calculate({ nodes: '3', workers: '4' })
+    assert.equal(workers.plan.workload.nodes, 12)
+    for (const { name, needed } of workers.architectures)
+      assert.ok(needed.claims > 0 && needed.changes > 0, name)
+    const text = reportText(compareReport(workers))
+    assert.match(text, /3 nodes with 4 workers each/)
+    assert.match(text, /--nodes +3$/m)
+  })
+
+  it('fits the default numbers of wildcards and groups to a small workload', () => {
+    const { workload } = comparePlan(new Map([['clients', '1000']]))
+    assert.deepEqual([workload.wildcardFilters, workload.sharedGroups], [100, 10])
+  })
+
+  it('applies --sync-ms to the models that do not use etcd’s measured latency', async () => {
+    const { architectures } = await calculate({ 'sync-ms': '201' })
+    const increase = (name: string, property: PropertyName): number =>
+      figure(
+        architectures.find(slow => slow.name === name),
+        property,
+      ) - figure(named(name), property)
+    assert.equal(increase('hashing + gossip', 'claimMs'), 200)
+    assert.equal(increase('custom Raft', 'spreadP99'), 101)
+  })
+
   it('returns a partial result with assumed values when interrupted', async () => {
     const stop = new AbortController()
     stop.abort()
