@@ -84,10 +84,11 @@ class BridgeConverter {
       packetBytesMax: this.#take('bridge_max_packet_size', integer(0)) || undefined,
       topics: this.#topics.map(topic => this.#topic(topic)),
     }
+    // Mosquitto's man page says name.hostname, but the broker sends the host name first.
     if (connector.clientId === undefined)
       this.notes.push([
         this.#at,
-        'the client id changes; set clientId to NAME.HOSTNAME to keep the remote session',
+        'the client id changes; set clientId to HOSTNAME.NAME to keep the remote session',
       ])
     for (const option of this.#options.values())
       this.notes.push([option, 'ignored; Grapevine has no such setting'])

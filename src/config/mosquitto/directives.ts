@@ -38,7 +38,7 @@ function restricting(
 }
 
 const isOff = (value: Value): boolean => value === false
-const LOGGING = 'Grapevine logs to standard output; see log.level and log.format'
+const LOGGING = 'Grapevine logs to standard error; see log.level and log.format'
 const STORAGE = 'Grapevine always persists to node.dataDir and does not read Mosquitto’s database'
 const TUNING = 'Grapevine has no such setting'
 

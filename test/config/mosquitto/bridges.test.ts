@@ -22,6 +22,11 @@ describe('bridges converted from a mosquitto.conf', () => {
     ])
   })
 
+  it('name the default client id of Mosquitto, which keeps the remote session', async () => {
+    const { notes } = await convert('connection up|address cloud|topic a')
+    assert.match(notes, /set clientId to HOSTNAME\.NAME/)
+  })
+
   it('keep their topics, TLS and session settings', async () => {
     const { connectors, values, notes } = await convert(
       'connection aws iot|address iot.example:8883|bridge_protocol_version mqttv50|cleansession true|clientid plant-7|' +

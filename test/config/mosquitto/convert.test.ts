@@ -357,6 +357,11 @@ describe('config from-mosquitto', () => {
       return (await convertConf(await readConf(file))).values
     }
 
+    it('says that the log goes to standard error', async () => {
+      const { notes } = await convertText('log_dest file /var/m.log')
+      assert.match(notes.join('\n'), /logs to standard error/)
+    })
+
     it('converts a stock configuration with an empty include directory', async () => {
       const stock =
         'pid_file /run/m.pid|persistence true|persistence_location /var/m/|log_dest file /var/m.log|INCLUDE'
