@@ -29,6 +29,7 @@ import type {
   ReadinessCheck,
 } from '../core/ports/operator/node-status.ts'
 import type { Timeline } from '../core/timeline.ts'
+import { counted } from '../core/plural.ts'
 import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import { assembleCluster, assembleReplication, placeOf } from './assembly/cluster-parts.ts'
@@ -317,7 +318,11 @@ export class BrokerNode implements NodeStatusSource {
       onResumed: (lost, wasAway) => {
         // Peers may have confirmed subscriptions without this node, so mark their interest stale before routing resumes.
         if (wasAway) this.interest.markStale()
-        this.#events.add('resumed', nodeId, `${lost.length} sessions were taken over during the suspension`)
+        this.#events.add(
+          'resumed',
+          nodeId,
+          `${counted(lost.length, 'session was', 'sessions were')} taken over during the suspension`,
+        )
         this.mqtt.sessions.setSuspended(false)
         this.#nodeEvents.resumed(wasAway)
         this.#serveWhenSynchronized()

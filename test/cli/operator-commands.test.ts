@@ -366,7 +366,7 @@ describe('operator commands', () => {
   it('trace: shows a message’s steps across nodes in time order', async () => {
     const { code, stdout, stderr } = await runCli(['trace', 'a/#', '--count', '1', '--admin', first.url])
     assert.equal(code, 0, stderr)
-    assert.match(stderr, /tracing up to 1 messages on a\/# for 10 s/)
+    assert.match(stderr, /tracing up to 1 message on a\/# for 10 s/)
     const [title, ...steps] = stdout.trimEnd().split('\n')
     assert.match(title ?? '', /^a\/b {2}QoS 1 {2}from pub {2}1970-01-01T00:00:01\.000Z {2}trace 0af7651916cd/)
     assert.deepEqual(

@@ -69,7 +69,7 @@ describe('grapevine rebalance', function () {
       const { code, stdout } = await rebalance('--dry-run')
       assert.equal(code, 0)
       assert.match(stdout, /^empty +1 +0 +0\nfull +2 +0 +90$/m)
-      assert.match(stdout, /^would migrate \d+ offline sessions from full\.w1 to empty$/m)
+      assert.match(stdout, /^would migrate \d+ offline sessions? from full\.w1 to empty$/m)
       assert.equal((await empty.ask<{ offline: number }>('/api/v1/rebalance')).offline, 0)
     })
 
@@ -77,7 +77,7 @@ describe('grapevine rebalance', function () {
       const args = [grapevine, 'rebalance', '--admin', empty.adminUrl, '--json', '--rate', '1']
       const child = spawn(process.execPath, args, { env: cleanEnvironment() })
       const [output, exit] = [text(child.stdout), once(child, 'close')]
-      assert.match(String(await once(child.stderr, 'data')), /\d+ offline sessions migrated/)
+      assert.match(String(await once(child.stderr, 'data')), /\d+ offline sessions? migrated/)
       child.kill('SIGINT')
       assert.deepEqual(await exit, [1, null])
       assert.deepEqual((JSON.parse(await output) as RebalanceReport).obstacles, ['cancelled'])

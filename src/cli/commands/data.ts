@@ -3,6 +3,7 @@ import type { Argv, CommandModule } from 'yargs'
 import { loadConfig, type LoadedConfig } from '../../config/load-config.ts'
 import type { ImportReport, Progress } from '../../data-tools/cluster-import.ts'
 import { createLogger } from '../../observability/logger.ts'
+import { counted } from '../../core/plural.ts'
 import { addConfigFlags, configFlags } from '../config-flags.ts'
 import { progressBar } from '../progress-bar.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
@@ -110,7 +111,6 @@ function contentsOf({
   conflictingSessions,
   conflictingQueues,
 }: ImportReport): string {
-  const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`
   const lines = [
     `${counted(sessions, 'session')}, ${counted(queues, 'queue')}, ${counted(bans, 'ban')} and the retained messages`,
   ]

@@ -1,3 +1,4 @@
+import { counted } from '../../core/plural.ts'
 import { printable, table } from '../views/table.ts'
 import type { Obstacle, RebalanceReport, SkippedNode } from './rebalancer.ts'
 
@@ -26,7 +27,7 @@ const OBSTACLES: Readonly<Record<Obstacle, string>> = {
 }
 
 export function renderProgress({ sessionsMigrated, clientsDisconnected }: RebalanceReport): string {
-  return `${sessionsMigrated} offline sessions migrated, ${clientsDisconnected} clients disconnected`
+  return `${counted(sessionsMigrated, 'offline session')} migrated, ${counted(clientsDisconnected, 'client')} disconnected`
 }
 
 export function renderRebalance(report: RebalanceReport, isDryRun: boolean): string {
@@ -34,8 +35,8 @@ export function renderRebalance(report: RebalanceReport, isDryRun: boolean): str
   const rows = nodes.map(node => [node.nodeId, node.workers.length, node.connected, node.offline].map(String))
   const planned = plan.map(({ kind, count, from, to }) =>
     kind === 'offline'
-      ? `would migrate ${count} offline sessions from ${from} to ${to}`
-      : `would disconnect at least ${count} clients from ${from}, for ${to}`,
+      ? `would migrate ${counted(count, 'offline session')} from ${from} to ${to}`
+      : `would disconnect at least ${counted(count, 'client')} from ${from}, for ${to}`,
   )
   const explain = (obstacle: Obstacle): string =>
     `not balanced: ${OBSTACLES[obstacle]}${obstacle === 'request-failed' ? `: ${printable(error ?? '')}` : ''}`

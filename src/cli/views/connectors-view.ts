@@ -1,4 +1,5 @@
 import type { ConnectorsView, ConnectorView } from '../../admin/routes/connector-views.ts'
+import { counted } from '../../core/plural.ts'
 import { dateTime, duration, table } from './table.ts'
 
 const HEADER = ['CONNECTOR', 'TYPE', 'STATE', 'BACKLOG', 'OLDEST', 'SENT', 'DROPPED', 'ERROR']
@@ -19,7 +20,7 @@ export function renderConnector(view: ConnectorView): string {
   const { sent, failures, rejected, dropped, expired, imported, importsDropped } = view
   const status = [
     ['state', state === 'unavailable' ? `${state}: an owner is unreachable or runs an older release` : state],
-    ['backlog', `${messages} messages (${bytes} bytes), ${inflight} in flight, ${parked} parked`],
+    ['backlog', `${counted(messages, 'message')} (${bytes} bytes), ${inflight} in flight, ${parked} parked`],
     ...(oldestMs === null ? [] : [['oldest', duration(oldestMs)]]),
     [
       'totals',
@@ -31,7 +32,7 @@ export function renderConnector(view: ConnectorView): string {
     ...(lastError === null ? [] : [['last error', `${dateTime(lastError.atMs)} UTC: ${lastError.text}`]]),
     ...view.partitions.map(one => [
       `partition ${one.partition ?? 0}`,
-      `${one.state} on ${one.nodeId}, ${one.messages} messages`,
+      `${one.state} on ${one.nodeId}, ${counted(one.messages, 'message')}`,
     ]),
   ]
   const definition = Object.entries(view.definition).map(([key, value]) => [

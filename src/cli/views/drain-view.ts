@@ -1,11 +1,12 @@
 import type { DrainStatusView } from '../../admin/routes/control-schemas.ts'
+import { counted } from '../../core/plural.ts'
 
 /** Renders the progress of a drain as one line. */
 export function renderDrainProgress(status: DrainStatusView): string {
   const { nodeId, connections, sessions, sessionsMoved, clientsAsked, waitingFor } = status
   return (
-    `${nodeId} to drain: ${connections} clients connected, ${sessions} sessions left; ` +
-    `${clientsAsked} clients asked to reconnect elsewhere, ${sessionsMoved} sessions migrated` +
+    `${nodeId} to drain: ${counted(connections, 'client')} connected, ${counted(sessions, 'session')} left; ` +
+    `${counted(clientsAsked, 'client')} asked to reconnect elsewhere, ${counted(sessionsMoved, 'session')} migrated` +
     (waitingFor === null ? '' : `; waiting for ${waitingFor}`)
   )
 }
@@ -15,13 +16,15 @@ export function renderDrain(status: DrainStatusView): string {
   const { nodeId, state, clientsAsked, sessionsMoved, offersRefused, messagesForGone } = status
   if (state === 'idle') return `${nodeId} is not draining: it accepts clients`
   const done =
-    `${clientsAsked} clients asked to reconnect elsewhere, ${sessionsMoved} sessions migrated` +
-    (offersRefused === 0 ? '' : ` (${offersRefused} migration offers were retried)`)
+    `${counted(clientsAsked, 'client')} asked to reconnect elsewhere, ${counted(sessionsMoved, 'session')} migrated` +
+    (offersRefused === 0
+      ? ''
+      : ` (${counted(offersRefused, 'migration offer was', 'migration offers were')} retried)`)
   if (state === 'draining') return `${nodeId} is draining: ${done}`
   return (
     `${nodeId} is drained: ${done}; stop it, or use --cancel to accept clients again` +
     (messagesForGone === 0
       ? ''
-      : `\nits disk still has ${messagesForGone} messages for offline nodes: keep the disk until they return`)
+      : `\nits disk still has ${counted(messagesForGone, 'message')} for offline nodes: keep the disk until they return`)
   )
 }

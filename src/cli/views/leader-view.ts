@@ -1,4 +1,5 @@
 import type { LeaderView } from '../../admin/routes/control-schemas.ts'
+import { counted } from '../../core/plural.ts'
 import { dateTime, duration, table } from './table.ts'
 
 type Census = NonNullable<LeaderView['census']>
@@ -12,9 +13,9 @@ export function renderLeader(view: LeaderView, nowMs: number): string {
       : `${leader} is the leader${term === null ? '' : `, term ${term}`}` +
         (sinceMs === null ? '' : `, since ${dateTime(sinceMs)} UTC (${duration(nowMs - sinceMs)})`)
   const did =
-    `${nodeId} as leader since its start: ${duties.sessionsEnded} expired sessions of dead nodes removed, ` +
-    `${duties.willsPublished} wills published, ${duties.keysDeleted} keys cleaned up, ` +
-    `${duties.compactions} compactions (${duties.compactionsFailed} failed)`
+    `${nodeId} as leader since its start: ${counted(duties.sessionsEnded, 'expired session')} of dead nodes removed, ` +
+    `${counted(duties.willsPublished, 'will')} published, ${counted(duties.keysDeleted, 'key')} cleaned up, ` +
+    `${counted(duties.compactions, 'compaction')} (${duties.compactionsFailed} failed)`
   const rows = previous.map(past => [
     `  ${past.leader}`,
     String(past.term),

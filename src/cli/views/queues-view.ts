@@ -1,6 +1,7 @@
 import type { QueuesView, QueueView, RedriveView } from '../../admin/routes/queue-routes.ts'
 import type { QueuePause } from '../../core/ports/queues.ts'
 import { sumCounters } from '../../core/queue-partitions.ts'
+import { counted } from '../../core/plural.ts'
 import { table } from './table.ts'
 
 const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']
@@ -40,7 +41,7 @@ function partitionLines(count: number, known: Partitions): string[][] {
     .toSorted((a, b) => (a.partition ?? '').localeCompare(b.partition ?? '', 'en', { numeric: true }))
     .map(({ partition, nodeId, messages, underWay }) => [
       `partition ${partition}`,
-      `${messages} messages, ${underWay} in flight, on ${nodeId}`,
+      `${counted(messages, 'message')}, ${underWay} in flight, on ${nodeId}`,
     ])
   const missing = count - known.length
   return missing > 0 ? [...lines, ['partitions', `${missing} more on unreachable nodes`]] : lines
@@ -55,16 +56,17 @@ function pauseText({ reason, nodeIds }: QueuePause): string {
 export function renderQueue(queue: QueueView): string {
   const { name, filters, maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax, deadLetters, status } = queue
   const { ordered, ackTopics, partitions, deliveriesMax } = queue
-  const deliveries = deliveriesMax === undefined ? '' : ` or ${deliveriesMax} deliveries`
+  const deliveries =
+    deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
   const lines = [
     ['topics', [...filters, `$queue/${name}/#`].join(', ')],
     ['limit', `${maxBytes} bytes${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],
-    ['per consumer', `${inflightMax} messages in flight, acknowledgement timeout ${answerMs} ms`],
+    ['per consumer', `${counted(inflightMax, 'message')} in flight, acknowledgement timeout ${answerMs} ms`],
     [
       'dead letters',
       deadLetters === undefined
         ? 'none: messages are retried indefinitely'
-        : `after ${attemptsMax} attempts${deliveries}, to ${deadLetters}`,
+        : `after ${counted(attemptsMax, 'attempt')}${deliveries}, to ${deadLetters}`,
     ],
   ]
   if (ackTopics) lines.push(['acknowledge', `by publishing to $queue/${name}/$ack`])

@@ -1,4 +1,5 @@
 import type { ClusterStatusView } from '../../admin/routes/status-schemas.ts'
+import { counted } from '../../core/plural.ts'
 import { dateTime, duration } from './table.ts'
 
 type Members = ClusterStatusView['members']
@@ -33,7 +34,7 @@ export function replicationLines(members: Members, gone: ClusterStatusView['gone
   return [
     ...members.flatMap(({ nodeId, copy, standIn, load }) => {
       if (standIn !== undefined) {
-        const left = load === null ? '' : `, ${load.sessions} sessions left to migrate`
+        const left = load === null ? '' : `, ${counted(load.sessions, 'session')} left to migrate`
         return [`failover of ${nodeId} in progress: its replica was promoted on ${standIn}${left}`]
       }
       if (copy === undefined || copy.behindSinceMs === null) return []

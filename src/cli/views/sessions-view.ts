@@ -1,4 +1,5 @@
 import { NEVER_EXPIRES } from '../../core/limits.ts'
+import { counted } from '../../core/plural.ts'
 import type {
   LocalSessionView,
   SessionContentsView,
@@ -22,7 +23,7 @@ export function renderSessions({ nodeId, sessions, next, silent }: SessionPageVi
     session.remote ?? '',
   ])
   return [
-    `${sessions.length}${next === null ? '' : '+'} sessions of ${nodeId}`,
+    `${next === null ? counted(sessions.length, 'session') : `${sessions.length}+ sessions`} of ${nodeId}`,
     ...(rows.length === 0 ? [] : ['', ...table([HEADER, ...rows])]),
     ...(next === null
       ? []
@@ -60,7 +61,7 @@ export function renderSession(
       presence(local, nowMs) + (local.remote === null ? '' : `, from ${local.remote}`),
     ])
     lines.push(['subscriptions', String(local.subscriptions)])
-    lines.push(['queued', `${local.queued} messages, ${local.inflight} of them in flight`])
+    lines.push(['queued', `${counted(local.queued, 'message')}, ${local.inflight} of them in flight`])
     if (owner?.expiryIntervalSeconds !== local.expiryIntervalSeconds)
       lines.push(['expiry now', expiry(local.expiryIntervalSeconds)])
   }

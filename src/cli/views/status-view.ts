@@ -1,4 +1,5 @@
 import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
+import { counted } from '../../core/plural.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
 import { duration, table } from './table.ts'
 
@@ -55,8 +56,8 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
     ),
     ...replicationLines(members, gone),
     '',
-    `${cluster.nodeId}: ${local.connections} clients connected, ${local.sessions} sessions with ${local.queued} messages, ` +
-      `${local.subscriptions} subscriptions, ${local.filters} filters`,
+    `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
+      `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,
     ...(silent === undefined ? [] : [`these counts are incomplete: ${silent.join(', ')} did not respond`]),
     ...(events.length === 0 ? [] : ['', 'recent events', ...table(events)]),
   ].join('\n')

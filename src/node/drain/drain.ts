@@ -13,6 +13,7 @@ import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { MemberState } from '../../core/ports/membership.ts'
 import type { DrainAnswer, DrainOptions, DrainStatus } from '../../core/ports/operator/node-control.ts'
+import { counted } from '../../core/plural.ts'
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
 import { DrainPace } from './drain-pace.ts'
 
@@ -228,13 +229,13 @@ export class Drain {
     const { messagesForMembers } = backlog()
     if (clients.sessionCount === 0 && messagesForMembers === 0)
       return 'members to confirm that no messages are in flight to this node'
-    if (clients.sessionCount === 0) return `members to accept ${messagesForMembers} messages`
+    if (clients.sessionCount === 0) return `members to accept ${counted(messagesForMembers, 'message')}`
     if (this.#awaitsOfflineNodes) {
       const names = member.absent().join(', ')
-      return `offline nodes (${names}) that may have messages for ${clients.sessionCount} migrated sessions; start them, or run: grapevine nodes forget`
+      return `offline nodes (${names}) that may have messages for ${counted(clients.sessionCount, 'migrated session')}; start them, or run: grapevine nodes forget`
     }
     if (this.#retries.size === 0) return undefined
-    return `members to accept ${this.#retries.size} sessions that they refused; retrying`
+    return `members to accept ${counted(this.#retries.size, 'session')} that they refused; retrying`
   }
 
   #step(): void {

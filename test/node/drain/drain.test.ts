@@ -256,7 +256,7 @@ describe('Drain', () => {
     const status = node.drain.status()
     assert.equal(status.state, 'draining')
     assert.equal(status.offersRefused, node.offers.length)
-    assert.match(status.waitingFor ?? '', /accept 1 sessions/)
+    assert.match(status.waitingFor ?? '', /accept 1 session that/)
     node.answer = () => true
     await node.clock.advance(30_000)
     assert.equal(node.state, 'drained')

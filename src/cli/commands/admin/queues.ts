@@ -11,6 +11,7 @@ import {
 import { say, UsageError } from '../../errors.ts'
 import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
 import { renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
+import { counted } from '../../../core/plural.ts'
 
 /** The typed arguments of `grapevine queues`. `optionsOf` reads the remaining flags, which set queue options. */
 interface QueuesArguments extends AdminArguments {
@@ -116,7 +117,10 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
     } else if (action === 'redrive') {
       print(await post<RedriveView>({}, 'redriven'), renderRedrive)
     } else if (action === 'put-back') {
-      print(await post<PutBackView>({}, 'published'), view => `${view.published} messages were republished`)
+      print(
+        await post<PutBackView>({}, 'published'),
+        view => `${counted(view.published, 'message was', 'messages were')} republished`,
+      )
     } else if (action === 'delete') {
       const view = await client.ask({ path, method: 'DELETE', mark: 'deleted' })
       print(view, () => `deleted queue ${name} and its messages`)

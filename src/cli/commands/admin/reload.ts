@@ -1,5 +1,6 @@
 import type { CommandModule } from 'yargs'
 import { errorMessage } from '../../../core/errors.ts'
+import { counted } from '../../../core/plural.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { reloadAll, reloadFiles } from '../../admin/admin-requests.ts'
 import { say } from '../../errors.ts'
@@ -26,7 +27,7 @@ export const reloadCommand: CommandModule<object, ReloadArguments> = {
     else {
       for (const { nodeId, disconnected } of done)
         console.log(
-          `${nodeId} reloaded its users, ACLs and certificates; ${disconnected} clients lost access and were disconnected`,
+          `${nodeId} reloaded its users, ACLs and certificates; ${counted(disconnected, 'client')} lost access and ${disconnected === 1 ? 'was' : 'were'} disconnected`,
         )
       if (done.length > 0) say('the configuration file is not reloaded; changes to it need a restart')
     }

@@ -13,6 +13,7 @@ import { readTrace, startTrace, stopTrace } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printable } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
+import { counted } from '../../../core/plural.ts'
 
 interface TraceArguments extends AdminArguments {
   readonly filter?: string | undefined
@@ -81,7 +82,9 @@ async function follow(
   isSilent: boolean,
 ): Promise<TraceReport> {
   const { name, nodeId } = await startTrace(client, request)
-  say(`tracing up to ${request.count} messages on ${printable(request.filter)} for ${request.seconds} s`)
+  say(
+    `tracing up to ${counted(request.count, 'message')} on ${printable(request.filter)} for ${request.seconds} s`,
+  )
   const interrupt = new AbortController()
   const onSignal = (): void => interrupt.abort()
   process.once('SIGINT', onSignal)
@@ -124,7 +127,7 @@ async function follow(
     process.off('SIGINT', onSignal)
   }
   if (gathered.size === 0) say('no matching message was published during the trace')
-  if (dropped > 0) say(`${dropped} spans were dropped because there were too many`)
+  if (dropped > 0) say(`${counted(dropped, 'span was', 'spans were')} dropped because there were too many`)
   const traces = [...gathered].map(([traceId, { spans }]) => ({ traceId, spans }))
   return { nodeId, filter: request.filter, traces, dropped }
 }

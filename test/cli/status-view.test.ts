@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict'
+import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
+import { renderStatus } from '../../src/cli/views/status-view.ts'
+
+describe('the output of grapevine status', () => {
+  it('uses the singular for a count of one, and the plural otherwise', () => {
+    const render = (n: number): string => {
+      const local = { connections: n, sessions: n, queued: n, subscriptions: n, filters: n }
+      const cluster = { nodeId: 'a', local, members: [], gone: [], events: [] }
+      return renderStatus({ ready: true, checks: [], cluster } as unknown as NodeStatusView, 0)
+    }
+    assert.match(render(1), /^a: 1 client connected, 1 session with 1 message, 1 subscription, 1 filter$/m)
+    assert.match(
+      render(0),
+      /^a: 0 clients connected, 0 sessions with 0 messages, 0 subscriptions, 0 filters$/m,
+    )
+  })
+})
