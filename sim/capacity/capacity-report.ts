@@ -7,7 +7,14 @@ import { assumptionSection } from './assumption-section.ts'
 import { replicationSection } from './replication-section.ts'
 import { sumOf } from './node-load.ts'
 import { structureSection } from './structure-section.ts'
-import type { Load, ProfileLoad, Resource, Unit } from './resources.ts'
+import {
+  cpuUseTitle,
+  resourceTitle,
+  type Load,
+  type ProfileLoad,
+  type Resource,
+  type Unit,
+} from './resources.ts'
 
 export function capacityReport({ result, measured }: CapacityRun, constants: Constants): Report {
   const { plan } = result
@@ -32,7 +39,7 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
 
 function verdictSection({ plan, loads, walls }: CapacityResult): Section {
   const [load] = loads
-  const beyond = walls[0]?.beyond ?? []
+  const beyond = walls[0]?.beyond.map(resourceTitle) ?? []
   const { nodes } = plan.asked
   return {
     heading: `Verdict at ${millionsText(plan.workload.clients)} clients`,
@@ -55,7 +62,7 @@ function verdictSection({ plan, loads, walls }: CapacityResult): Section {
           const all = scope === 'etcd' ? use : use * nodes
           const isAdded = unit !== 'filters' && unit !== 'per 100'
           return [
-            name,
+            resourceTitle(name),
             scope === 'etcd' ? '' : figure(use, unit),
             isAdded ? figure(all, unit) : '',
             figure(limit, unit),
@@ -88,7 +95,7 @@ function bottleneckSection({ loads, walls, fullAt }: CapacityResult): Section {
     beyond.length === 0
       ? `At ${millionsText(clients)} clients all resources are within their limits.`
       : `At ${millionsText(clients)} clients the main bottleneck is ` +
-        `${beyond[0]}${beyond.length > 1 ? `, then ${beyond.slice(1).join(', ')}` : ''}.`,
+        `${resourceTitle(beyond[0]!)}${beyond.length > 1 ? `, then ${beyond.slice(1).map(resourceTitle).join(', ')}` : ''}.`,
   )
   const bases = loads.map(
     ({ clients, structures }) => `${millionsText(clients)}: ${basisText[structures.basis]}`,
@@ -100,7 +107,7 @@ function bottleneckSection({ loads, walls, fullAt }: CapacityResult): Section {
       return there === undefined ? '' : { text: figure(there.use, there.unit), verdict: there.verdict }
     })
     return [
-      resource.name,
+      resourceTitle(resource.name),
       ...cells,
       figure(resource.limit, resource.unit),
       at === null ? 'never' : millionsText(at),
@@ -120,7 +127,7 @@ function bottleneckSection({ loads, walls, fullAt }: CapacityResult): Section {
   const firstWall =
     first === undefined
       ? ''
-      : `As the client count grows, the first resource exhausted is ${first.resource}, at ` +
+      : `As the client count grows, the first resource exhausted is ${resourceTitle(first.resource)}, at ` +
         `${millionsText(first.clients ?? 0)} clients.\n`
   return {
     heading: 'Bottlenecks',
@@ -133,7 +140,7 @@ function bottleneckSection({ loads, walls, fullAt }: CapacityResult): Section {
         categories: loads.map(({ clients }) => `${millionsText(clients)} clients`),
         y: { label: '% of the limit', isLogarithmic: true },
         series: (loads[0]?.resources ?? []).map(({ name }, index) => ({
-          name,
+          name: resourceTitle(name),
           values: loads.map(({ resources }) => share(resources[index])),
         })),
         limits: [{ value: 100, label: 'limit' }],
@@ -257,7 +264,7 @@ function cpuRows(load: Load | undefined): string[][] {
   const uses = Object.keys(profiles[0]?.processor ?? {}) as (keyof ProfileLoad['processor'])[]
   return [
     ...uses.map(use => [
-      `cores per process: ${use}`,
+      `cores per process: ${cpuUseTitle(use)}`,
       ...profiles.map(({ processor }) => countText(processor[use])),
     ]),
     ['cores per process: total', ...profiles.map(({ processor }) => countText(sumOf(processor)))],

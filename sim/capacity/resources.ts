@@ -222,8 +222,24 @@ function resourcesOf(plan: CapacityPlan, constants: Constants, load: Omit<Load, 
   return found
 }
 
+/** Returns a resource's name as reports print it. `Resource.name` is an id in the JSON output and cannot change. */
+export function resourceTitle(name: string): string {
+  return name.replace(/^processor/, 'CPU')
+}
+
+const CPU_USE_TITLES: Readonly<Record<string, string>> = {
+  kept: 'stored messages',
+  copies: 'replicas',
+  moves: 'migrations',
+}
+
+/** Returns a key of `NodeCpu` as reports print it. */
+export function cpuUseTitle(use: string): string {
+  return CPU_USE_TITLES[use] ?? use
+}
+
 /** Names the largest consumer of CPU. */
 function cpuNote(processor: NodeCpu): string {
   const [first] = Object.entries(processor).sort(([, a], [, b]) => b - a)
-  return first === undefined ? '' : `largest share: ${first[0]}`
+  return first === undefined ? '' : `largest share: ${cpuUseTitle(first[0])}`
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { capacityJson, runCapacity } from '../../../sim/capacity/capacity-command.ts'
 import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
 import { capacityReport } from '../../../sim/capacity/capacity-report.ts'
+import { resourceTitle } from '../../../sim/capacity/resources.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { reportText } from '../../../sim/report/report-text.ts'
 import { runCli } from '../../cli/run-cli.ts'
@@ -44,7 +45,20 @@ describe('sim capacity', () => {
     assert.ok(Math.abs((full.get('etcd memory') ?? 0) / records - 1) < 0.002)
     assert.equal(full.get('etcd claims (sticky)'), null)
     const text = reportText(capacityReport(run, shippedConstants))
-    for (const { name } of result.loads[0]?.resources ?? []) assert.ok(text.includes(name), name)
+    for (const { name } of result.loads[0]?.resources ?? [])
+      assert.ok(text.includes(resourceTitle(name)), name)
+  })
+
+  it('prints the current terms, and keeps the released ids in the JSON document', async () => {
+    const overloaded = capacityPlan(
+      new Map(Object.entries({ ...small, 'cores-per-node': '0.01', 'storm-minutes': '0.1' })),
+    )
+    const run = await runCapacity(overloaded, { ...options, signal: AbortSignal.abort() })
+    const text = reportText(capacityReport(run, shippedConstants))
+    assert.match(text, /Over the limit: CPU \(storm\)/)
+    assert.doesNotMatch(text, /processor|: (kept|copies|moves)\b/)
+    const json = JSON.stringify(capacityJson(run, shippedConstants))
+    for (const id of ['processor (storm)', 'kept', 'copies', 'moves']) assert.ok(json.includes(`"${id}"`), id)
   })
 
   it('falls back to calculated sizes when interrupted before building', async () => {
