@@ -104,7 +104,7 @@ export function durable(
 
 /**
  * Waits for the broker to close a connection after a protocol violation. Asserts that it sent nothing first, except in
- * MQTT 5 at most one DISCONNECT with one of `codes` (any error code if none is given).
+ * MQTT 5 exactly one DISCONNECT with one of `codes` (any error code if none is given).
  */
 export async function assertRefused(client: RawClient, ...codes: readonly number[]): Promise<void> {
   const last = await client.closed()
@@ -113,8 +113,10 @@ export async function assertRefused(client: RawClient, ...codes: readonly number
       last.map(packet => packet.cmd),
       [],
     )
-  assert(last.length <= 1, `one DISCONNECT at most: ${JSON.stringify(last)}`)
-  for (const packet of last) assertDisconnect(packet, ...codes)
+  else {
+    assert.equal(last.length, 1, `expected one DISCONNECT, got ${JSON.stringify(last)}`)
+    assertDisconnect(last[0], ...codes)
+  }
 }
 
 /** Asserts that the packet is a DISCONNECT with an error code, and one of `codes` if any are given. */
@@ -126,7 +128,7 @@ export function assertDisconnect(packet: Received | undefined, ...codes: readonl
 }
 
 /**
- * Waits for the broker to close a refused connection. MQTT 5 allows at most one CONNACK, with an error (one of `codes`,
+ * Waits for the broker to close a refused connection. MQTT 5 requires exactly one CONNACK, with an error (one of `codes`,
  * if given) and no session. MQTT 3.1.1 requires a CONNACK with `returnCode`, or no packet if that is undefined.
  */
 export async function assertConnectRefused(
@@ -143,14 +145,15 @@ export async function assertConnectRefused(
     )
     return
   }
-  assert(answers.length <= 1, `one CONNACK at most: ${JSON.stringify(answers)}`)
-  for (const answer of answers) {
-    assert(answer.cmd === 'connack', `expected CONNACK, got ${JSON.stringify(answer)}`)
-    const { reasonCode = 0 } = answer
-    assert(connectErrors.has(reasonCode), `CONNACK 0x${reasonCode.toString(16)}`)
-    assert.equal(answer.sessionPresent, false)
-    if (codes.length > 0) assert(codes.includes(reasonCode), `CONNACK 0x${reasonCode.toString(16)}`)
-  }
+  const [answer] = answers
+  assert(
+    answers.length === 1 && answer?.cmd === 'connack',
+    `expected one CONNACK, got ${JSON.stringify(answers)}`,
+  )
+  const { reasonCode = 0 } = answer
+  assert(connectErrors.has(reasonCode), `CONNACK 0x${reasonCode.toString(16)}`)
+  assert.equal(answer.sessionPresent, false)
+  if (codes.length > 0) assert(codes.includes(reasonCode), `CONNACK 0x${reasonCode.toString(16)}`)
 }
 
 /** The v5 CONNACK reason codes that are errors (table 3-1). */
