@@ -155,13 +155,13 @@ describe('Topic aliases (sections 3.1.2.11.5 and 3.3.2.3.4)', () => {
     const sent = [0, 1, 2, 3, 0, 1, 2, 3, 3, 3].map(index => `${level}/${index}`)
     for (const topic of sent) await publisher.publishThrough(topic, topic)
     const known = new Map<number, string>()
-    for (const packet of await client.drain()) {
-      assert(packet.cmd === 'publish')
+    for (const expected of sent) {
+      const packet = await client.expect('publish')
       const alias = packet.properties?.topicAlias
       assert(alias === undefined || (alias >= 1 && alias <= 2), `alias ${alias}`)
       if (alias !== undefined && packet.topic !== '') known.set(alias, packet.topic)
       const topic = packet.topic === '' ? known.get(alias ?? 0) : packet.topic
-      assert.equal(topic, String(packet.payload))
+      assert.deepEqual([topic, String(packet.payload)], [expected, expected])
     }
   })
 

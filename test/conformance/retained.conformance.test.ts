@@ -32,7 +32,7 @@ describe('Retained messages (section 3.3.1.3)', () => {
       await publisher.publishThrough(topic, 'new', { qos: 0, retain: true })
       const client = await broker.connect(version)
       await client.subscribe(topic, { qos: 1 })
-      assert(!(await client.drainPayloads()).includes('old'))
+      assert.deepEqual(await client.drainPayloads(), ['new'])
     })
 
     it(`[MQTT-3.3.1-12] [MQTT-3.3.1-9 v3.1.1] an established subscription gets RETAIN 0 ${over}`, async () => {
