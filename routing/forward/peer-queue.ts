@@ -70,7 +70,8 @@ export class PeerQueue {
   #isFull = false
   #isReading = false
   #isStopped = false
-  #nowMs = 0
+  /** When the ACCEPT being handled arrived. Undefined if entries are released by `discard`, which yields no latency. */
+  #acceptedAtMs: number | undefined
   /** Publications added so far, excluding those later withdrawn or dropped. */
   #added = 0
 
@@ -172,7 +173,7 @@ export class PeerQueue {
 
   /** Releases everything up to `sequence`. Returns false if that sequence was never assigned. */
   accept(sequence: number): boolean {
-    this.#nowMs = this.#components.clock.now()
+    this.#acceptedAtMs = this.#components.clock.now()
     if (!this.#outgoing.accept(sequence)) return false
     if (this.#isDurable) {
       this.#storeWaiting()
@@ -252,6 +253,7 @@ export class PeerQueue {
   /** Empties the queue. Returns the number of publications discarded. */
   discard(): number {
     const { count } = this
+    this.#acceptedAtMs = undefined
     this.#outgoing.acceptAll()
     for (const { acceptance } of this.#held) acceptance?.settle()
     this.#held = []
@@ -374,7 +376,7 @@ export class PeerQueue {
     } else if (position > 0) {
       this.#outbox.remove(position, frame.length, publisher)
     } else {
-      this.#components.latency.add(this.#nowMs - atMs)
+      if (this.#acceptedAtMs !== undefined) this.#components.latency.add(this.#acceptedAtMs - atMs)
       acceptance?.settle()
     }
   }

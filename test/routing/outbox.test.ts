@@ -311,6 +311,19 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(a.forwarder.peers.awayNodes, [])
   })
 
+  it('records no accept latency for messages that are discarded when a peer leaves', async () => {
+    await meet()
+    b.forwarder.farewell()
+    await clock.advance(50)
+    await b.transport.close()
+    const before = a.forwarder.acceptLatency.read()
+    const acceptance = new CountedAcceptance()
+    publish(a, ['1'], acceptance)
+    a.know()
+    assert.deepEqual([acceptance.outstanding, a.forwarder.stats.abandoned], [0, 1])
+    assert.deepEqual(a.forwarder.acceptLatency.read(), before)
+  })
+
   it('does not delay messages to other peers while its own peer lags', async () => {
     await meet()
     const c = node('c', 4)
