@@ -8,7 +8,12 @@ import { errorMessage, type GrapevineError } from '../src/core/errors.ts'
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../src/core/ids.ts'
 import type { ReplicaLedger } from '../src/core/ports/replication/replica-ledger.ts'
 import type { EpochMemory } from '../src/core/ports/storage/epoch-memory.ts'
-import type { Member, MemberDescription, MemberLoad } from '../src/core/ports/membership.ts'
+import {
+  configuredIdOf,
+  type Member,
+  type MemberDescription,
+  type MemberLoad,
+} from '../src/core/ports/membership.ts'
 import type { HostedReplica, PromotedReplicas } from '../src/core/ports/replication/store-replication.ts'
 import type { WillRecord } from '../src/core/ports/storage/session-journal.ts'
 import type {
@@ -19,6 +24,7 @@ import type {
 } from '../src/core/ports/session-ownership.ts'
 import { ClusterOwnership } from './cluster-ownership.ts'
 import type { CoordinatorOptions, CoordinatorPorts } from './coordinator-options.ts'
+import { isNameOf } from './replication/node-name.ts'
 import { ReplicationCoordinator } from './replication/replication-coordinator.ts'
 import { encodeDrained } from './leader/leader-deaths.ts'
 import { LeaderDuties } from './leader/leader-duties.ts'
@@ -249,6 +255,8 @@ export class Coordinator implements SessionOwnership {
     const { leaseTtlMs, standInAfterMs = leaseTtlMs } = this.#options
     const checks = {
       isMember: (life: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === life),
+      isReplaced: (failed: NodeId): boolean =>
+        this.members.some(member => member.standIn === undefined && isNameOf(configuredIdOf(member), failed)),
       mayTakeFrom: (life: NodeId, incarnation: Incarnation): boolean =>
         this.promises.mayTakeFrom(life, incarnation),
       isActive: (): boolean => this.presence.isActive(),

@@ -29,6 +29,8 @@ export interface FailoverContext {
   readonly nodeId: NodeId
   readonly epoch: Pick<ClusterEpoch, 'current' | 'settle'>
   readonly isMember: (nodeId: NodeId) => boolean
+  /** True if the node's machine has joined under another member id, and so will not return under this one. */
+  readonly isReplaced: (nodeId: NodeId) => boolean
   /** Silence required before failover; a node heard from more recently may be alive. */
   readonly standInAfterMs: number
   /** Time allowed for a cleanly stopped or paused node to return before failover begins. */
@@ -119,7 +121,8 @@ export class Failover {
     const isNamed = record.copies.some(({ name }) => name === copy.name)
     if (!isNamed || record.epoch !== epoch.current || awayMs < standInAfterMs || isBeginning) return false
     if (last === undefined || life === undefined || life.isRetired || !life.mindsCopies) return false
-    if (life.hasMoved && silentMs < MIGRATED_RETURN_GRACE_MS) return false
+    if (life.hasMoved && silentMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
+      return false
     if (awayMs !== Infinity && postponesFailover(notice)) return false
     // Start this asynchronous check early; its result is read below.
     this.#context.mayTakeFrom(nodeId, life.incarnation)

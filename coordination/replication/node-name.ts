@@ -102,6 +102,7 @@ async function isAlive({ store, keys }: NodeNameContext, nodeId: NodeId): Promis
   })
 }
 
-function isNameOf(nodeId: NodeId, name: string): boolean {
+/** True if `name` is the configured `nodeId`, with or without the suffix that a node takes after a failover. */
+export function isNameOf(nodeId: NodeId, name: string): boolean {
   return name === nodeId || (name.startsWith(`${nodeId}.`) && /^\d+$/.test(name.slice(nodeId.length + 1)))
 }

@@ -31,7 +31,7 @@ interface ReplicationContext {
 /** Liveness checks and timeouts for failover. */
 type FailoverChecks = Pick<
   FailoverContext,
-  'isMember' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnGraceMs'
+  'isMember' | 'isReplaced' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnGraceMs'
 >
 
 /** How long a starting node retries an unresponsive coordination store. */

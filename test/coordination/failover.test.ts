@@ -114,6 +114,17 @@ describe('replica records and failover', () => {
     assert.deepEqual(promotedNodes, ['a'])
   })
 
+  it('postpones the failover of a node that migrated all its sessions only until its replacement joins', async () => {
+    held = [{ ...HELD, heardMs: cluster.clock.now() }]
+    await cluster.settled(a.coordinator.leave(false, true))
+    await cluster.advance(3 * FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, [])
+    const replacement = cluster.create('a.2', new SimDisk('new disk of a'))
+    await cluster.settled(replacement.coordinator.join({ ...replacement.description, machine: 'a' }))
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual(promotedNodes, ['a'])
+  })
+
   it('does not fail over a cleanly stopped node that restarts within the lease TTL', async () => {
     held = [{ ...HELD, heardMs: cluster.clock.now() }]
     await cluster.settled(a.coordinator.leave())
