@@ -18,6 +18,10 @@ const oldest = [22, 18]
 const nodesPerNursery = 5
 const nursery = '--max-semi-space-size=' + Math.min(32, 8 * Math.ceil(nodesHere() / nodesPerNursery))
 
+// By default the heap may quadruple between the last collection during start-up and the next one, and the process keeps that memory.
+// The running node adjusts this figure (src/listeners/nursery.ts).
+const growth = '--heap-growing-percent=50'
+
 // V8 marks a large heap with four helper threads, however few cores there are. On a single core they left the broker a fifth of the CPU
 // for about 80 ms at a time, and even one helper gains nothing over incremental marking on the main thread.
 const cores = os.availableParallelism === undefined ? os.cpus().length : os.availableParallelism()
@@ -57,7 +61,7 @@ function fail(message) {
 
 // Runs the command under another Node.js binary. The IPC channel tells that child when this process has ended, even by kill -9.
 function runWith(node) {
-  const argv = [nursery].concat(helpers, heap, fileURLToPath(import.meta.url), process.argv.slice(2))
+  const argv = [nursery, growth].concat(helpers, heap, fileURLToPath(import.meta.url), process.argv.slice(2))
   const child = spawn(node, argv, { stdio: ['inherit', 'inherit', 'inherit', 'ipc'] })
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
   signals.forEach(signal => process.on(signal, () => child.kill(signal)))
@@ -133,7 +137,12 @@ if (process.platform === 'win32' && isServing && !isAskedForHelp) {
   !process.connected
 ) {
   // V8 reads these flags only at start-up, so the process replaces itself.
-  const argv = [process.execPath, nursery].concat(helpers, heap, process.execArgv, process.argv.slice(1))
+  const argv = [process.execPath, nursery, growth].concat(
+    helpers,
+    heap,
+    process.execArgv,
+    process.argv.slice(1),
+  )
   process.execve(process.execPath, argv, process.env)
 } else {
   runHere()
