@@ -26,6 +26,7 @@ export class FilterTable<V extends object> {
   }
 
   get(filter: string): V | undefined {
+    if (this.size === 0) return undefined
     if (!hasWildcard(filter)) return this.#exact.get(filter)
     return this.#wildcardFilters.has(filter) ? this.#wildcards.get(filter) : undefined
   }

@@ -30,7 +30,7 @@ export class MatchCache<T> {
 
   /** Invalidates one topic, after an exact filter changed. */
   delete(topic: string): void {
-    const answer = this.#answers.get(topic)
+    const answer = this.#answers.size === 0 ? undefined : this.#answers.get(topic)
     if (answer === undefined) return
     this.#answers.delete(topic)
     this.#heldItems -= answer.length

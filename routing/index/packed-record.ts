@@ -19,20 +19,22 @@ const BASE = 64
 const NO_IDENTIFIERS: readonly number[] = []
 const OPTIONS = Array.from({ length: 2 * HASHED }, (_, flags) => `#${String.fromCharCode(BASE | flags)}`)
 
+/** A starting node calls this for every session, so it allocates little more than the result. */
 export function packRecord(subscriptions: readonly LocalSubscription[], hashed: readonly boolean[]): string {
-  const prefix = commonPrefix(subscriptions.filter((_, i) => hashed[i]))
-  const fields = [prefix]
-  for (const [i, subscription] of subscriptions.entries()) {
+  const prefix = commonPrefix(subscriptions, hashed)
+  const fields = new Array<string>(1 + 2 * subscriptions.length)
+  fields[0] = prefix
+  for (let i = 0; i < subscriptions.length; i++) {
+    const subscription = subscriptions[i] as LocalSubscription
     const { filter, qos, noLocal, retainAsPublished, subscriptionIdentifiers } = subscription
     const flags =
       qos |
       (noLocal ? NO_LOCAL : 0) |
       (retainAsPublished ? RETAIN_AS_PUBLISHED : 0) |
       (hashed[i] ? HASHED : 0)
-    fields.push(
-      hashed[i] ? filter.slice(prefix.length) : filter,
-      `${OPTIONS[flags]}${subscriptionIdentifiers[0] ?? ''}`,
-    )
+    const options = OPTIONS[flags] as string
+    fields[1 + 2 * i] = hashed[i] ? filter.slice(prefix.length) : filter
+    fields[2 + 2 * i] = subscriptionIdentifiers.length === 0 ? options : options + subscriptionIdentifiers[0]
   }
   // Unlike concatenation, `join` yields a flat string that holds no reference to its parts.
   return fields.join('\0')
@@ -82,15 +84,19 @@ export function withoutHash(record: string, filter: string, subscriber: LocalDel
   )
 }
 
-function commonPrefix(subscriptions: readonly LocalSubscription[]): string {
-  let prefix = subscriptions[0]?.filter ?? ''
-  for (const { filter } of subscriptions) {
+/** Returns the common prefix of the hashed filters. */
+function commonPrefix(subscriptions: readonly LocalSubscription[], hashed: readonly boolean[]): string {
+  let prefix: string | undefined
+  for (let i = 0; i < subscriptions.length; i++) {
+    if (hashed[i] !== true) continue
+    const { filter } = subscriptions[i] as LocalSubscription
+    prefix ??= filter
     if (filter.startsWith(prefix)) continue
     let length = 0
     while (filter.charCodeAt(length) === prefix.charCodeAt(length)) length++
     prefix = prefix.slice(0, length)
   }
-  return prefix
+  return prefix ?? ''
 }
 
 function filterAt(fields: readonly string[], i: number): string {

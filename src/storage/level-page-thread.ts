@@ -14,6 +14,8 @@ import type { StorePage } from '../core/ports/storage/store.ts'
 import { isSharedWithThreads, type LevelDatabase, readPage } from './level-database.ts'
 
 type Request = readonly [from: string, to: string, max: number]
+/** `next` asks for the page that follows the last one that the thread read. */
+type Command = Request | 'next' | 'close'
 
 interface PackedPage {
   readonly keys: readonly string[]
@@ -31,6 +33,10 @@ interface Thread {
 
 /** Starting the thread takes about as long as reading this many rows. */
 const ROWS_BEFORE_START = 30_000
+/** Pages that the thread may be ahead of the caller, so that a pause of either does not stop the other. */
+const PAGES_AHEAD_MAX = 4
+/** The thread gets one page further ahead per this many pages without a commit, since a commit wastes those pages. */
+const PAGES_PER_STEP = 4
 /** A scan has ended if no page is requested for this long. */
 const IDLE_MS = 500
 /** Longer values are copied out of the page, because a reader that keeps a view would retain the whole page. */
@@ -41,6 +47,13 @@ export class LevelPageThread {
   readonly #clock: Clock
   #thread: Thread | undefined
   #rowsInScan = 0
+  /** Counts the calls of `read`, to detect one that overlaps another. */
+  #reads = 0
+  /** The request that would continue the last one, and the store's commit sequence at the last one. */
+  #continuation: { readonly request: Request; readonly committed: number } | undefined
+  /** The pages from `#continuation` on that the thread is reading in advance. */
+  #ahead: Promise<PackedPage | undefined>[] = []
+  #pagesInRun = 0
   #idleTimer: Timer | undefined
   /** Resolves when all threads started so far have exited. */
   #exited: Promise<unknown> | undefined
@@ -51,11 +64,18 @@ export class LevelPageThread {
     this.#clock = clock
   }
 
-  /** Reads the next page of a scan, in the worker thread if that is ready and otherwise with `readPage`. */
-  async read(...request: Request): Promise<StorePage> {
-    const packed = this.#thread?.isReady === true ? await ask(this.#thread, request) : undefined
+  /**
+   * Reads the next page of a scan, in the worker thread if that is ready and otherwise with `readPage`. `committed` is the store's commit
+   * sequence: pages that were read in advance are used only if it has not changed.
+   */
+  async read(request: Request, committed: number): Promise<StorePage> {
+    const turn = ++this.#reads
+    const packed = await this.#ask(request, committed)
     const page = packed === undefined ? await readPage(this.#database, ...request) : unpack(packed)
     if (!this.#isEnabled) return page
+    const lastKey = packed?.keys.at(-1)
+    if (lastKey !== undefined && turn === this.#reads)
+      this.#continuation = { request: [`${lastKey}\0`, request[1], request[2]], committed }
     this.#rowsInScan += page.length
     if (this.#rowsInScan >= ROWS_BEFORE_START) this.#thread ??= this.#start()
     this.#idleTimer?.cancel()
@@ -71,7 +91,24 @@ export class LevelPageThread {
     await this.#exited
   }
 
+  #ask(request: Request, committed: number): Promise<PackedPage | undefined> | undefined {
+    const thread = this.#thread
+    const expected = this.#continuation
+    this.#continuation = undefined
+    if (thread?.isReady !== true) return undefined
+    if (expected?.committed !== committed || request.some((part, i) => part !== expected.request[i])) {
+      this.#ahead = []
+      this.#pagesInRun = 0
+      return ask(thread, request)
+    }
+    const depth = Math.min(PAGES_AHEAD_MAX, ++this.#pagesInRun / PAGES_PER_STEP)
+    while (this.#ahead.length <= depth) this.#ahead.push(ask(thread, 'next'))
+    return this.#ahead.shift()
+  }
+
   #endScan(): void {
+    this.#continuation = undefined
+    this.#ahead = []
     this.#thread?.worker.postMessage('close')
     this.#thread = undefined
     this.#rowsInScan = 0
@@ -105,8 +142,8 @@ export class LevelPageThread {
   }
 }
 
-function ask({ worker, pending }: Thread, request: Request): Promise<PackedPage | undefined> {
-  worker.postMessage(request)
+function ask({ worker, pending }: Thread, command: Command): Promise<PackedPage | undefined> {
+  worker.postMessage(command)
   return new Promise(resolve => pending.push(resolve))
 }
 
@@ -114,8 +151,13 @@ function unpack({ keys, ends, values }: PackedPage): StorePage {
   const bytes = Buffer.from(values.buffer)
   return keys.map((key, i) => {
     const value = bytes.subarray(i === 0 ? 0 : ends[i - 1], ends[i])
-    return [key, value.length > VIEW_BYTES_MAX ? Buffer.from(value) : value]
+    return rowOf(key, value.length > VIEW_BYTES_MAX ? Buffer.from(value) : value)
   })
+}
+
+/** Avoids an array literal: V8 would see a whole page of them survive a collection, and allocate all later ones in the old generation. */
+function rowOf(...row: StorePage[number]): StorePage[number] {
+  return row
 }
 
 /** The thread's program. It is evaluated from its source, so it must not refer to anything else in this module. */
@@ -127,9 +169,13 @@ async function servePages(
   const options = { valueEncoding: 'view', multithreading: true, createIfMissing: false }
   const database = new Database<string, Uint8Array>(workerData as string, options)
   await database.open()
-  const answer = async (request: Request | 'close'): Promise<void> => {
-    if (request === 'close') return database.close().then(() => parentPort?.close())
-    const page = await read(database, ...request)
+  let next: Request = ['', '', 0]
+  const answer = async (command: Command): Promise<void> => {
+    if (command === 'close') return database.close().then(() => parentPort?.close())
+    const [from, to, max] = command === 'next' ? next : command
+    const page = await read(database, from, to, max)
+    const lastKey = page.at(-1)?.[0]
+    next = [lastKey === undefined ? from : `${lastKey}\0`, to, max]
     const values = new Uint8Array(page.reduce((sum, row) => sum + row[1].length, 0))
     let end = 0
     const ends = Uint32Array.from(page, ({ 1: value }) => {
@@ -140,8 +186,8 @@ async function servePages(
     parentPort?.postMessage(packed, [ends.buffer, values.buffer])
   }
   let last = Promise.resolve()
-  parentPort?.on('message', (request: Request | 'close') => {
-    last = last.then(() => answer(request))
+  parentPort?.on('message', (command: Command) => {
+    last = last.then(() => answer(command))
   })
   parentPort?.postMessage('ready')
 }

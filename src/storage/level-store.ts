@@ -260,7 +260,7 @@ export class LevelStore implements Store {
     this.#progress.assertOpen()
     try {
       const page = await (max >= SCAN_PAGE_ROWS
-        ? this.#pageThread.read(from, to, max)
+        ? this.#pageThread.read([from, to, max], this.committed)
         : readPage(this.#database, from, to, max))
       this.rowsRead += page.length
       return page

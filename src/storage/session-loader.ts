@@ -51,7 +51,9 @@ export class SessionLoader {
 
   /** Yields the sessions that the page completes; its final session stays in `this.last`. Throws STORE_CORRUPT. */
   *take(page: StorePage): Iterable<LoadedSession> {
-    for (const { 0: key, 1: value } of page) {
+    // An index, because iterators allocate inside a generator.
+    for (let i = 0; i < page.length; i++) {
+      const { 0: key, 1: value } = page[i] as StorePage[number]
       const { last } = this
       // Fast path that avoids `parseKey`: most rows are subscriptions.
       const filter = last && filterOfKey(last.rows.prefix, key)

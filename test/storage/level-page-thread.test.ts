@@ -58,6 +58,23 @@ describe('a long scan of a LevelStore', function () {
     while (runningThreads > 0) await sleep(50)
   })
 
+  it('returns a row that is committed during the scan, although the thread has read ahead of it', async () => {
+    await scanUntilThreadServes()
+    const added = `${keyOf(ROWS - 1)}/added`
+    const keys: string[] = []
+    for await (const page of pagesOf(store, 'row/')) {
+      keys.push(...page.map(([key]) => key))
+      // Three pages remain: `pagesOf` has requested the first, and the thread has read the others.
+      if (keys.length !== ROWS - 6000) continue
+      await sleep(100)
+      store.append([{ type: 'put', key: added, value: valueOf(1) }])
+      await store.flush()
+    }
+    store.append([{ type: 'del', key: added }])
+    await store.flush()
+    assert.deepEqual([keys.length, keys.at(-1)], [ROWS + 1, added])
+  })
+
   it('ends its thread when the store closes, and leaves the directory unlocked', async () => {
     await scanUntilThreadServes()
     await store.close()
