@@ -10,17 +10,18 @@ interface SilentOwnersContext {
   readonly nodeId: string
   readonly clock: Clock
   held(): readonly HostedReplica[]
+  isLinked(nodeId: string): boolean
   members(): readonly Pick<Member, 'nodeId' | 'state' | 'copy'>[]
 }
 
 /**
- * Calls `onSuspected` repeatedly while a registered node whose replica is hosted here misses its heartbeats, which precedes a failover. A
- * node that stops cleanly deregisters first, and is not suspected.
+ * Calls `onSuspected` repeatedly while a registered node whose replica is hosted here has no link or misses its heartbeats, which precedes
+ * a failover. A node that stops cleanly deregisters first, and is not suspected.
  */
 export function watchSilentOwners(context: SilentOwnersContext, onSuspected: () => void): Timer {
   const { nodeId, clock } = context
   const isSilent = ({ nodeId: owner, heardMs = Infinity }: HostedReplica): boolean => {
-    if (clock.now() - heardMs < SILENCE_MS) return false
+    if (clock.now() - heardMs < SILENCE_MS && context.isLinked(owner)) return false
     const member = context.members().find(other => other.nodeId === owner)
     return member !== undefined && member.state !== 'joining' && member.copy?.at === nodeId
   }

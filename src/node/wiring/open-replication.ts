@@ -82,7 +82,8 @@ export async function openReplication(
       })
       if (children === undefined) return
       const owners = { nodeId, clock, held: () => copying.held(), members: () => coordinator.members }
-      suspicion = watchSilentOwners(owners, () => children.prepare())
+      const isLinked = (owner: string): boolean => transport.isUp(owner)
+      suspicion = watchSilentOwners({ ...owners, isLinked }, () => children.prepare())
     },
     close: async () => {
       isClosed = true

@@ -31,6 +31,8 @@ export type FromPromotionProcess =
 const SPARE_MS = 30_000
 const STOP_GRACE_MS = 5000
 const STDERR = 2
+/** Heap size of a child's first major collection, at most an eighth of its limit. Collecting while sessions load frees little. */
+const FIRST_COLLECTION_MIB = 160
 
 export class PromotionProcesses {
   readonly #command: readonly string[]
@@ -87,8 +89,10 @@ class PromotionProcess implements Promotion {
   readonly #clock: Clock
 
   constructor([executable = '', ...args]: readonly string[], clock: Clock) {
+    const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics()
     const flags = [
-      ...remainingHeapFlags(getHeapStatistics().used_heap_size),
+      ...remainingHeapFlags(usedBytes),
+      `--initial-old-space-size=${Math.min(FIRST_COLLECTION_MIB, Math.ceil((limitBytes - usedBytes) / 2 ** 23))}`,
       `--heap-growing-percent=${GROWTH_PERCENT_MIN}`,
     ]
     // In its own process group, so that Ctrl-C reaches only the host, whose drain waits for the failover.

@@ -9,13 +9,17 @@ describe('A replica host', () => {
   async function suspects(
     members: Pick<Member, 'nodeId' | 'state' | 'copy'>[],
     silentMs: number,
+    isLinked = true,
   ): Promise<boolean> {
     const clock = new VirtualClock()
     const held = [{ nodeId: 'a', name: 'replica', disk: 'disk', heardMs: clock.now() }]
     let isSuspected = false
-    watchSilentOwners({ nodeId: 'b', clock, held: () => held, members: () => members }, () => {
-      isSuspected = true
-    })
+    watchSilentOwners(
+      { nodeId: 'b', clock, held: () => held, members: () => members, isLinked: () => isLinked },
+      () => {
+        isSuspected = true
+      },
+    )
     await clock.advance(silentMs)
     return isSuspected
   }
@@ -23,6 +27,10 @@ describe('A replica host', () => {
   it('suspects a node that misses a heartbeat, before its lease expires', async () => {
     assert.equal(await suspects([owner], 1100), false)
     assert.equal(await suspects([owner], 2000), true)
+  })
+
+  it('suspects a node whose link is down, without waiting for a missed heartbeat', async () => {
+    assert.equal(await suspects([owner], 600, false), true)
   })
 
   it('does not suspect a node that has stopped, is starting, or replicates elsewhere', async () => {
