@@ -32,6 +32,7 @@ import type { Timeline } from '../core/timeline.ts'
 import { counted } from '../core/plural.ts'
 import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
+import type { Session } from '../mqtt/session/session.ts'
 import { assembleCluster, assembleReplication, placeOf } from './assembly/cluster-parts.ts'
 import { assembleMqtt } from './assembly/mqtt-parts.ts'
 import { assembleOperator } from './assembly/operator-parts.ts'
@@ -168,7 +169,9 @@ export class BrokerNode implements NodeStatusSource {
     await this.#replicaManager?.begin(incarnation)
     this.bans.start(matches => this.mqtt.sessions.disconnectMatching(matches))
     const { sessions } = this.mqtt
-    sessions.discard(await this.coordinator.ownership.verifyStored(sessions.unclaimed()))
+    // A promoted replica hands sessions to returning clients while it verifies the passive ones (PROTOCOL 16.6).
+    sessions.departures.isVerifying = standIn !== undefined
+    await this.#verify(sessions.unclaimed().filter(({ isPassive }) => standIn === undefined || !isPassive))
     const staged = sessions.arrivals.staged()
     const tokens = await this.coordinator.ownership.verifyStaged(staged)
     for (const { clientId } of staged) sessions.settleStaged(clientId, tokens.get(clientId))
@@ -189,8 +192,17 @@ export class BrokerNode implements NodeStatusSource {
     )
     this.#serveWhenSynchronized()
     this.#loadReports = clock.repeat(LOAD_INTERVAL_MS, () => this.#reportLoad())
+    if (standIn === undefined) return
     // Report the load now, so that the number of sessions the promoted replica has to migrate is visible at once.
-    if (standIn !== undefined) this.#reportLoad()
+    this.#reportLoad()
+    await this.#verify(sessions.held.unclaimed())
+    sessions.departures.isVerifying = false
+    this.#serveWhenSynchronized()
+  }
+
+  /** Discards those of the stored sessions that another node has taken, or that have ended, while this node was down. */
+  async #verify(stored: readonly Session[]): Promise<void> {
+    this.mqtt.sessions.discard(await this.coordinator.ownership.verifyStored(stored))
   }
 
   /** Applies a new access policy (see `MqttBroker.setAccess`) and publishes its digest to the other members. */
@@ -386,6 +398,7 @@ export class BrokerNode implements NodeStatusSource {
     if (this.#phase !== 'joining' || !this.coordinator.mayAcknowledge()) return
     if (this.interest.missing.length > 0 || this.interest.unheard.length > 0) return
     if (!this.retainedSync.isSynchronized || !this.queues.isReady()) return
+    if (this.mqtt.sessions.departures.isVerifying) return
     this.#phase = 'serving'
     void this.#ports.restartNotice?.withdraw()
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })

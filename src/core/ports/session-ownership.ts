@@ -58,7 +58,7 @@ export interface SessionSnapshot {
 
 /**
  * `frozen`: the snapshot will follow, unless the session is thawed or surrendered first. `busy`: the session is
- * migrating to another node. `nothing`: no persistent session is held under that token.
+ * migrating to another node, or its ownership is still being determined. `nothing`: no persistent session is held under that token.
  */
 export type FreezeAnswer = 'frozen' | 'busy' | 'nothing'
 

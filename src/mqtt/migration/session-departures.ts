@@ -52,6 +52,11 @@ type DepartureServices = Pick<MqttServices, 'journal' | 'forwarder' | 'router' |
 export class SessionDepartures implements DepartingSessions {
   readonly #services: DepartureServices
   readonly #components: DepartureComponents
+  /**
+   * True while stored sessions may be superseded, because they have not been compared with their ownership records yet. A request
+   * that carries a session's stored token proves that it is current; any other must be retried.
+   */
+  isVerifying = false
 
   constructor(services: DepartureServices, components: DepartureComponents) {
     this.#services = services
@@ -69,6 +74,7 @@ export class SessionDepartures implements DepartingSessions {
     if (arrivals.isStaged(clientId)) return 'busy'
     const session = held.get(clientId)
     if (session?.isJournaled !== true || session.expiryIntervalSeconds === 0) return 'nothing'
+    if (this.isVerifying && compareTokens(session.token, token) !== 0) return 'busy'
     if (!isOwnedUnder(session, token)) return isClaimedAgain(session, token) ? 'busy' : 'nothing'
     if (session.departure === undefined) {
       held.stopServing(session)

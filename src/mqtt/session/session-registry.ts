@@ -176,10 +176,8 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   }
 
   /** Returns the stored sessions that this incarnation has not claimed. */
-  unclaimed(): readonly { readonly clientId: ClientId; readonly token: FencingToken }[] {
-    return [...this.held.byId.values()]
-      .filter(session => !session.isClaimed)
-      .map(({ clientId, token }) => ({ clientId, token }))
+  unclaimed(): readonly Session[] {
+    return [...this.held.byId.values()].filter(session => !session.isClaimed)
   }
 
   /** Discards sessions that another node now owns. Departing sessions are kept, as their tail is still to be sent. */

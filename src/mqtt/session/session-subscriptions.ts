@@ -57,6 +57,10 @@ export class SessionSubscriptions {
     return this.#unpacked?.size ?? this.#packedCount
   }
 
+  get isPacked(): boolean {
+    return this.#slot !== -1
+  }
+
   /** The subscriptions by filter, unpacked first if necessary. Use it for changes. */
   get #byFilter(): ShortMap<LocalSubscription> {
     if (this.#unpacked !== undefined) return this.#unpacked

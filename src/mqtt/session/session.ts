@@ -419,6 +419,11 @@ export class Session implements LocalDelivery {
     }
   }
 
+  /** True if the session takes no messages away from others: it is dormant, and has no shared or queue subscription. */
+  get isPassive(): boolean {
+    return this.subscriptions.isPacked && this.#isDormant
+  }
+
   /** True for an offline, journaled client session with no migration state. Its messages need not be in memory. */
   get #isDormant(): boolean {
     if (this.#client !== undefined || !this.isJournaled || !this.isClient) return false

@@ -78,4 +78,20 @@ describe('SessionRegistry: session state for the coordination store', () => {
     await after.settle()
     assert.deepEqual([...held.unclaimed()], [])
   })
+
+  it('hands over a stored session that is not verified yet only under its stored token', async () => {
+    const store = new MemoryStore({ clock: harness.clock })
+    const before = new MqttHarness({}, store)
+    await before.connect('x', { clean: false, properties: { sessionExpiryInterval: 100 } })
+    await harness.settle()
+    const after = new MqttHarness({}, store, false)
+    await after.broker.restore()
+    const { departures, held } = after.broker.sessions
+    const stored = held.get('x')?.token
+    assert.ok(stored !== undefined)
+    departures.isVerifying = true
+    const newer = { ...stored, revision: stored.revision + 1 }
+    const answers = [newer, stored].map(token => departures.freeze('x', token, 'b', () => undefined))
+    assert.deepEqual(answers, ['busy', 'frozen'])
+  })
 })
