@@ -75,6 +75,11 @@ describe('a message of a durable queue', function () {
     }
   })
 
+  it('keeps its order within its key if it was in the outbox of a node that was offline during a resize', async () => {
+    const { got } = await play('a resize while the node of the publisher is offline')
+    assert.deepEqual(got, ['p-1', 'p-2', 'p-3', 'p-4', 'p-5', 'p-6'])
+  })
+
   it('keeps its position in an ordered queue when a long network partition interrupts the queue’s migration', async () => {
     const { hasMoved, meanwhile, got } = await play('a long ordered queue moves through a cut')
     assert.ok(hasMoved && (meanwhile ?? 0) < 63)

@@ -38,9 +38,11 @@ export function assembleMqtt(
     { nodeId, cluster, inlineBytesMax: retained.inlineBytesMax, intervalMs: retained.digestIntervalMs },
   )
   const bans = new Bans({ store, keys: new CoordinationKeys(cluster), clock })
+  const offlineIncarnations = (): readonly number[] =>
+    forwarder.peers.awayNodes.map(offline => coordinator.knownNodes.incarnationOf(offline) ?? 0)
   const queues = new BrokerQueues({
     ...{ nodeId, cluster, store, clock, random, logger, timeline, transport, coordinator, journal },
-    growth: { router, local: localIndex, remote: remoteIndex, forwarder },
+    growth: { router, local: localIndex, remote: remoteIndex, forwarder, offlineIncarnations },
   })
   const links = new InboundLinks({
     ...{ nodeId, cluster, clock, index: localIndex },

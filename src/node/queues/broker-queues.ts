@@ -55,7 +55,7 @@ interface QueuePorts {
   readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp'>
   readonly coordinator: Coordinator
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
-  readonly growth: Omit<ResizerPorts, 'incarnations' | 'memory' | 'countersOf'>
+  readonly growth: Omit<ResizerPorts, 'clock' | 'incarnations' | 'memory' | 'countersOf'>
 }
 
 export class BrokerQueues implements QueueControl {
@@ -154,6 +154,7 @@ export class BrokerQueues implements QueueControl {
     this.#resizer = new QueueResizer(
       {
         ...this.#ports.growth,
+        clock,
         incarnations: () => this.#incarnations(),
         memory,
         countersOf: partition => this.#owned?.countersOf(partition),

@@ -3,10 +3,11 @@
  *
  * Each node switches once it has routes to all new partitions, then sends the old ones a marker message, after its earlier publications.
  * Invariant: only the publishing node chooses between old and new partitions. The new partitions of an ordered queue deliver nothing until
- * every node has switched and the old partitions are empty.
+ * every node has switched and the old partitions are empty. They wait for an offline node only for `OFFLINE_WAIT_MS`.
  */
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Incarnation } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type { Forwarder, LocalIndex, RemoteIndex } from '../../core/ports/routing.ts'
 import type { QueueCounters, QueueDeclaration } from '../../core/ports/queues.ts'
 import { resizeMarkerTopic, queueClientId } from '../../core/queue-names.ts'
@@ -15,6 +16,7 @@ import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import { QueueSession } from '../../mqtt/queues/queue-session.ts'
 
 export interface ResizerPorts {
+  readonly clock: Pick<Clock, 'now'>
   readonly router: { growth: number }
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
@@ -23,11 +25,15 @@ export interface ResizerPorts {
   readonly incarnations: () => readonly Incarnation[] | undefined
   /** Persists `growth`, the resize generation that this node has switched to, across restarts. */
   readonly memory: { readonly growth: number; noteGrowth(growth: number): void }
+  /** Last incarnations of the offline nodes, whose outboxes may hold messages for old partitions; 0 if unknown. */
+  readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
 }
 
 /** During a resize, the marker message is sent to the old partitions once per this many calls of `check`. */
 const CHECKS_PER_MARKER = 3
+/** How long an ordered queue waits for an offline node to switch: long enough for a restart or a failover. */
+const OFFLINE_WAIT_MS = 60_000
 
 export class QueueResizer {
   readonly #ports: ResizerPorts
@@ -36,6 +42,8 @@ export class QueueResizer {
   #checks = 0
   /** Ids of old local partitions that are waiting for messages in flight. */
   readonly #flushing = new Set<string>()
+  /** Per old local partition, the time at which it began to wait for offline nodes. */
+  readonly #waitingSinceMs = new WeakMap<QueueSession, number>()
 
   constructor(
     ports: ResizerPorts,
@@ -106,13 +114,12 @@ export class QueueResizer {
     const isHere = session instanceof QueueSession && session.isClaimed && session.departure === undefined
     if (part === undefined || !isHere || session.queue.size > 0 || session.tails.length > 0) return
     const { open = [] } = part.of.older ?? {}
-    if (
-      this.#ports
-        .incarnations()
-        ?.every(incarnation => (session.generations.get(incarnation) ?? 0) >= part.to) !== true
-    )
-      return
+    const hasSwitched = (incarnation: Incarnation): boolean =>
+      (session.generations.get(incarnation) ?? 0) >= part.to
+    if (this.#ports.incarnations()?.every(hasSwitched) !== true) return
     if (open.includes(part.index)) {
+      const mayGetMore = part.of.ordered === true && !this.#ports.offlineIncarnations().every(hasSwitched)
+      if (mayGetMore && this.#waitedMs(session) < OFFLINE_WAIT_MS) return
       this.#records.closed(declaration, false).catch(() => undefined)
     } else if (open.length === 0 && !this.#flushing.has(id)) {
       // Until all old partitions were empty, a newly joined node could still publish to them.
@@ -125,5 +132,12 @@ export class QueueResizer {
         this.#records.closed(declaration, true, counters).catch(() => undefined)
       })
     }
+  }
+
+  #waitedMs(partition: QueueSession): number {
+    const nowMs = this.#ports.clock.now()
+    const sinceMs = this.#waitingSinceMs.get(partition) ?? nowMs
+    this.#waitingSinceMs.set(partition, sinceMs)
+    return nowMs - sinceMs
   }
 }

@@ -14,7 +14,9 @@ describe('a node that joins while a queue is being resized', () => {
       local: { hasPart: () => false },
       remote: { matchParts: () => [] },
       forwarder: { whenFlushed: () => undefined },
+      clock: { now: () => 0 },
       incarnations: () => undefined,
+      offlineIncarnations: () => [],
       countersOf: () => undefined,
       memory: { growth: remembered, noteGrowth: () => undefined },
     } satisfies ResizerPorts

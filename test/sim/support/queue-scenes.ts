@@ -198,6 +198,34 @@ const scenes = {
     return { got }
   },
 
+  /** The publisher's node has acknowledged messages in its outbox, and is offline while the queue is resized. */
+  async 'a resize while the node of the publisher is offline'(stage: Stage) {
+    const [owner, other] = stage.world.nodes as [SimNode, SimNode]
+    const queue = await stage.declare({ ordered: true }, other)
+    stage.client('w', () => done, queue).connect(owner.nodeId)
+    const publisher = await stage.publish(other, queue, 0)
+    const publish = (): void => {
+      for (let number = 0; number < 3; number++) publisher.publish(`$queue/${queue}/topic`, 1)
+    }
+    stage.world.conditions.block(other.nodeId, owner.nodeId)
+    publish()
+    await stage.pass(2)
+    other.stop()
+    await stage.pass(15)
+    await stage.resize(queue, 2)
+    await stage.pass(10)
+    other.continue(false)
+    await stage.pass(2)
+    publisher.disconnect()
+    publisher.connect(other.nodeId)
+    await stage.pass(3)
+    publish()
+    await stage.pass(2)
+    stage.world.conditions.unblock(other.nodeId, owner.nodeId)
+    await stage.pass(30)
+    return { got: stage.got('w').map(([payload]) => payload) }
+  },
+
   /** One node first announces no support for queue partitions, and then restarts with all features. */
   async 'partitions with an older node'(stage: Stage) {
     const [one, other] = stage.world.nodes as [SimNode, SimNode]
