@@ -120,7 +120,7 @@ export class ClusterOwnership {
    * the new token. If the coordination store was replaced (since this node last saw it, or during the check), a missing
    * record is rewritten instead, unless another node has claimed the session. Rejects with COORDINATION_UNAVAILABLE.
    */
-  verifyStored(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
+  verifyStored(sessions: Iterable<OwnedSession>): Promise<ClientId[]> {
     return withRetries(this.#context, VERIFY_TIMEOUT_MS, () => this.#check.findSuperseded(sessions))
   }
 

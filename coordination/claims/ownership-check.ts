@@ -53,7 +53,7 @@ export class OwnershipCheck {
    * Returns the sessions stored by earlier incarnations that were superseded; see `ClusterOwnership.verifyStored`.
    * Rejects with COORDINATION_UNAVAILABLE, also if the store is replaced meanwhile.
    */
-  async findSuperseded(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
+  async findSuperseded(sessions: Iterable<OwnedSession>): Promise<ClientId[]> {
     const { epoch, claims, registration } = this.#components
     const { current } = epoch
     claims.start(registration.incarnation, current)
@@ -104,7 +104,7 @@ export class OwnershipCheck {
   }
 
   /** Returns the superseded sessions. If an earlier incarnation on this disk claimed one again, its newer token is adopted instead. */
-  async #readBack(sessions: readonly OwnedSession[]): Promise<ClientId[]> {
+  async #readBack(sessions: Iterable<OwnedSession>): Promise<ClientId[]> {
     const { registration } = this.#components
     const isRenewal = ({ node, incarnation, how }: StoredOwnership): boolean =>
       how === 'reconnect' && registration.isProvenDead({ nodeId: node, incarnation })
@@ -114,7 +114,7 @@ export class OwnershipCheck {
   }
 
   #compare(
-    sessions: readonly OwnedSession[],
+    sessions: Iterable<OwnedSession>,
     isRenewal?: (record: StoredOwnership) => boolean,
   ): Promise<ReadBack> {
     const { registration, epoch } = this.#components

@@ -51,15 +51,15 @@ interface ReadBackContext {
  */
 export async function readBack(
   context: ReadBackContext,
-  sessions: readonly OwnedSession[],
+  sessions: Iterable<OwnedSession>,
   isRenewal: (record: StoredOwnership) => boolean = () => false,
 ): Promise<ReadBack> {
   const superseded: ClientId[] = []
   const renewed: OwnedSession[] = []
-  let next = 0
+  // The readers share one generator. If one fails, its loop closes the generator, which stops the others.
+  const pages = pagesOf(sessions)
   const readPages = async (): Promise<void> => {
-    while (next < sessions.length) {
-      const page = sessions.slice(next, (next += PAGE_SESSIONS))
+    for (const page of pages) {
       if (await areUnchanged(context, page)) continue
       const records = await readRecords(context, page)
       page.forEach(({ clientId, token }, index) => {
@@ -72,12 +72,18 @@ export async function readBack(
       })
     }
   }
-  try {
-    await Promise.all(Array.from({ length: CONCURRENT_READS }, readPages))
-  } finally {
-    next = sessions.length // stops the other readers after a failure
-  }
+  await Promise.all(Array.from({ length: CONCURRENT_READS }, readPages))
   return { superseded, renewed }
+}
+
+function* pagesOf(sessions: Iterable<OwnedSession>): Generator<OwnedSession[], void> {
+  let page: OwnedSession[] = []
+  for (const session of sessions) {
+    if (page.push(session) < PAGE_SESSIONS) continue
+    yield page
+    page = []
+  }
+  if (page.length > 0) yield page
 }
 
 /**

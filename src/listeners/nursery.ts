@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm'
  * times its live size, and the process keeps that memory. V8's headroom for a small heap, about 10 MB, is less than the
  * young generation, which would cause several major collections per second under load.
  */
-export const GROWTH_PERCENT_MIN = 20
+const GROWTH_PERCENT_MIN = 20
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
 
 /** V8's young generation. `empty` runs a minor collection. */

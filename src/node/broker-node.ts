@@ -201,7 +201,7 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   /** Discards those of the stored sessions that another node has taken, or that have ended, while this node was down. */
-  async #verify(stored: readonly Session[]): Promise<void> {
+  async #verify(stored: Iterable<Session>): Promise<void> {
     this.mqtt.sessions.discard(await this.coordinator.ownership.verifyStored(stored))
   }
 

@@ -209,6 +209,12 @@ export class StoreSessionJournal implements SessionJournal {
   async readQueue(clientId: ClientId, position: number, max: number): Promise<readonly StoredQueueEntry[]> {
     const prefix = this.#rows.get(clientId)?.prefix
     if (prefix === undefined) return []
+    if (max === 1) {
+      // Many offline sessions have a single message, and a lookup costs far less than an iterator.
+      const key = queuedKey(prefix, position)
+      const value = await this.#writer.get(key)
+      if (value !== undefined) return [{ position, ...decodeQueueEntry(key, value) }]
+    }
     const page = await this.#writer.page(queuedKey(prefix, position), queueEnd(prefix), max)
     return page.map(([key, value]) => ({ position: queuedPosition(key), ...decodeQueueEntry(key, value) }))
   }

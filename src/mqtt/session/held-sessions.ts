@@ -205,8 +205,14 @@ export class HeldSessions implements SessionHolder {
     if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
   }
 
-  unclaimed(): readonly Session[] {
-    return [...this.#byId.values()].filter(isUnclaimed)
+  /** A live view: a session that is claimed or begins to migrate before the iteration reaches it is skipped. */
+  unclaimed(): Iterable<Session> {
+    const byId = this.#byId
+    return {
+      *[Symbol.iterator]() {
+        for (const session of byId.values()) if (isUnclaimed(session)) yield session
+      },
+    }
   }
 
   isUnclaimed(clientId: ClientId): boolean {

@@ -197,7 +197,9 @@ export class Drain {
   noteRequest(clientId: ClientId): void {
     if (this.#offered.has(clientId)) return
     this.#wasRequested = true
-    if (this.#options?.offlineSessions === 'yield') this.#ports.shedding?.noteUrgentWork()
+    // A promoted replica answers requests before it serves and begins to drain.
+    const isRecovering = this.#options?.offlineSessions === 'yield' || !this.#ports.member.isServing()
+    if (isRecovering) this.#ports.shedding?.noteUrgentWork()
   }
 
   status(): DrainStatus {

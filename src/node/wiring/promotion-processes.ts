@@ -6,7 +6,6 @@ import type { Incarnation } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
-import { GROWTH_PERCENT_MIN } from '../../listeners/nursery.ts'
 import { onChildExit } from '../../workers/child-exit.ts'
 import { remainingHeapFlags } from '../../workers/heap-flags.ts'
 import type { HostSettings, Promotion } from './promoted-broker.ts'
@@ -93,7 +92,6 @@ class PromotionProcess implements Promotion {
     const flags = [
       ...remainingHeapFlags(usedBytes),
       `--initial-old-space-size=${Math.min(FIRST_COLLECTION_MIB, Math.ceil((limitBytes - usedBytes) / 2 ** 23))}`,
-      `--heap-growing-percent=${GROWTH_PERCENT_MIN}`,
     ]
     // In its own process group, so that Ctrl-C reaches only the host, whose drain waits for the failover.
     const child = spawn(executable, [...flags, ...args], {
