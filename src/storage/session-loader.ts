@@ -21,7 +21,7 @@ import {
   decodeSubscription,
   decodeWill,
 } from './session-record-codec.ts'
-import { SessionRows } from './session-rows.ts'
+import { LoadedFilters, SessionRows } from './session-rows.ts'
 
 interface PartialSession extends StoredSession {
   readonly subscriptions: SubscriptionRecord[]
@@ -109,7 +109,7 @@ function beginSession({ clientId, slot }: SessionKey, key: string, value: Uint8A
     known: [],
     will: undefined,
   }
-  const rows = new SessionRows(clientId, slot, stored.subscriptions)
+  const rows = new SessionRows(clientId, slot, new LoadedFilters(stored.subscriptions))
   return { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
 }
 

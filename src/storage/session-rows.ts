@@ -30,9 +30,8 @@ export class SessionRows {
   known: Set<string> | undefined
   hasWill = false
 
-  /** `loaded`: the subscriptions of a session that is being loaded; the list may still grow. */
-  constructor(clientId: ClientId, slot: Slot, loaded?: readonly SubscriptionRecord[]) {
-    this.#filters = loaded && new LoadedFilters(loaded)
+  constructor(clientId: ClientId, slot: Slot, filters?: FilterSource) {
+    this.#filters = filters
     this.slot = slot
     this.#clientId = clientId
   }
@@ -55,6 +54,12 @@ export class SessionRows {
   shareFilters(source: FilterSource): void {
     if (this.#filters?.size === source.size) this.#filters = source
     this.#prefix = undefined
+  }
+
+  /** True if the session has only its record and the subscriptions in `source`, in the first slot. */
+  isOnly(source: FilterSource): boolean {
+    const others = (this.positions?.size ?? 0) + (this.received?.size ?? 0) + (this.known?.size ?? 0)
+    return this.#filters === source && others === 0 && !this.hasWill && this.slot === ''
   }
 
   unshareFilters(source: FilterSource): void {
@@ -90,7 +95,40 @@ export class SessionRows {
   }
 }
 
-class LoadedFilters implements FilterSource {
+/** The rows of the active sessions. For most offline sessions it holds only their `FilterSource`, until the next lookup. */
+export class RowsByClient {
+  readonly #held = new Map<ClientId, SessionRows | FilterSource>()
+
+  has(clientId: ClientId): boolean {
+    return this.#held.has(clientId)
+  }
+
+  get(clientId: ClientId): SessionRows | undefined {
+    const held = this.#held.get(clientId)
+    if (held === undefined || held instanceof SessionRows) return held
+    const rows = new SessionRows(clientId, '', held)
+    this.#held.set(clientId, rows)
+    return rows
+  }
+
+  set(clientId: ClientId, rows: SessionRows): void {
+    this.#held.set(clientId, rows)
+  }
+
+  delete(clientId: ClientId): void {
+    this.#held.delete(clientId)
+  }
+
+  /** See `SessionRows.shareFilters`. */
+  shareFilters(clientId: ClientId, source: FilterSource): void {
+    const rows = this.get(clientId)
+    rows?.shareFilters(source)
+    if (rows?.isOnly(source) === true) this.#held.set(clientId, source)
+  }
+}
+
+/** The subscriptions of a session that is being loaded; the list may still grow. */
+export class LoadedFilters implements FilterSource {
   readonly #records: readonly SubscriptionRecord[]
 
   constructor(records: readonly SubscriptionRecord[]) {

@@ -44,7 +44,7 @@ import {
   encodeWill,
 } from './session-record-codec.ts'
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
-import { SessionRows } from './session-rows.ts'
+import { RowsByClient, SessionRows } from './session-rows.ts'
 
 interface OrphanSet {
   readonly clientId: ClientId
@@ -64,7 +64,7 @@ interface OrphanSet {
  */
 export class StoreSessionJournal implements SessionJournal {
   readonly #writer: JournalWriter
-  readonly #rows = new Map<ClientId, SessionRows>()
+  readonly #rows = new RowsByClient()
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
   /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages of ended sessions. */
@@ -107,7 +107,7 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   shareFilters(clientId: ClientId, source: FilterSource): void {
-    this.#rows.get(clientId)?.shareFilters(source)
+    this.#rows.shareFilters(clientId, source)
   }
 
   unshareFilters(clientId: ClientId, source: FilterSource): void {
