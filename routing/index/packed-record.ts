@@ -32,9 +32,8 @@ export function packRecord(subscriptions: readonly LocalSubscription[], hashed: 
       (noLocal ? NO_LOCAL : 0) |
       (retainAsPublished ? RETAIN_AS_PUBLISHED : 0) |
       (hashed[i] ? HASHED : 0)
-    const options = OPTIONS[flags] as string
     fields[1 + 2 * i] = hashed[i] ? filter.slice(prefix.length) : filter
-    fields[2 + 2 * i] = subscriptionIdentifiers.length === 0 ? options : options + subscriptionIdentifiers[0]
+    fields[2 + 2 * i] = `${OPTIONS[flags]}${subscriptionIdentifiers[0] ?? ''}`
   }
   // Unlike concatenation, `join` yields a flat string that holds no reference to its parts.
   return fields.join('\0')
