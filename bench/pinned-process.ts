@@ -19,7 +19,11 @@ export function nodeHeapFlags(core: number | null, nodes = 1): string[] {
   const cores = core === null ? availableParallelism() : 1
   const helpers =
     cores > 1 ? [`--v8-pool-size=${Math.min(4, cores)}`] : ['--v8-pool-size=1', '--no-concurrent-marking']
-  return [`--max-semi-space-size=${Math.min(32, 8 * Math.ceil(nodes / 5))}`, ...helpers]
+  return [
+    `--max-semi-space-size=${Math.min(32, 8 * Math.ceil(nodes / 5))}`,
+    '--heap-growing-percent=50',
+    ...helpers,
+  ]
 }
 
 /** True if `taskset` exists and can pin to both cores: 0 for the broker and 1 for the load. */

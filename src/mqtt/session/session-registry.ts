@@ -278,7 +278,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#services.ownership.setExpiry(clientId, token, session.expiryIntervalSeconds)
   }
 
-  /** While suspended, closes connections with paused input after `suspendHoldMs`. Afterwards, resumes delivery. */
+  /** While suspended, closes connections with paused input after `suspendHoldMs`. When the suspension ends, resumes delivery. */
   setSuspended(isSuspended: boolean): void {
     this.#watch.setSuspended(isSuspended)
     if (isSuspended) return
