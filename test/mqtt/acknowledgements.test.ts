@@ -33,7 +33,7 @@ describe('the acknowledgement of a PUBLISH', () => {
     assert.equal(client.of('puback')[0]?.messageId, 1)
   })
 
-  it('[MQTT-4.6.0-2] is sent in PUBLISH order, whichever node accepts first', async () => {
+  it('[MQTT-4.6.0-2] is sent in PUBLISH order, even if only the earlier message has to wait for another node', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['slow'])
     const client = await harness.connect('c')
@@ -86,7 +86,7 @@ describe('the acknowledgement of a PUBLISH', () => {
     assert.equal(client.of('puback').length, 1)
   })
 
-  it('is withheld for at most suspendHoldMs, after which the connection is closed', async () => {
+  it('is withheld by a suspended node for at most suspendHoldMs, after which the connection is closed', async () => {
     const harness = new MqttHarness({ suspendHoldMs: 5000 })
     const held = await harness.connect('held')
     const idle = await harness.connect('idle')
@@ -135,7 +135,7 @@ describe('the acknowledgement of a PUBLISH', () => {
     )
   })
 
-  it('is delayed by a full forward queue only for QoS 1 publishers that use that queue', async () => {
+  it('is subject to backpressure: a full forward queue pauses only the clients that publish to it at QoS 1', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['a'])
     wantRemotely(harness.remote, 'node-2', ['b'])
@@ -163,7 +163,7 @@ describe('the acknowledgement of a PUBLISH', () => {
   })
 })
 
-describe('a slow consumer', () => {
+describe('a subscriber', () => {
   it('loses QoS 0 messages once its output buffer is full, without affecting other subscribers, and the drops are counted', async () => {
     const harness = new MqttHarness()
     const slow = await harness.connect('slow')

@@ -47,7 +47,7 @@ describe('the SUBACK barrier', () => {
   })
 
   for (const level of ['quorum', 'all']) {
-    it(`at level ${level} delays SUBACK until it is reached, while the subscription already works locally`, async () => {
+    it(`at level ${level} delays SUBACK until that level is reached, while the subscription already works locally`, async () => {
       const client = await harness.connect('c')
       client.send(subscribe('a', level))
       await harness.settle()

@@ -68,7 +68,7 @@ describe('ClientDirectory', () => {
   })
 
   describe('dismiss', () => {
-    it('redirects a v5 client to the given server', async () => {
+    it('redirects a v5 client with 0x9C and the configured Server Reference', async () => {
       const { broker, clients } = start(REFERENCE)
       const client = await broker.connect('one')
       assert.deepEqual(clients.dismiss(10), ['one'])

@@ -15,7 +15,7 @@ const forAll: RuleSource = {
   mayReadSome: () => true,
 }
 
-describe('a grant from authentication', () => {
+describe('the result of a successful authentication', () => {
   /** The grant of each user name. */
   let grants: Record<string, Grant>
   let harness: MqttHarness
@@ -59,7 +59,7 @@ describe('a grant from authentication', () => {
     assert.equal(client.of('connack')[0]?.reasonCode, 0)
   })
 
-  it("disconnects the client with 0xA0 Maximum connect time when it expires, and the client's will is published", async () => {
+  it("disconnects the client with 0xA0 Maximum connect time at the expiry time that the result carries, and the client's will is published", async () => {
     grants['u'] = { expiresAtMs: harness.clock.wallNow() + 60_000 }
     const watcher = await harness.connect('watcher', { username: 'root' })
     grants['root'] = { rules: 'any' }
@@ -77,7 +77,7 @@ describe('a grant from authentication', () => {
     assert.deepEqual(topicsOf(other), ['will'])
   })
 
-  it('allows what the global ACL leaves undecided, but never what it denies', async () => {
+  it('can carry an ACL that allows what the global ACL leaves undecided, but never what the global ACL denies', async () => {
     grants['u'] = rulesFor('#')
     const client = await harness.connect('c', { username: 'u' })
     const plain = await harness.connect('plain', { username: 'plain' })

@@ -53,7 +53,7 @@ class Scene {
   }
 }
 
-describe('the consumer of a queue on another node', () => {
+describe('the consumer of a durable queue that another node owns', () => {
   it('understands the wire fields isToBeSaid and isNeeded that released versions send', async () => {
     const scene = new Scene()
     const requests: boolean[] = []

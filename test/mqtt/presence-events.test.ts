@@ -106,7 +106,7 @@ describe('presence events', () => {
     assert.deepEqual(topics(), [])
   })
 
-  it('report clients disconnected by a node crash in batches, and a returning client before its new connection', async () => {
+  it('report clients disconnected by a node crash in batches, and the disconnection of a returning client before its new connection', async () => {
     const { presence } = harness.broker
     const record = {
       token: { epoch: 1, revision: 1 },

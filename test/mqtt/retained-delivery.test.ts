@@ -75,7 +75,7 @@ describe('RetainedDelivery', () => {
     assert.deepEqual([asked.has('big'), asked.has('behind')], [true, true])
   })
 
-  it('fetches nothing while the client is blocked, and delivers nothing after it is closed', () => {
+  it('fetches nothing while the client is blocked, and delivers nothing after close()', () => {
     room = 0
     delivery.add([message('a', 2000), message('b', 2000)], match)
     assert.equal(asked.size, 0)

@@ -31,7 +31,7 @@ describe('SessionEstablisher', () => {
     harness = new MqttHarness()
   })
 
-  it('claims a session again only if CONNECT changes its expiry interval', async () => {
+  it('does not claim a session again on a plain reconnect, but does if CONNECT changes the expiry interval', async () => {
     const connect = async (sessionExpiryInterval: number): Promise<void> => {
       const client = await harness.connect('x', kept(sessionExpiryInterval))
       assert.equal(client.of('connack').length, 1)
@@ -162,7 +162,7 @@ describe('SessionEstablisher', () => {
       assert.deepEqual(elsewhere, { will: 'old', isDue: false, seconds: 100 })
     })
 
-    it('is that of the previous connection, now due, when a new one closes before CONNACK', async () => {
+    it('is that of the previous connection, with its delay running, when a new one closes before CONNACK', async () => {
       await harness.connect('x', withWill('old', 30))
       harness.ownership.isHolding = true
       const client = await harness.connect('x', {

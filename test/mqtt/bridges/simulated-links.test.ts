@@ -120,7 +120,7 @@ describe('links between simulated clusters', () => {
       assert.equal(await crosses('fleet/other'), false)
     })
 
-    it('covers a subscription with the same filter as the reverse link, and drops it one to two minutes after it ends', async () => {
+    it('covers a subscription with the same filter as the reverse link, and drops that filter one to two minutes after the subscriber leaves', async () => {
       await start()
       await regions.link()
       const subscriber = await us.client('fleet/#')

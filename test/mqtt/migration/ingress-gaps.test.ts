@@ -7,7 +7,7 @@ const at = (incarnation: number, number: number): { incarnation: number; number:
   number,
 })
 
-describe('IngressGaps', () => {
+describe('IngressGaps (ranges of message ids that a migrated session may have missed)', () => {
   it('cover, per incarnation, the ids that the new owner has received and the old owner had not', () => {
     const gaps = new IngressGaps()
     gaps.open('a', [at(1, 5), at(2, 9)], [at(1, 8), at(2, 9), at(3, 2)])

@@ -135,7 +135,7 @@ describe('A migrating session with a long queue', function () {
   }
 
   for (const who of ['new owner', 'old owner', 'both'] as const) {
-    it(`neither loses nor duplicates QoS 2 messages after a kill and restart during the transfer (killed: ${who})`, async () => {
+    it(`loses no QoS 2 message, and repeats none on its last connection, after a kill and restart during the transfer (killed: ${who})`, async () => {
       for (let afterMs = 0; afterMs < 20; afterMs += 3) {
         await start()
         await queued()

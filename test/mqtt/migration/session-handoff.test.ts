@@ -61,7 +61,7 @@ describe('A session whose owner is partitioned from the node that its client con
     assert.deepEqual([b.handoff.stats.asked, b.handoff.stats.consent], [1, 1])
   })
 
-  it('is released at once if it is non-persistent, even without a clean start', async () => {
+  it('is released to the client’s node if it is non-persistent, even without a clean start', async () => {
     await cut()
     assert.equal(await answered(a.dial('y', { properties: { sessionExpiryInterval: 0 } })), 0)
     assert.equal(await answered(b.dial('y')), 0)

@@ -14,7 +14,7 @@ import type { MemoryClient } from '../support/memory-stream.ts'
 const range = (count: number, from = 0): string[] =>
   Array.from({ length: count }, (_, index) => `${from + index}`)
 
-describe('A session that migrates between nodes', function () {
+describe('Migration and node failure: a session', function () {
   this.timeout(30_000)
   let cluster: MigrationCluster
   let a: MigrationNode
@@ -64,7 +64,7 @@ describe('A session that migrates between nodes', function () {
   }
 
   for (const count of [1, 100, 10_000]) {
-    it(`keeps its ${count} queued messages and its subscription options`, async () => {
+    it(`keeps its ${count} queued messages and its subscription options when it migrates`, async () => {
       const client = await subscriber(a)
       client.vanish()
       for (const text of range(count)) b.publish('t/1', text)
@@ -99,7 +99,7 @@ describe('A session that migrates between nodes', function () {
     )
   })
 
-  it('has its old connection closed promptly with 0x8E and is resumed on the new node', async () => {
+  it('has its old connection closed promptly with 0x8E, and is resumed, when its client connects to another node', async () => {
     const client = await subscriber(a)
     const again = b.dial('x')
     await cluster.advance(60)
@@ -110,7 +110,7 @@ describe('A session that migrates between nodes', function () {
     assert.equal(cluster.recordOf('x')?.how, 'moved')
   })
 
-  it('causes no journal writes after the broker has stopped', async () => {
+  it('causes no journal writes on its new owner after that broker has stopped', async () => {
     ;(await subscriber(a, 2)).vanish()
     const again = acknowledging(b.dial('x'))
     await cluster.advance(20)
@@ -123,7 +123,7 @@ describe('A session that migrates between nodes', function () {
     assert.equal(b.journal.appended, appended)
   })
 
-  it('resends in-flight messages with DUP and the same packet identifiers, within the new Receive Maximum', async () => {
+  it('resends in-flight messages after a migration with DUP and the same packet identifiers, within the new Receive Maximum', async () => {
     const client = await subscriber(a, 2)
     for (const text of range(30)) a.publish('t/1', text, text === '0' ? 1 : 2)
     await cluster.advance(50)
@@ -145,7 +145,7 @@ describe('A session that migrates between nodes', function () {
     )
   })
 
-  it('keeps the identifiers of received QoS 2 messages that await PUBREL', async () => {
+  it('keeps the identifiers of received QoS 2 messages that await PUBREL when it migrates', async () => {
     const client = await subscriber(a)
     client.send({
       cmd: 'publish',
@@ -259,7 +259,7 @@ describe('A session that migrates between nodes', function () {
     })
   }
 
-  describe('while messages are in flight to the old owner', () => {
+  describe('that migrates (route changes and the migration tail)', () => {
     it('receives a message from an outbox for its old owner, even if that link returns much later', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
@@ -278,7 +278,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(a)], [['direct', 'late'], true])
     })
 
-    it('receives those messages before newer ones if they arrive within two seconds', async () => {
+    it('receives messages in flight to its old owner before newer ones, if the delay is under two seconds', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -294,7 +294,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), b.broker.stats.tailsLate], [['0', '1'], 0])
     })
 
-    it('receives those messages in order even if it migrates again before they reach the first owner', async () => {
+    it('receives messages in order even if it migrates again before the earliest one reaches its first owner', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -314,7 +314,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(third), c.broker.stats.tailsLate], [['0', '1', '2'], 0])
     })
 
-    it('stays marked as handed over on its old owner, even after that node restarts', async () => {
+    it('stays marked as handed over on its old owner while the tail is open, even after that node restarts', async () => {
       acknowledging(await subscriber(a, 2)).vanish()
       c.gate.hold('a')
       const given = (): unknown[] =>
@@ -345,7 +345,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(third), textsOf(third), c.broker.stats.tailsLate], [true, ['1'], 0])
     })
 
-    it('receives those messages in order even if another topic reaches the new owner directly for another session', async () => {
+    it('receives messages in order even if a message on another topic reaches the new owner directly for another session', async () => {
       const client = acknowledging(await subscriber(a, 2))
       await subscriber(b, 2, 'still', 't/other')
       client.vanish()
@@ -362,7 +362,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), b.broker.stats.tailsLate], [['both ways', '0', '1'], 0])
     })
 
-    it('receives those messages in order when the publisher moves from the new owner to a node that knows only the old route', async () => {
+    it('receives messages in order when one is published on the new owner and the next on a node that knows only the old route', async () => {
       acknowledging(await subscriber(a, 2)).vanish()
       const again = acknowledging(b.dial('x'))
       while (presentOf(again) === undefined) await cluster.advance(1)
@@ -373,7 +373,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), b.broker.stats.tailsLate], [['0', '1'], 0])
     })
 
-    it('receives those messages in order even if its subscription had not yet propagated to the new owner', async () => {
+    it('receives messages in order even if its subscription had not yet propagated to the new owner', async () => {
       a.routeDelayMs = 500
       const client = acknowledging(a.dial('x'))
       await cluster.advance(20)
@@ -452,7 +452,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(again), textsOf(again), isGoneFrom(a)], [true, ['followed'], true])
     })
 
-    describe('after the publisher’s node has restarted with one such message in its outbox', () => {
+    describe('after the publisher’s node has restarted with a message for the old owner in its outbox', () => {
       let client: MemoryClient
 
       /** The publisher's node has one message for the old owner in its outbox, and has sent a later one directly. */
@@ -475,7 +475,7 @@ describe('A session that migrates between nodes', function () {
         assert.deepEqual(textsOf(client), ['meanwhile'])
       })
 
-      it('receives the spooled message before those published later', async () => {
+      it('receives the message from the outbox before those published later', async () => {
         c.gate.release('a')
         await cluster.advance(500)
         c.publish('t/1', '2', 2)
@@ -484,7 +484,7 @@ describe('A session that migrates between nodes', function () {
         assert.equal(b.broker.stats.tailsLate, 0)
       })
 
-      it('waits at most two seconds for the spooled message and does not delay later messages again', async () => {
+      it('waits at most two seconds for the message from the outbox, and does not delay later messages again', async () => {
         await cluster.advance(1100)
         assert.deepEqual([textsOf(client), b.broker.stats.tailsLate], [['meanwhile', '1'], 1])
         c.publish('t/1', '2', 2)
@@ -518,7 +518,7 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const way of ['its old owner', 'a fourth node']) {
-      it(`receives those messages in order when the publisher’s node was offline and the publisher migrated to ${way}`, async () => {
+      it(`receives messages in order when the publisher’s node went offline with the first in its outbox and the publisher migrated to ${way}`, async () => {
         const d = await cluster.boot('d', new Map())
         await cluster.advance(200)
         acknowledging(await subscriber(a, 2)).vanish()
@@ -545,7 +545,7 @@ describe('A session that migrates between nodes', function () {
       })
     }
 
-    it('has its migration tail counted as late (stats.tailsLate) if it returns to the old owner before those messages arrive there', async () => {
+    it('has its migration tail counted as late (stats.tailsLate) if it returns to the old owner before a message in flight arrives there', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
       c.gate.hold('a')
@@ -593,7 +593,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(a)], [['late'], true])
     })
 
-    it('receives no duplicate from the outbox that an earlier incarnation of its old owner kept for the new one', async () => {
+    it('receives no duplicate from the outbox that an earlier incarnation of its old owner kept for its new owner', async () => {
       const client = acknowledging(await subscriber(c, 2))
       const still = acknowledging(await subscriber(b, 2, 'still'))
       c.gate.hold('b')
@@ -691,7 +691,7 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const isRestarted of [false, true]) {
-      it(`receives no duplicate when the direct copy arrives after the migration tail is complete${isRestarted ? ' and the node restarted' : ''}`, async () => {
+      it(`receives no duplicate when the direct copy arrives after the migration tail is complete${isRestarted ? ' and its new owner has restarted' : ''}`, async () => {
         const client = acknowledging(await subscriber(a, 2))
         let still = acknowledging(await subscriber(b, 2, 'still'))
         client.vanish()
@@ -764,7 +764,7 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const isFurther of [false, true]) {
-      it(`receives no migration tail messages from before its client resubscribed${isFurther ? ', even after migrating again' : ''}`, async () => {
+      it(`receives no migration tail message published between its client’s unsubscribing and resubscribing${isFurther ? ', even after migrating again' : ''}`, async () => {
         await subscriberAway()
         c.gate.hold('a')
         let again = acknowledging(b.dial('x'))
@@ -806,7 +806,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(b)], [['by the old route'], true])
     })
 
-    it('has its in-flight shared-subscription messages redispatched within the group', async () => {
+    it('receives, as the only group member, a shared-subscription message that was in flight to its old owner', async () => {
       const client = acknowledging(await subscriber(a, 2, 'x', '$share/g/t/#'))
       client.vanish()
       c.gate.hold('a')
@@ -878,7 +878,7 @@ describe('A session that migrates between nodes', function () {
       })
     }
 
-    it('is released by its old owner when an offline node is forgotten', async () => {
+    it('is deleted from its old owner once the offline node that kept the tail open is forgotten', async () => {
       await subscriberAway()
       await cluster.kill(c)
       const again = acknowledging(b.dial('x'))
@@ -889,7 +889,7 @@ describe('A session that migrates between nodes', function () {
       assert.ok(isGoneFrom(a))
     })
 
-    it('receives those messages even if its old owner restarts while waiting for them', async () => {
+    it('receives a message delayed on the way to its old owner even if that owner restarts while waiting for it', async () => {
       await subscriberAway()
       c.gate.hold('a')
       await publishedLate(c, 'late')
@@ -923,7 +923,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(a)], [['0', '1'], true])
     })
 
-    it('receives a message once if it came by both routes and is resent after the new owner restarts', async () => {
+    it('receives a message once if it came both through the tail and directly, and is resent after the new owner restarts', async () => {
       acknowledging(await subscriber(a, 2))
       const there = b.dial('x')
       while (there.of('connack').length === 0) await cluster.advance(1)
@@ -952,7 +952,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(again), textsOf(again)], [true, []])
     })
 
-    it('receives those messages in order even if its new owner restarts while waiting for them', async () => {
+    it('receives messages in order even if its new owner restarts while waiting for the tail', async () => {
       await subscriberAway()
       c.gate.hold('a')
       await publishedLate(c, '0')
@@ -991,7 +991,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([textsOf(again), second], [['once'], first])
     })
 
-    it('receives those messages in order if the next owner restarts 1 to 12 ms into a second migration', async () => {
+    it('receives a message delayed on the way to its first owner before a newer one, if its third owner restarts 1 to 12 ms into a second migration', async () => {
       for (let afterMs = 1; afterMs <= 12; afterMs++) {
         cluster = new MigrationCluster()
         ;[a, b, c] = (await cluster.start(['a', 'b', 'c'])) as [MigrationNode, MigrationNode, MigrationNode]
@@ -1015,7 +1015,7 @@ describe('A session that migrates between nodes', function () {
       }
     })
 
-    it('receives those messages once after returning to its old owner', async () => {
+    it('receives messages delayed on the way to its old owner only once after returning there', async () => {
       await subscriberAway()
       c.gate.hold('a')
       await publishedLate(c, 'late')
@@ -1049,7 +1049,7 @@ describe('A session that migrates between nodes', function () {
     })
 
     for (const from of ['its own node', 'a third node']) {
-      it(`receives no duplicate through the tail of a message that came directly from ${from} before its node restarted`, async () => {
+      it(`does not receive again, through the tail, a message that came directly from ${from} before its new owner restarted`, async () => {
         await subscriberAway()
         c.gate.hold('a') // keeps node a relaying
         await publishedLate(c, 'late')
@@ -1187,7 +1187,7 @@ describe('A session that migrates between nodes', function () {
     assert.deepEqual(textsOf(there), ['at least once', 'exactly once'])
   })
 
-  it('is discarded if the client requests a clean start', async () => {
+  it('is discarded if the client requests a clean start on another node', async () => {
     const client = await subscriber(a)
     client.vanish()
     b.publish('t/1', 'lost')
@@ -1437,7 +1437,7 @@ describe('A session that migrates between nodes', function () {
     assert.ok(refused > 0)
   })
 
-  it('cancels the delayed will of the old connection and publishes the will of the new one', async () => {
+  it('cancels the delayed will of the old connection when its client reconnects to another node, and publishes the will of the new connection', async () => {
     const watcher = acknowledging(c.dial('watcher'))
     await cluster.advance(20)
     watcher.send({
@@ -1560,7 +1560,7 @@ describe('A session that migrates between nodes', function () {
     /** Publishes the will, as its owner or on the owner's behalf. */
     const fire = (node: MigrationNode): void => void node.publish('t/will', 'gone', 2, { id })
 
-    it('does not receive it again on later owners when it is republished', async () => {
+    it('does not receive the will again on later owners when the will is republished', async () => {
       const client = acknowledging(await subscriber(a, 2))
       fire(c)
       await cluster.advance(100)
@@ -1577,7 +1577,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(third), textsOf(there), textsOf(third)], [true, [], []])
     })
 
-    it('does not receive it again after the node that delivered it restarts', async () => {
+    it('does not receive the will again after the node that delivered it restarts', async () => {
       const client = acknowledging(await subscriber(a, 2))
       fire(a)
       await cluster.advance(100)
@@ -1595,7 +1595,7 @@ describe('A session that migrates between nodes', function () {
       assert.deepEqual([presentOf(there), textsOf(again), textsOf(there)], [true, [], []])
     })
 
-    it('does not receive it again through an old owner that gets it late', async () => {
+    it('does not receive the will again through an old owner that gets it late', async () => {
       acknowledging(await subscriber(a, 2)).vanish()
       c.gate.hold('a')
       c.publish('t/1', 'held', 2) // keeps the old owner relaying
@@ -1615,7 +1615,7 @@ describe('A session that migrates between nodes', function () {
     })
   })
 
-  it('keeps its original expiry time', async () => {
+  it('keeps its original expiry time when it migrates while its client is offline', async () => {
     const client = a.dial('x', { properties: { sessionExpiryInterval: 30 } })
     await cluster.advance(50)
     client.vanish()
@@ -1641,7 +1641,7 @@ describe('A session that migrates between nodes', function () {
     assert.deepEqual(textsOf(again), range(101))
   })
 
-  it('stays with its connected client when an offer to a third node loses the race', async () => {
+  it('stays on the node that its client has moved to if the old owner then offers it to a third node', async () => {
     await queuedOffline(10)
     const there = acknowledging(b.dial('x'))
     while (cluster.recordOf('x')?.node !== 'b') await cluster.advance(1)

@@ -10,7 +10,7 @@ const FORWARD = { byMs: 14 * DAY_MS, how: 'forward by two weeks' }
 const BACK = { byMs: -DAY_MS, how: 'back by a day' }
 const expiring = (seconds: number) => ({ properties: { messageExpiryInterval: seconds } })
 
-describe('When the wall clock is changed', () => {
+describe('Expiry and the wall clock:', () => {
   let harness: MqttHarness
 
   beforeEach(() => {
@@ -70,7 +70,7 @@ describe('When the wall clock is changed', () => {
   }
 
   for (const { byMs, how } of [FORWARD, BACK]) {
-    describe(how, () => {
+    describe(`when the clock is set ${how},`, () => {
       it('a session still ends after its expiry interval', async () => {
         await leave('x', 60)
         harness.clock.jumpWallClock(byMs)
@@ -137,7 +137,7 @@ describe('When the wall clock is changed', () => {
     })
   }
 
-  describe('and the node restarts', () => {
+  describe('after a node restart,', () => {
     let store: Store
 
     beforeEach(async () => {
@@ -160,7 +160,7 @@ describe('When the wall clock is changed', () => {
       harness.broker.serve('0.0.0')
     }
 
-    it('sessions and messages keep their remaining expiry intervals', async () => {
+    it('queued messages keep their remaining expiry intervals, less the downtime, although the clock had been set forward', async () => {
       await leave('x', 600)
       await publish('news', 'short', 300)
       await publish('news', 'long', 600)

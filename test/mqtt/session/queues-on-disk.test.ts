@@ -11,7 +11,7 @@ const COUNT = 200
 
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i)
 
-describe('a long session queue', function () {
+describe('the queue of a persistent session', function () {
   this.timeout(20_000)
   let harness: MqttHarness
 
@@ -86,7 +86,7 @@ describe('a long session queue', function () {
     assert.ok(client.of('publish').length >= WINDOW)
   })
 
-  it('drops and counts the copies of a QoS 2 message for offline clients once their total size exceeds limits.atomicWriteBytesMax', async () => {
+  it('drops and counts its copy of a QoS 2 message once the copies for all offline clients together exceed limits.atomicWriteBytesMax', async () => {
     await start({ packetBytesMax: 2 ** 25, queueBytesMax: 2 ** 26 })
     const payload = Buffer.alloc(limits.atomicWriteBytesMax / 16)
     for (const device of range(0, 20)) {
@@ -101,7 +101,7 @@ describe('a long session queue', function () {
     assert.deepEqual([queued.messages, droppedQueueFull], [16, 4])
   })
 
-  it('keeps only its head in memory while its client is connected', async () => {
+  it('keeps only the head of a long backlog in memory while its client is connected', async () => {
     await start({ inflightMax: 2 })
     await harness.subscribe(await harness.connect('s', kept), 'a', 1)
     await publish(0, COUNT)

@@ -59,7 +59,7 @@ describe('SessionRegistry: session state for the coordination store', () => {
     assert.equal(held.willOf('x'), undefined)
   })
 
-  it('lists the stored sessions that have not been claimed since the start', async () => {
+  it('lists the stored sessions that have not been claimed since the node started', async () => {
     const store = new MemoryStore({ clock: harness.clock })
     const before = new MqttHarness({}, store)
     await before.connect('x', { clean: false, properties: { sessionExpiryInterval: 100 } })
@@ -79,7 +79,7 @@ describe('SessionRegistry: session state for the coordination store', () => {
     assert.deepEqual([...held.unclaimed()], [])
   })
 
-  it('hands over a stored session that is not verified yet only under its stored token', async () => {
+  it('hands over a stored session only under its stored fencing token until it has been checked against its ownership record', async () => {
     const store = new MemoryStore({ clock: harness.clock })
     const before = new MqttHarness({}, store)
     await before.connect('x', { clean: false, properties: { sessionExpiryInterval: 100 } })
