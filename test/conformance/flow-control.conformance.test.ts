@@ -14,7 +14,7 @@ async function publishes(client: RawClient): Promise<{ payload: string; messageI
 describe('Flow control and packet sizes (sections 4.9, 3.1.2.11 and 3.2.2.3)', () => {
   const broker = useBroker({ receiveMaximum: 5, maximumPacketSize: 2000 })
 
-  it('[MQTT-3.3.4-9] [MQTT-4.9.0-1] [MQTT-4.9.0-2] the broker keeps at most Receive Maximum messages in flight, and sends more as they are acknowledged', async () => {
+  it('[MQTT-3.3.4-9] [MQTT-4.9.0-1] [MQTT-4.9.0-2] the broker keeps no more messages in flight than the client’s Receive Maximum, and sends more as they are acknowledged', async () => {
     const topic = broker.unique()
     const client = await broker.connect(5, { properties: { receiveMaximum: 2 } })
     await client.subscribe(topic, { qos: 2 })

@@ -261,7 +261,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
     assert.deepEqual((await client.expect('publish')).bytes, frame(0x30, body))
   })
 
-  it('[MQTT-1.5.5-1] a length that is not minimally encoded closes the connection', async () => {
+  it('[MQTT-1.5.5-1] in MQTT 5, a length that is not minimally encoded closes the connection', async () => {
     const topic = field(broker.unique())
     for (const packet of [
       Buffer.from([0xc0, 0x80, 0]),

@@ -5,7 +5,7 @@ import { assertRefused, useBroker } from './harness.ts'
 describe('Shared subscriptions (section 4.8.2)', () => {
   const broker = useBroker()
 
-  it('[MQTT-4.8.2-1] [MQTT-4.8.2-2] a shared subscription with an empty or wildcard share name, or without a filter, closes the connection', async () => {
+  it('[MQTT-4.8.2-1] [MQTT-4.8.2-2] in MQTT 5, a shared subscription with an empty or wildcard share name, or without a filter, closes the connection', async () => {
     for (const filter of [
       '$share/',
       '$share//a',

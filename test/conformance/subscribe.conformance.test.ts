@@ -192,7 +192,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
     assert.deepEqual(await client.drainPayloads(), ['of the other'])
   })
 
-  it('[MQTT-3.8.3-3] No Local withholds retained messages and wills only from their own publisher', async () => {
+  it('[MQTT-3.8.3-3] No Local withholds retained messages, including retained wills, only from their own publisher', async () => {
     const level = broker.unique()
     const clientId = broker.unique()
     const will = { topic: `${level}/will`, payload: Buffer.from('gone'), qos: 1, retain: true } as const
@@ -236,7 +236,7 @@ describe('SUBSCRIBE and UNSUBSCRIBE (sections 3.8 to 3.11)', () => {
     await assertRefused(client, 0x82)
   })
 
-  it('[MQTT-3.8.3-5] Retain Handling 3 is a protocol error', async () => {
+  it('[MQTT-3.8.3-5] Retain Handling 3 closes the connection', async () => {
     const client = await broker.connect(5)
     client.send(frame(0x82, Buffer.from([0, 1, 0]), field(broker.unique()), Buffer.from([0x30])))
     await assertRefused(client, 0x81, 0x82)

@@ -114,7 +114,7 @@ describe('Strings, topic names and filters (sections 1.5 and 4.7)', () => {
       }
     })
 
-    it(`[MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.1-2 v3.1.1] [MQTT-4.7.1-3 v3.1.1] [MQTT-4.7.3-1] [MQTT-4.7.3-1 v3.1.1] [MQTT-4.8.0-1 v3.1.1] [MQTT-4.13.1-1] a filter with a misplaced wildcard, or an empty one, closes the connection ${over}`, async () => {
+    it(`[MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.1-2 v3.1.1] [MQTT-4.7.1-3 v3.1.1] [MQTT-4.7.3-1] [MQTT-4.7.3-1 v3.1.1] [MQTT-4.8.0-1 v3.1.1] [MQTT-4.13.1-1] a filter that is empty or has a misplaced wildcard closes the connection ${over}`, async () => {
       const level = broker.unique()
       const good = field(level)
       for (const filter of [
