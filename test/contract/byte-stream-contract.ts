@@ -194,7 +194,7 @@ export function byteStreamContract(
       assert.ok(events.received().equals(sent))
     })
 
-    it('emits data that arrived before the close, even if it was paused', async () => {
+    it('emits data that arrived before the close, even if the stream was paused', async () => {
       const sent = pattern(5000)
       events.onChunk = () => {
         stream.pause()

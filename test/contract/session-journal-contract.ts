@@ -323,7 +323,7 @@ export function sessionJournalContract(
       assert.deepEqual(left.sort(), names.filter(name => name !== 'a' && name !== '__proto__').sort())
     })
 
-    it('pages through a long queue from any position, and loads no more than requested', async () => {
+    it('loads only the requested number of queued messages, and pages through the queue from a given position', async () => {
       journal.putSession(session('a'))
       const positions = [1, 2, 3, 998, 999, 1000, 1001, 5_000_000]
       for (const position of positions) journal.enqueue('a', message(position))
@@ -437,7 +437,7 @@ export function sessionJournalContract(
         assert.deepEqual(await restored(), [])
       })
 
-      it('replaces earlier staged state, and discards it without affecting the session', async () => {
+      it('replaces the staged state when staging begins again, and discards staged state without affecting the existing session', async () => {
         stageBeside()
         journal.beginStaged(session('c'), origin)
         const again = (await restored()).find(({ staged }) => staged !== undefined)
