@@ -25,7 +25,7 @@ describe('ClusterEpoch', () => {
     nodes.every(node => node.coordinator.mayAcknowledge() && node.coordinator.epoch.current === 2) &&
     cluster.keys('/members/').length === nodes.length
 
-  it('raises the epoch if a watch reset shows the epoch key missing at a later revision, even if the key reappears', async () => {
+  it('raises the epoch if a watch reset shows the epoch key missing at a later revision, even if the next read finds the key', async () => {
     const { service, clock } = cluster
     const connected = service.connect()
     let reset: (entries: readonly CoordinationEntry[], revision: number) => void = () => {}
@@ -228,7 +228,7 @@ describe('ClusterEpoch', () => {
     )
   })
 
-  describe('after the coordination store is emptied, offline sessions on the disk of a node', () => {
+  describe('after the coordination store loses its data, offline sessions on the disk of a node', () => {
     const disk = new SimDisk('d')
     const other = new SimDisk('other')
     let a: SimNode
@@ -336,7 +336,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     })
 
-    it('can be claimed if their node was forgotten, even after an earlier backup is restored', async () => {
+    it('can be claimed if their node was forgotten, even if the store is restored from a backup that predates that', async () => {
       await restart()
       const backup = cluster.backUp()
       await cluster.advance(LEASE_TTL_MS * 2)
@@ -353,7 +353,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     })
 
-    it('cannot be claimed by a newly started node while their own node is stopped', async () => {
+    it('cannot be claimed while their node is stopped, even by another node that has restarted since', async () => {
       await restart()
       cluster.replaceStore()
       await until(
@@ -371,7 +371,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('new'))).status, 'claimed')
     })
 
-    it('are abandoned one lease TTL after the epoch is raised if their node is dead and sessions.onOwnerLost is fresh', async () => {
+    it('can be claimed by another node one lease TTL after the epoch is raised if their node is dead and sessions.onOwnerLost is fresh', async () => {
       cluster = new SimCluster(1, 'fresh')
       const nodes = await startWithDisks('a', 'b')
       ;[a, b] = nodes as [SimNode, SimNode]
@@ -469,7 +469,7 @@ describe('ClusterEpoch', () => {
   })
 })
 
-describe('Cluster membership across restarts and pauses', () => {
+describe('A cluster member', () => {
   let cluster: SimCluster
 
   beforeEach(() => {
@@ -497,7 +497,7 @@ describe('Cluster membership across restarts and pauses', () => {
     ])
   })
 
-  it('does not deregister a live process with the same node id on another data directory', async () => {
+  it('is not deregistered by a second process that starts with its node id on another data directory', async () => {
     const first = cluster.create('a', new SimDisk('one'))
     await cluster.settled(first.join())
     const second = cluster.create('a', new SimDisk('another'))
@@ -509,7 +509,7 @@ describe('Cluster membership across restarts and pauses', () => {
     )
   })
 
-  it('fences a process that was paused for longer than its lease, before any of its tasks run', async () => {
+  it('is fenced by a pause longer than its lease, before any of its tasks run again', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await cluster.settled(a.claim('x'))
     await cluster.settled(a.claim('y', { expiryIntervalSeconds: 3600 }))
@@ -549,7 +549,7 @@ describe('Cluster membership across restarts and pauses', () => {
     )
   })
 
-  it('fences a process when the wall clock jumps forward by a lease TTL (machine suspend), but not backward', async () => {
+  it('is fenced when the wall clock jumps forward by a lease TTL (machine suspend), but not backward', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await cluster.settled(a.claim('x'))
     cluster.clock.jumpWallClock(-LEASE_TTL_MS * 10)
@@ -568,7 +568,7 @@ describe('Cluster membership across restarts and pauses', () => {
     assert.deepEqual(cluster.keys('/relies/'), [`/grapevine/test/relies/b/${b.coordinator.incarnation}`])
   })
 
-  it('publishes the load of its node at most every 15 s, and skips a change of 1 %', async () => {
+  it('publishes its load at most every 15 s, and skips a change of 1 %', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const loadOfA = (): number | undefined => b.coordinator.members[0]?.load?.connections
     const set = (connections: number): void =>

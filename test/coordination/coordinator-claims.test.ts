@@ -299,7 +299,7 @@ describe('Coordinator: claims', () => {
       assert.equal(b.coordinator.ownership.claims.stats.sessionsLost, 1)
     })
 
-    it('wait for a new grace period if the owner rejoined and died again', async () => {
+    it('wait for a new grace period if the owner rejoined and died again (sessions.onOwnerLost: fresh)', async () => {
       cluster = new SimCluster(1, 'fresh')
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
@@ -315,7 +315,7 @@ describe('Coordinator: claims', () => {
     })
 
     for (const policy of ['wait', 'fresh'] as const) {
-      it(`need no grace period after the owner was drained (${policy})`, async () => {
+      it(`need no grace period after the owner was drained (sessions.onOwnerLost: ${policy})`, async () => {
         cluster = new SimCluster(1, policy)
         const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
         await claimed(a, 'x', kept)
@@ -347,7 +347,7 @@ describe('Coordinator: claims', () => {
       assert.equal(await refused(b, 'y', { cleanStart: true }), 'owner-unreachable')
     })
 
-    it('succeed as soon as the lease of the owner expires during a handoff request through the store', async () => {
+    it('succeed with Clean Start as soon as the lease of the owner expires during a handoff request through the store', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await a.kill()
@@ -382,7 +382,7 @@ describe('Coordinator: claims', () => {
       assert.deepEqual(cluster.keys('/wills/'), [])
     })
 
-    it('stay in the store for publication when the session ended with its dead owner [MQTT-3.1.2-8]', async () => {
+    it('of a dead owner stay in the store for publication when a Clean Start on another node ends the session [MQTT-3.1.2-8]', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', { ...kept, will })
       await died(a)

@@ -182,7 +182,7 @@ describe('Coordinator: membership and leadership', () => {
   })
 
   describe('suspension of a node (self-fencing)', () => {
-    it('starts before the lease can expire and before other nodes see the member leave', async () => {
+    it('starts in a network partition before the lease can expire and before other nodes see the member leave', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       // The last renewal is acknowledged late; the lease counts from when it was sent.
       a.store.answerDelayMs = 900
@@ -217,7 +217,7 @@ describe('Coordinator: membership and leadership', () => {
       assert.ok(a.events.includes('resumed without []'))
     })
 
-    it('ends as soon as a renewal succeeds, if the lease was never lost', async () => {
+    it('ends when a renewal succeeds, if the lease was never lost', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       a.setMesh(false)
       a.store.setContact('cut')

@@ -389,7 +389,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual([a.surrendered, adopted], [['elsewhere'], ['own']])
     })
 
-    it('does not surrender a stored session that leaves the list of unclaimed sessions while their owners are checked after a lost lease', async () => {
+    it('does not surrender a stored session that stops being listed by unclaimed() during the ownership check that follows a lost lease', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = [{ clientId: 'x', token: (await claimed(a, 'x')).token }]
       const again = await restarted(a)

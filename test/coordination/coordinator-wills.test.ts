@@ -61,7 +61,7 @@ describe('Coordinator: wills', () => {
     assert.equal(published.length, 1)
   })
 
-  it('are reported to a returning owner only if the leader published them while the owner was unregistered', async () => {
+  it('are reported as published to a returning owner only if the leader published them while the owner was unregistered', async () => {
     const [, b] = (await start('a', 'b')) as [SimNode, SimNode]
     await claim(b, claimOf(willOf(b, 0)))
     await claim(b, { ...claimOf(willOf(b, 300, 2)), clientId: 'y' })
@@ -115,7 +115,7 @@ describe('Coordinator: wills', () => {
     assert.deepEqual(cluster.keys('/wills/'), [])
   })
 
-  it('are not published while the client waits for a failover', async () => {
+  it('with a delay are not published while the reconnecting client waits for its dead, replicated owner to fail over or restart', async () => {
     cluster = new SimCluster(1, 'wait', true)
     const disk = new SimDisk('disk of a')
     const a = cluster.create('a', disk)
@@ -136,7 +136,7 @@ describe('Coordinator: wills', () => {
     assert.deepEqual(published, [])
   })
 
-  it('without a delay are published even if the client reconnected before the leader noticed the death', async () => {
+  it('without a delay are published even if the client reconnects to another node 100 ms after the lease of the dead owner ends', async () => {
     const [a, b] = (await start('a', 'b')) as [SimNode, SimNode]
     await claim(b, claimOf(willOf(b, 0), 0))
     await b.kill()
@@ -148,7 +148,7 @@ describe('Coordinator: wills', () => {
     assert.deepEqual(cluster.keys('/wills/'), [])
   })
 
-  it('are published when a clean start on another node ends the session [MQTT-3.1.2-8]', async () => {
+  it('of a dead owner are published before their delay ends when a clean start on another node ends the session [MQTT-3.1.2-8]', async () => {
     const [a, b] = (await start('a', 'b')) as [SimNode, SimNode]
     await claim(b, claimOf(willOf(b, 86_400), 86_400))
     await b.kill()

@@ -330,7 +330,7 @@ describe('a session whose node is down', () => {
     await cluster.settled(a.claim('c', kept))
   }
 
-  it('is not abandoned while a member has a replica, even if sessions.onOwnerLost is fresh', async () => {
+  it('cannot be claimed while a member hosts a replica of that node, even if sessions.onOwnerLost is fresh', async () => {
     await begin('fresh')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
     ledger?.want(COPY)

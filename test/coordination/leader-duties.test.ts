@@ -162,7 +162,7 @@ describe('LeaderDuties', () => {
       assert.equal(cluster.firings.length, 1)
     })
 
-    it('publishes no will of an incarnation that re-registers immediately', async () => {
+    it('publishes no will of an incarnation that re-registers 1.5 s after losing its lease', async () => {
       const [, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.own(b, 'x', { expiry: 0, delay: 0 })
       const { incarnation } = b
@@ -292,7 +292,11 @@ describe('LeaderDuties', () => {
     })
 
     for (const [title, isAwaited, hasSuccessor] of [
-      ['does not scan the session records after a failover or restart', true, true],
+      [
+        'does not scan the session records if a failover is pending and a new incarnation of the node then joins',
+        true,
+        true,
+      ],
       ['scans the session records if a pending failover does not happen', true, false],
       ['scans the session records if no failover is pending', false, false],
     ] as const) {
@@ -338,7 +342,7 @@ describe('LeaderDuties', () => {
   })
 
   describe('fencing', () => {
-    it('rejects the in-flight writes of a deposed leader', async () => {
+    it('rejects a write made under the term of a former leader', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const number = a.leadership.current?.term ?? 0
       const { store, clock, keys } = {
@@ -356,7 +360,7 @@ describe('LeaderDuties', () => {
       assert.equal(late.isOver, true)
     })
 
-    it('writes nothing more once it is deposed', async () => {
+    it('writes nothing more once its node has resigned as leader', async () => {
       const [a] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       await cluster.clock.advance(MINUTE_MS)
       a.leadership.resign()

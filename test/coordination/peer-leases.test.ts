@@ -82,7 +82,7 @@ describe('peer leases', () => {
     assert.deepEqual([...b.holding.keys()], ['x'])
   })
 
-  it('do not keep a node serving while another member is down, so it suspends itself before its sessions are taken', async () => {
+  it('do not keep a node serving without the store while another member is down, so the node suspends itself before its sessions are taken', async () => {
     const nodes = (await cluster.start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
     const [a, b, c] = nodes
     await cluster.settled(a.claim('x'))

@@ -185,7 +185,7 @@ describe('StoreGuard', () => {
       assert.equal(guard.refusal.reason, 'permission denied')
     })
 
-    it('stops probing once it is closed', async () => {
+    it('stops probing for recovery after refusal.close()', async () => {
       beneath.transact = transact
       guard.refusal.close()
       const asked = beneath.transactions

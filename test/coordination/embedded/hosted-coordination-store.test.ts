@@ -56,7 +56,7 @@ describe('a hosted coordination store that clients reach through a local socket'
     failure: [{ type: 'get', key } as const],
   })
 
-  it('lets exactly one of two clients create a key, and shows the other its value', async () => {
+  it('lets exactly one of two clients create a key, and then returns the value that the winner wrote', async () => {
     const { stores, close } = await hosted(2)
     const [one = assert.fail(), other = assert.fail()] = stores
     const outcomes = await Promise.all([one.transact(put('/k', 'one')), other.transact(put('/k', 'other'))])

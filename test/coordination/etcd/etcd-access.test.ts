@@ -47,7 +47,7 @@ async function connect(
   })
 }
 
-describe('access to a real etcd with TLS, client certificates and passwords', function () {
+describe('access to a real etcd that requires mutual TLS', function () {
   this.timeout(60_000)
   let authority: CertificateAuthority
   let own: SignedFiles
@@ -125,14 +125,14 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
       isErrorWith('ETCD_UNREACHABLE', /use https:\/\//),
     ))
 
-  describe('with passwords', () => {
+  describe('(user authentication)', () => {
     const login = (username: string, password: string): EtcdAccessFiles => ({
       ...own,
       username,
       passwordFile: authority.write(`${username}.password`, `${password}\n`),
     })
 
-    it('is refused by an etcd without authentication', () =>
+    it('is refused if a user name is configured but authentication is disabled in etcd', () =>
       assert.rejects(
         connect([etcd.url], login('grapevine', 'secret')),
         isErrorWith('ETCD_REFUSED', /remove coordination\.etcd\.username/),
@@ -141,7 +141,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
     describe('when etcd requires authentication', () => {
       before(askForPasswords)
 
-      it('creates a key with putIfAbsent through the first working endpoint, and does not overwrite it', async () => {
+      it('lets putIfAbsent create a key through the first working endpoint, but not overwrite the key', async () => {
         const store = await open(login('grapevine', 'secret'))
         const access = await readEtcdAccess(login('grapevine', 'secret'), [etcd.url])
         const key = '/grapevine/test/restarting/a'
@@ -155,7 +155,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
         await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
       })
 
-      it('renews a lease from the thread that takes over renewals while the event loop is blocked', async () => {
+      it('lets the lease renewal thread log in and renew a lease', async () => {
         const store = await open(login('grapevine', 'secret'))
         const { leaseId } = await store.grantLease(600_000)
         const renewed = new Promise<LeaseRenewal>(resolve => store.leaseStandby.onRenewed(resolve))
@@ -183,7 +183,7 @@ describe('access to a real etcd with TLS, client certificates and passwords', fu
           isErrorWith('ETCD_REFUSED', /readwrite with --prefix on \/grapevine\/<cluster>\//),
         ))
 
-      it('reads, writes and watches under the cluster prefix, also after the etcd auth token has expired', async () => {
+      it('allows reads, writes and watches under the cluster prefix, also after the etcd auth token has expired', async () => {
         const store = await open(login('grapevine', 'secret'))
         const put = async (key: string): Promise<string> => {
           const success = [{ type: 'put' as const, key, value: new Uint8Array([1]) }]

@@ -64,7 +64,7 @@ describe('EtcdCoordinationStore on a three-member etcd cluster', function () {
     return { subject, advance: time.advance, close: () => subject.close() }
   })
 
-  describe('when members die', () => {
+  describe('when etcd members fail', () => {
     afterEach(() => store.close())
 
     it('loses no claim or event when the etcd leader is killed under load and restarted', async () => {
@@ -138,7 +138,7 @@ describe('EtcdCoordinationStore on a three-member etcd cluster', function () {
       })
     }
 
-    it('reports a lost quorum within its deadline, and recovers when the quorum returns', async () => {
+    it('fails calls promptly without a quorum, eventually names the lost quorum as the reason, and recovers when the quorum returns', async () => {
       const [first, second, third] = cluster.members as [PrivateEtcd, PrivateEtcd, PrivateEtcd]
       store = await connect([first.url], 2000)
       assert.equal((await claim('/majority/before')).outcome, 'done')

@@ -32,13 +32,13 @@ describe('The lease of a replicated node on a real etcd', function () {
   const blockEventLoop = (ms: number): unknown =>
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
-  it('is held without a gap when the event loop stalls for twice its TTL', async () => {
+  it('is held without a gap when the event loop stalls for twice the shortened lease TTL of 3 s', async () => {
     blockEventLoop(6000)
     assert.equal(lease.isHeld(), true)
     assert.equal(await store.keepAlive(lease.leaseId ?? ''), 'alive')
   })
 
-  it('expires when the event loop hangs for longer than coordination.leaseTtlMs, although the renewal thread still runs', async () => {
+  it('expires when the event loop hangs for longer than coordination.leaseTtlMs (10 s), although the renewal thread still runs', async () => {
     blockEventLoop(14_000)
     assert.equal(lease.isHeld(), false)
     assert.equal(await store.keepAlive(lease.leaseId ?? ''), 'expired')
