@@ -161,7 +161,7 @@ describe('findLogDamage', function () {
     }
   })
 
-  it('makes opening the store fail with a one-line STORE_CORRUPT error, leaving the files unchanged', async () => {
+  it('makes opening the store fail with a one-line STORE_CORRUPT error if a bit of the log has flipped, leaving the files unchanged', async () => {
     const changed = Buffer.from(log)
     changed[200] = (changed[200] ?? 0) ^ 1
     await writeFile(join(dir, file), changed)
@@ -178,7 +178,7 @@ describe('findLogDamage', function () {
     assert.deepEqual(await readFile(join(dir, file)), changed)
   })
 
-  it('accepts a valid 32 MB log and reports the time taken', async () => {
+  it('accepts a valid 32 MB log (the test prints the throughput)', async () => {
     const size = 32 * 1024 * 1024
     const database = new Level<string, Uint8Array>(dir, { valueEncoding: 'view', writeBufferSize: 2 * size })
     for (let i = 0; i < 32; i++) await database.put(`k${i}`, Buffer.alloc(size / 32, i))

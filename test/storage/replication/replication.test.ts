@@ -49,7 +49,7 @@ describe('A replica of a node’s store', function () {
     assert.equal(seenAt, sequence)
   })
 
-  it('drops out of sync after the lag limit, and is in sync again once it catches up', async () => {
+  it('drops out of sync when its link is down for longer than the lag limit, and is in sync again once it catches up', async () => {
     const lab = await ReplicationLab.begin(new SeededRandom(3))
     await lab.link()
     await lab.advance(50)
