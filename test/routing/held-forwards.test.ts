@@ -69,7 +69,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     assert.equal(publisher.held, 0)
   })
 
-  it('is resumed when the link is lost, or after a timeout if the peer never sends a GO frame', async () => {
+  it('is resumed when the link is lost, or after a timeout if the other node never sends the GO frame that ends the pause', async () => {
     a.forwarder.forward('b', publication('1', 1), publisher)
     await clock.advance(10)
     a.transport.disconnect('b')
@@ -83,7 +83,7 @@ describe('a publisher whose message goes to a slow subscriber on another node', 
     assert.equal(publisher.held, 0)
   })
 
-  it('is not paused if its node does not support HOLD frames', async () => {
+  it('is not paused if its own node does not support HOLD frames, which request the pause', async () => {
     for (const { onPeerUp } of b.transport.peerListeners) onPeerUp(a.address, 0)
     a.forwarder.forward('b', publication('1', 1), publisher)
     await clock.advance(100)

@@ -119,7 +119,7 @@ describe('the outbox of a peer', () => {
     assert.deepEqual(counts.slice(4), [0, 0, 0, 0, 0, 0, 0])
   })
 
-  it('replays QoS 1 and 2 messages to a returning node in order and in batches, before live messages', async () => {
+  it('replays a long backlog of QoS 1 messages, but no QoS 0 message, to a returning node in order, before live messages', async () => {
     await meet({ outboxMessagesMax: 100_000 })
     await b.transport.close()
     a.know()

@@ -92,7 +92,7 @@ describe('PeerForwarder', () => {
     assert.ok(!b.transport.isUp('a'))
   })
 
-  it('resumes forwarding after a restored coordination store briefly listed an earlier incarnation of the peer', async () => {
+  it('resumes forwarding after the receiver briefly saw an earlier incarnation of the sender, as after a coordination store restore', async () => {
     const acceptance = new CountedAcceptance()
     a.forwarder.forward('b', publication('before', 1), acceptance)
     await clock.advance(50)
@@ -121,7 +121,7 @@ describe('PeerForwarder', () => {
   })
 
   for (const how of ['directly', 'through the outbox'] as const) {
-    it(`holds a QoS 2 publication and later QoS 1 publications until the journal commits, when sending ${how}`, async () => {
+    it(`holds a QoS 2 publication and later QoS 1 publications until the sender's journal commits, when sending ${how}`, async () => {
       a.isHeld = true
       if (how !== 'directly') {
         a.transport.disconnect('b')
@@ -219,7 +219,7 @@ describe('PeerForwarder', () => {
     assert.equal(acceptance.outstanding, 0)
   })
 
-  it('closes the link of a peer that sends a malformed frame or accepts what was never sent', async () => {
+  it('rejects a malformed frame or an acceptance of a message that was never sent, and has a link to that peer afterwards', async () => {
     for (const frame of [[9], [4, 0, 0], [1, 0, 0], [5, 5], [2, 0, 0, 0, 0, 0, 0, 0, 99]]) {
       const rejected = a.forwarder.stats.rejected
       b.transport.send('a', 'forward', Uint8Array.from(frame))

@@ -30,7 +30,7 @@ describe('routes to the partitions of a durable queue', () => {
     assert.deepEqual([nodesFor(0), nodesFor(1)], [['y', 'x'], ['y']])
   })
 
-  it('are announced as groups, and their filter is announced only while an ordinary client subscribes to it', () => {
+  it('are announced like shared-subscription groups, and the plain filter is announced only while an ordinary client subscribes to it', () => {
     const index = new TrieLocalIndex()
     const subscribe = (clientId: string, partitionRoute?: string): LocalSubscription => {
       const subscriber: LocalDelivery = {

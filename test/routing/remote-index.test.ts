@@ -227,7 +227,7 @@ describe('HashedRemoteIndex', () => {
     for (const filter of left.filters) assert.deepEqual(index.match(filter), [])
   })
 
-  it('refuses to mark a node known before it has a Bloom filter, or to change it after it was cleared', () => {
+  it('refuses to mark the interest of a node as known before its Bloom filter exists, or to change that interest once cleared', () => {
     const index = new HashedRemoteIndex('test')
     const node = index.node('n')
     assert.throws(() => node.setKnown(true), /has no Bloom filter/)

@@ -322,7 +322,7 @@ describe('a shared subscription across nodes', () => {
       })
     }
 
-    it('uses another member when the node chosen first has left permanently', async () => {
+    it('gives a retransmitted message to another member when the node chosen first has left permanently', async () => {
       const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
       sender.know(b)
       sender.sharedElsewhere = [remoteGroup({ b: 1 })]
@@ -483,7 +483,7 @@ describe('a shared subscription across nodes', () => {
     assert.deepEqual([all(), again.kept], [[1, 2, 3], 0])
   })
 
-  for (const how of ['crashed before another node accepted it', 'kept running'] as const) {
+  for (const how of ['crashed before another node accepted the message', 'kept running'] as const) {
     it(`receives every refused outbox message when the sending node ${how}`, async () => {
       const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
       const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
@@ -599,7 +599,7 @@ describe('a shared subscription across nodes', () => {
       await clock.advance(200)
     })
 
-    it('is skipped by that node if the group has known members elsewhere, while that node serves a group that has none', async () => {
+    it('is not served by that node if the group has known members elsewhere, unlike a group without known members', async () => {
       const { subscriber, ...subscription } = member(b)
       const deliver: typeof subscriber.deliver = ({ payload }) =>
         got.get('h')?.push(Buffer.from(payload).toString())
@@ -679,7 +679,7 @@ describe('a shared subscription across nodes', () => {
     })
   })
 
-  it('is served by each node locally when the publishing node cannot determine the matching groups', async () => {
+  it('receives a message once on each node when the publishing node cannot determine the matching groups', async () => {
     a.interested = ['b', 'c']
     Object.assign(a, { sharedElsewhere: undefined })
     publish(a, 1, 1, 1)

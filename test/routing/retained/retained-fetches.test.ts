@@ -46,7 +46,7 @@ describe('RetainedFetches', () => {
     assert.deepEqual(fetches.stats, { found: 1, missing: 0, undelivered: 0 })
   })
 
-  it('tries the next node when one lacks the payload, times out, loses its link or has no link', async () => {
+  it('tries the next node when one lacks the payload, times out or has no link, and fails when the last node loses its link', async () => {
     linked.delete('b')
     fetches.fetch(entry('t'), false, take)
     await clock.advance(limits.retainedFetchHedgeMs)

@@ -154,7 +154,7 @@ describe('TopicTreeRetainedIndex', () => {
     assert.equal(count, 100_000)
   })
 
-  it('keeps the metadata of messages whose payload is on disk or on another node, and lists each in one bucket', () => {
+  it('keeps the metadata of messages whose payload is on disk or on another node, and lists each topic in one anti-entropy bucket', () => {
     const stamped = (topic: string, time: number, more: object): RetainedEntry => {
       return { ...retained(topic, 0), qos: 1, stamp: { time, origin: 2 ** 52 + 7 }, ...more }
     }

@@ -154,7 +154,7 @@ describe('payloads of large retained messages', () => {
     assert.deepEqual(new Set(nodes.filter(node => node.holds(TOPIC))), new Set([stays, back]))
   })
 
-  it('are copied to a joining node only if it is a holder, although it receives all entries', async () => {
+  it('are copied to a joining node only if that node is a holder, although it receives the metadata of every message', async () => {
     const topics = Array.from({ length: 100 }, (_, i) => `large/${i}`)
     for (const topic of topics) publish(nodes[0] as RetainedNode, topic, LARGE)
     await advance(2 * DIGEST_MS)

@@ -209,7 +209,7 @@ describe('frames of the retained channel', () => {
     )
   })
 
-  it('never make the decoder throw when truncated or corrupted', () => {
+  it('never make the decoder throw when truncated or replaced by random bytes', () => {
     const frame = encodeRetainedFrame({
       type: 'have',
       bucket: 1,
