@@ -5,7 +5,7 @@ import type { InterestNode } from './interest-harness.ts'
 const NODES = 21
 const PEERS = NODES - 1
 
-describe('Subscription changes under sustained churn', function () {
+describe('Churn batching, which holds back subscription changes while a node makes many,', function () {
   this.timeout(30_000)
   let world: InterestWorld
   let busy: InterestNode
@@ -46,7 +46,7 @@ describe('Subscription changes under sustained churn', function () {
     await world.advance(100)
   })
 
-  it('are streamed in batches about every 100 ms, and the batching delay does not time out a SUBACK barrier', async () => {
+  it('streams the changes about every 100 ms under sustained churn, without timing out a SUBACK barrier', async () => {
     await churn(2000)
     const { stats } = busy.exchange
     const before = { ...stats }
@@ -60,7 +60,7 @@ describe('Subscription changes under sustained churn', function () {
     assert.deepEqual(quiet.seen('node-0'), busy.wanted)
   })
 
-  it('do not delay a SUBSCRIBE on another node, or on the same node once the churn has ended', async () => {
+  it('does not delay a SUBSCRIBE on another node, or on the same node once the churn has ended', async () => {
     const usualMs = await subackMs(quiet)
     await churn(1000)
     assert.ok((await subackMs(quiet)) <= usualMs)
@@ -68,7 +68,7 @@ describe('Subscription changes under sustained churn', function () {
     assert.ok((await subackMs(busy)) <= usualMs)
   })
 
-  it('do not delay SUBACKs by over 20 ms if they come from one large SUBSCRIBE or a client that awaits each SUBACK', async () => {
+  it('is not triggered by one large SUBSCRIBE or by a client that awaits each SUBACK: later SUBACKs take at most 20 ms longer than usual', async () => {
     const usualMs = await subackMs(quiet)
     await subackMs(busy, 1000)
     for (let i = 0; i < 100; i++) assert.ok((await subackMs(busy)) <= usualMs + 20)

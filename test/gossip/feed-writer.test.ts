@@ -77,7 +77,7 @@ describe('FeedWriter, which writes the interest of a node to the coordination st
     node.assertComplete()
   })
 
-  it('batches 100 changes per second into about 20 writes of under 1,000 bytes each', async () => {
+  it('batches 100 changes made within a second into at most 22 writes of under 1,000 bytes each', async () => {
     const node = new WriterHarness()
     for (let i = 0; i < 20_000; i++) node.toggle(`site/${i}`)
     node.writer.start()

@@ -15,7 +15,7 @@ import { until } from '../contract/harness.ts'
 import { exactDelta as delta, InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
 
-describe('InterestExchange with members that forge or flood', () => {
+describe('InterestExchange, given forged, malformed or excessive input,', () => {
   let world: InterestWorld
 
   beforeEach(() => {
@@ -37,7 +37,7 @@ describe('InterestExchange with members that forge or flood', () => {
   })
 
   for (const name of ['node-b', 'node-a', 'node-x']) {
-    it(`closes the link of a member that gossips as ${name}, and ignores the delta`, async () => {
+    it(`closes the link of a member that gossips under an id other than its own (${name}), and ignores the delta`, async () => {
       const [a, b] = await pair(['mine'])
       const liar = world.join('node-c', 5)
       await world.advance(100)
@@ -70,7 +70,7 @@ describe('InterestExchange with members that forge or flood', () => {
     assert.deepEqual([a.seen('node-b'), a.exchange.stats.repairs], [['real'], 0])
   })
 
-  it("ignores a live member's interest when another member reports it", async () => {
+  it("ignores one member's report about the interest of another, live member", async () => {
     const [a, b] = await pair(['mine'])
     const c = world.join('node-c', 5)
     await world.advance(2000)

@@ -70,7 +70,7 @@ function assertConverged(nodes: readonly InterestNode[]): void {
 }
 
 describe('cluster-wide interest', () => {
-  it('converges despite lost, duplicated and reordered gossip and node restarts', async () => {
+  it('converges after a period of lost, duplicated and reordered gossip and node restarts', async () => {
     const fates = fc.array(fc.nat(6), { minLength: 3, maxLength: 12 })
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 40 }), fates, async (steps, fates) => {

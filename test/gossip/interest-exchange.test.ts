@@ -92,7 +92,7 @@ describe('InterestExchange', () => {
       assert.ok(a.exchange.sequence - sequence < 100, `${a.exchange.sequence - sequence} changes`)
     })
 
-    it('does not announce group members that join and leave within one batch', async () => {
+    it('announces nothing for a group member that disconnects and reconnects within one batch', async () => {
       const [a, b] = await pair()
       a.share('g', 't', 1, 1)
       await world.advance(50)
