@@ -73,7 +73,7 @@ describe('Load shedding', () => {
     await working
   })
 
-  it('does not delay a CONNECT after a single long stall, or while the delay is moderate', async () => {
+  it('does not delay a CONNECT after a single long stall, or while the event loop delay is moderate', async () => {
     await sample(1, 5000)
     assert.ok(isConnected(await harness.connect('a')))
     await sample(20, 100)

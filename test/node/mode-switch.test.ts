@@ -41,8 +41,8 @@ async function assertMode(world: ModeWorld, mode: SubscriptionMode): Promise<voi
   assert.ok(world.checks > 10_000)
 }
 
-describe('switching the subscription mode', () => {
-  it('goes etcd → gossip → etcd under subscription churn without a false negative in routing', async () => {
+describe('Subscription modes (gossip and etcd) and the switch between them:', () => {
+  it('etcd → gossip → etcd: both switches complete under subscription churn without a false negative in routing', async () => {
     const [world, [first, second]] = await switching('etcd')
     assert.ok(first !== undefined && second !== undefined)
     const published = (): number => world.nodes.reduce((sum, { gossip }) => sum + gossip.published, 0)
@@ -63,7 +63,7 @@ describe('switching the subscription mode', () => {
     for (const { exchange } of world.nodes) assert.equal(exchange.stats.repairs, 0)
   }).timeout(60_000)
 
-  it('uses the configured mode in a new cluster, and the mode of the cluster afterwards', async () => {
+  it('a new cluster uses the configured mode, and a node that joins later uses the mode of the cluster', async () => {
     const world = new ModeWorld(1, 'etcd')
     const [first] = await world.start('node-0')
     assert.ok(first !== undefined)
@@ -143,7 +143,7 @@ describe('switching the subscription mode', () => {
       }).timeout(60_000)
     }
 
-    it(`${from} → ${to}: continues after a coordination store outage in any phase`, async () => {
+    it(`${from} → ${to}: the switch continues after a coordination store outage in any phase`, async () => {
       const [world, nodes] = await switching(from)
       const [first] = nodes
       assert.ok(first !== undefined)
@@ -161,7 +161,7 @@ describe('switching the subscription mode', () => {
       await assertMode(world, to)
     }).timeout(60_000)
 
-    it(`${from} → ${to}: ends with converged routes after every node loses its lease`, async () => {
+    it(`${from} → ${to}: routes converge after every node loses its lease in the compare phase`, async () => {
       const [world, nodes] = await switching(from)
       const [first] = nodes
       assert.ok(first !== undefined)
@@ -226,7 +226,7 @@ describe('switching the subscription mode', () => {
     assert.equal((await world.end()).last?.outcome, 'switched')
   }).timeout(60_000)
 
-  it('refuses a switch to etcd that would exceed the quota, and aborts one when space runs out', async () => {
+  it('a switch to etcd is refused if it would exceed the quota, and is aborted when space runs out', async () => {
     const [world, [first]] = await switching('gossip')
     assert.ok(first !== undefined)
     world.service.quotaBytes = 400_000
@@ -241,7 +241,7 @@ describe('switching the subscription mode', () => {
     await assertMode(world, 'gossip')
   }).timeout(60_000)
 
-  it('refuses a different switch while one is in progress, and accepts a repeat of the same one', async () => {
+  it('a different switch is refused while one is in progress, and a repeat of the same one is accepted', async () => {
     const [world, [first, second]] = await switching('gossip')
     assert.ok(first !== undefined && second !== undefined)
     await world.begin(first, 'etcd')
@@ -251,7 +251,7 @@ describe('switching the subscription mode', () => {
     assert.equal((await world.end()).last?.outcome, 'switched')
   }).timeout(60_000)
 
-  it('aborts after a minute if a node does not take part', async () => {
+  it('a switch is aborted after a minute if a node does not take part', async () => {
     const [world, [first, second]] = await switching('gossip')
     assert.ok(first !== undefined && second !== undefined)
     world.hasChurn = false
@@ -262,7 +262,7 @@ describe('switching the subscription mode', () => {
     assert.ok(world.clock.now() - beganMs >= 60_000)
   }).timeout(60_000)
 
-  it('etcd: subscriptions made during a coordination store outage propagate over the mesh links', async () => {
+  it('in etcd mode, subscriptions made during a coordination store outage propagate over the mesh links', async () => {
     const [world, [first, second]] = await switching('etcd')
     assert.ok(first !== undefined && second !== undefined)
     for (const { store } of world.nodes) store.setContact('cut')
@@ -276,7 +276,7 @@ describe('switching the subscription mode', () => {
     await assertMode(world, 'etcd')
   }).timeout(60_000)
 
-  it('etcd: recovers after the route and mode keys are deleted from the coordination store', async () => {
+  it('in etcd mode, the cluster recovers after the route and mode keys are deleted from the coordination store', async () => {
     const [world] = await switching('etcd')
     for (const { key } of world.service.state.range('/grapevine/test/')) {
       if (!/\/(routes|settings\/mode)/.test(key)) continue
@@ -289,7 +289,7 @@ describe('switching the subscription mode', () => {
     await assertMode(world, 'etcd')
   }).timeout(60_000)
 
-  it('shows on every node which members have completed the current phase', async () => {
+  it('every node shows which members have completed the current phase of a switch', async () => {
     const [world, [first, second]] = await switching('gossip')
     assert.ok(first !== undefined && second !== undefined)
     second.hold('write-both')

@@ -11,7 +11,7 @@ const DEATH_MS = 15_000
 /** Time for a killed node to serve again. */
 const RESTART_MS = 8000
 
-describe('Messages published while a node is offline', function () {
+describe('An offline node', function () {
   this.timeout(30_000)
   let world: World
   let history: History
@@ -75,7 +75,7 @@ describe('Messages published while a node is offline', function () {
     nodes = world.nodes as unknown as [SimNode, SimNode, SimNode]
   })
 
-  it('reach its sessions when the publishing node started after it went offline', () =>
+  it('receives, on its return, the messages published on a node that started during its absence', () =>
     simulate(async () => {
       const [a, b] = nodes
       await subscriber(a)
@@ -96,7 +96,7 @@ describe('Messages published while a node is offline', function () {
       assert.deepEqual(awayAt(b), [])
     }))
 
-  it('reach its sessions when the publishing node is the first to start after a full outage', () =>
+  it('receives, on its return, a message published on the first node to start after a full outage', () =>
     simulate(async () => {
       const [a, b, c] = nodes
       await subscriber(a)
@@ -116,7 +116,7 @@ describe('Messages published while a node is offline', function () {
       assert.deepEqual(arrivals(a), [1])
     }))
 
-  it('reach its sessions when the publishing node was repairing its copy of that node’s interest as it went offline', () =>
+  it('receives, on its return, a message from a peer that had not finished repairing its view of the offline node’s interest', () =>
     simulate(async () => {
       const [a, b] = nodes
       await subscriber(a)
@@ -134,7 +134,7 @@ describe('Messages published while a node is offline', function () {
       assert.deepEqual(arrivals(a), [1])
     }))
 
-  it('are not spooled on any node after it is forgotten, until it returns', () =>
+  it('has no messages spooled for it on any node once it is forgotten, until it has rejoined', () =>
     simulate(async () => {
       const [a, b, c] = nodes
       await subscriber(a)
@@ -169,7 +169,7 @@ describe('Messages published while a node is offline', function () {
       assert.deepEqual([awayAt(b), awayAt(c)], [[a.nodeId], [a.nodeId]], 'it was a member again')
     }))
 
-  it('have no outbox for that node if it stopped cleanly without sessions', () =>
+  it('has no outbox on the other nodes if it stopped cleanly without sessions', () =>
     simulate(async () => {
       const [a, b, c] = nodes
       const leaving = c.broker?.stop()

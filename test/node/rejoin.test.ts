@@ -16,7 +16,7 @@ interface OpenDir {
   close(): Promise<void>
 }
 
-describe('A node that is killed and restarted on a real data directory', () => {
+describe('A node on a real data directory', () => {
   let parent: string
   let cluster: SimCluster
   const opened: OpenDir[] = []
@@ -60,7 +60,7 @@ describe('A node that is killed and restarted on a real data directory', () => {
     await rm(parent, { recursive: true })
   })
 
-  it('joins without waiting for its old lease to expire, and can resume its sessions', async () => {
+  it('rejoins after being killed without waiting for its old lease to expire, and can resume its sessions', async () => {
     const disk = await open('data')
     const first = await joined(disk)
     const answer = await cluster.settled(first.claim('x', { expiryIntervalSeconds: 3600 }))

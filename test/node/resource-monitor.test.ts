@@ -87,7 +87,7 @@ describe('ResourceMonitor', () => {
     assert.equal(room.isFull, true)
   })
 
-  it('is exhausted only if a forced collection does not help, and does not force one repeatedly', async () => {
+  it('reports the heap as exhausted only if a forced garbage collection does not help, and does not force one repeatedly', async () => {
     heapMib = 960
     garbageMib = 100
     await clock.advance(250)
@@ -99,7 +99,7 @@ describe('ResourceMonitor', () => {
     assert.deepEqual([room.isExhausted, collections], [true, 2])
   })
 
-  it('allows loading a replica only while live data is below 75 % of the heap, and does not count its garbage as full', async () => {
+  it('lets a replica load at over 80 % heap usage only if live data is below 75 %, and is not made full by the garbage of that load', async () => {
     ;[heapMib, garbageMib] = [810, 100]
     assert.equal(room.canLoadReplica(), true)
     heapMib = 810

@@ -22,7 +22,7 @@ describe('docs/RUNBOOK.md', () => {
     text = await readFile(join(root, 'docs/RUNBOOK.md'), 'utf8')
   })
 
-  it('names only metrics that a node serves', async () => {
+  it('names only metrics that docs/METRICS.md lists', async () => {
     const served = await readFile(join(root, 'docs/METRICS.md'), 'utf8')
     const names = new Set(text.match(/`(grapevine|nodejs)_[a-z0-9_]+`/g))
     assert.ok(names.size > 15)

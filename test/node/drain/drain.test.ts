@@ -158,7 +158,7 @@ describe('Drain', () => {
     assert.deepEqual(node.offers, [])
   })
 
-  it('supports a rate below one client per tick', async () => {
+  it('keeps to a rate of three clients per second, which is less than one per timer tick', async () => {
     const node = new DrainHarness()
     node.add(10, { isConnected: true, isClean: true })
     node.start({ ratePerSecond: 3 })
@@ -416,7 +416,7 @@ describe('Drain', () => {
     assert.equal(node.drain.cancel().state, 'idle')
   })
 
-  it('only changes its rate when started again', async () => {
+  it('continues at the new rate, without starting over, when started a second time', async () => {
     const node = new DrainHarness()
     node.add(100, { isConnected: true, isClean: true })
     node.start({ ratePerSecond: 10 })

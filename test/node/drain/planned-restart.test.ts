@@ -14,7 +14,7 @@ const READY_MS = 6000
 /** Time from the end of the grace period until the promoted replica has migrated one session. */
 const FAILOVER_MS = 5000
 
-describe('A replicated node with an offline session', function () {
+describe('A node with an offline session (replicated, unless stated otherwise)', function () {
   this.timeout(180_000)
   let world: World
   let history: History
@@ -80,7 +80,7 @@ describe('A replicated node with an offline session', function () {
       assert.deepEqual(world.service.state.range('/grapevine/sim/restarting/'), [])
     })
 
-    it('fails over when the grace period ends', async () => {
+    it('fails over if it has not returned when the grace period ends', async () => {
       home.restart('keep')
       await world.clock.advance(RESTART_GRACE_MS - 1000)
       assert.deepEqual(holders(), [])
@@ -124,7 +124,7 @@ describe('A replicated node with an offline session', function () {
       assert.equal(history.deliveries.length, 1)
     })
 
-    it('drains instead if it has no replica', async () => {
+    it('drains instead if replication is turned off', async () => {
       await begin(1)
       home.restart('keep')
       await world.clock.advance(2000)
@@ -142,7 +142,7 @@ describe('A replicated node with an offline session', function () {
     })
   })
 
-  it('leaves the session with one owner and its message, whether the restart or the failover comes first', async () => {
+  it('leaves the session with one owner and its queued message after a crash, whether the restart or the failover comes first', async () => {
     const winners = new Set<boolean>()
     for (const downMs of [2000, 2900, 3100, 3600]) {
       await begin(2)
@@ -162,7 +162,7 @@ describe('A replicated node with an offline session', function () {
     assert.equal(winners.size, 2)
   })
 
-  it('keeps acknowledging when the disk of its replica host is full, and fails over to the next host', async () => {
+  it('moves its replica to the next host when the disk of the first is full, and later fails over without losing a message', async () => {
     world.node('node-1').replicaDisks.setFull(true)
     const publisher = await connect('backend', 'node-0')
     await world.clock.advance(3000)

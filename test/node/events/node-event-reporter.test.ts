@@ -68,7 +68,7 @@ describe('NodeEventReporter (all members pick the same one, the reporter, to sen
     assert.deepEqual(events, ['b: node.left a'])
   })
 
-  it('reports a node as joined again only if its lease expired during the suspension', () => {
+  it('reports a suspended node as joined again only if its lease expired during the suspension', () => {
     start(a, b)
     reporters.get('b')?.resumed(false)
     assert.deepEqual(events, [])

@@ -55,7 +55,7 @@ describe('Offline nodes', () => {
     assert.deepEqual(spooledNamesOf('rack', cluster), ['rack'])
   })
 
-  it('include the pre-failover member id of a running node, but not a worker that is restarting', () => {
+  it('count as replaced (replacedNamesOf) if their process has rejoined under a new member id, unlike a restarting worker', () => {
     assert.deepEqual(replacedNamesOf('b', clusterOf({ 'b.2': 'b' }, ['b', 'b.w1'])), ['b'])
   })
 

@@ -207,7 +207,7 @@ describe('RoutingInspector', () => {
     }
   })
 
-  it('predicts the member chosen by publisher or by topic', () => {
+  it('predicts the member of a shared subscription under the strategies sticky and hash-topic', () => {
     for (const strategy of ['sticky', 'hash-topic'] as const) {
       const node = new Inspected(strategy)
       for (const clientId of ['one', 'two', 'three']) node.subscribe(clientId, 'a/+', { group: 'g' })
@@ -226,7 +226,7 @@ describe('RoutingInspector', () => {
     }
   })
 
-  it('describes each shared-subscription strategy', () => {
+  it('explains the choice under the shared-subscription strategies random, local-first, sticky and hash-topic', () => {
     const because = (strategy: SharedStrategy, publisher = 'p') => {
       const node = new Inspected(strategy)
       node.subscribe('one', 'a', { group: 'g' })
@@ -321,7 +321,7 @@ describe('RoutingInspector', () => {
     assert.ok(Math.abs(measured - wrong / asked) < 0.3 * measured, `${measured} against ${wrong / asked}`)
   })
 
-  it('lists the holders of a filter: with certainty for wildcards and groups, probabilistically for exact filters', () => {
+  it('lists the nodes that subscribe to a filter: with certainty for wildcards and groups, probabilistically for exact filters', () => {
     const node = new Inspected()
     node.subscribe('one', 'a')
     const n1 = node.remote('n1', 'a')

@@ -54,7 +54,7 @@ describe('TopicSampler', () => {
     assert.deepEqual(topics('#'), [])
   })
 
-  it('keeps sampling when a trace ends', () => {
+  it('stays on the publish path when the tracer, which uses the same hook, is removed', () => {
     topics('#')
     point.tracer = undefined
     assert.equal(point.isActive, true)

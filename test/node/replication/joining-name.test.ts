@@ -11,7 +11,7 @@ import { silentLogger } from '../../support/silent-logger.ts'
 
 const LONG_MS = 600_000
 
-describe('A node that starts while it is being failed over', () => {
+describe('A starting node', () => {
   const config = configSchema.parse({ node: { id: 'a', cluster: 'test' }, auth: { anonymous: true } })
   const keys = new CoordinationKeys('test')
   let cluster: SimCluster
@@ -62,17 +62,17 @@ describe('A node that starts while it is being failed over', () => {
     })
   }
 
-  it('joins under a new member id and keeps its visible name, with or without workers', async () => {
+  it('that is being failed over joins under a new member id and keeps its visible name, with or without workers', async () => {
     for (const isWorker of [false, true])
       assert.deepEqual(await cluster.settled(resolve(isWorker)), { nodeId: 'a.2', configuredId: 'a' })
   })
 
-  it('joins under a new member id without its configured name if a member has an older failover version', async () => {
+  it('that is being failed over joins under a new member id without its configured name if a member has an older failover version', async () => {
     await setFailoverVersion(1)
     assert.deepEqual(await cluster.settled(resolve(false)), { nodeId: 'a.2' })
   })
 
-  it('keeps its member id if the coordination store was restored from an older backup, unless it was failed over since', async () => {
+  it('keeps its member id if the coordination store was restored from an older backup, unless the node was failed over after the restore', async () => {
     const title = { epoch: 1, generation: 3 }
     assert.equal(await cluster.settled(join(false, 'a', title)), 'a')
     // The node has been failed over since the restore.
@@ -80,7 +80,7 @@ describe('A node that starts while it is being failed over', () => {
     assert.equal(await cluster.settled(join(false, 'a', title)), 'a.2')
   })
 
-  it('waits for the failover to complete if it has workers and the cluster has an older member', async () => {
+  it('that is being failed over waits for the failover to complete if it has workers and the cluster has an older member', async () => {
     await setFailoverVersion(1)
     let name: string | undefined
     void join(true).then(settled => (name = settled))
@@ -91,14 +91,14 @@ describe('A node that starts while it is being failed over', () => {
     assert.equal(name, 'a')
   })
 
-  it('keeps the new member id that its data directory is recorded under, with or without workers', async () => {
+  it('keeps the post-failover member id that its data directory is recorded under, with or without workers', async () => {
     await record('a.2', ['new disk'])
     assert.equal(await cluster.settled(join(false)), 'a.2')
     await setFailoverVersion(1)
     assert.deepEqual(await cluster.settled(resolve(true, 'a.2')), { nodeId: 'a.2', configuredId: 'a' })
   })
 
-  it('reuses its new member id immediately after a restart, because the cluster is waiting for its data', async () => {
+  it('reuses its post-failover member id immediately after a restart, because the cluster is waiting for its data', async () => {
     await record('a.2', ['new disk'])
     let name: string | undefined
     void join(false).then(settled => (name = settled))
@@ -106,7 +106,7 @@ describe('A node that starts while it is being failed over', () => {
     assert.equal(name, 'a.2')
   })
 
-  it('keeps its new member id when the coordination store was restored from a backup that predates that id', async () => {
+  it('keeps its post-failover member id when the coordination store was restored from a backup that predates that id', async () => {
     assert.equal(await cluster.settled(join(false, 'a.2')), 'a.2')
     assert.equal(await cluster.settled(join(true, 'a.2')), 'a.2')
   })

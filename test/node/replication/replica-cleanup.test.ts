@@ -106,7 +106,7 @@ describe('A hosted replica', () => {
     assert.deepEqual([recorded(), kept], [[], []])
   })
 
-  it('is removed from its owner’s replica record if it is lost or may be incomplete, but only once the owner is offline', async () => {
+  it('is removed from its owner’s replica record if its data is lost or may be incomplete, but only once the owner is offline', async () => {
     for (const left of [[], [{ nodeId: 'a', name: 'copy-1 after a power cut', disk: 'disk of the copy' }]]) {
       await record(COPY, { at: 'b' })
       kept = left
