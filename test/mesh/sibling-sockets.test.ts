@@ -75,7 +75,7 @@ describe('Libp2pPeerTransport between nodes on one machine', () => {
       assert.equal(a.host.isConnected(elsewhere.host.peerId), true)
     })
 
-    it('are not required for admin requests between siblings, which use libp2p', async () => {
+    it('do not prevent admin requests, which need libp2p, between siblings', async () => {
       const [a, b] = [await harness.sibling('node-0'), await harness.sibling('node-1')]
       const [asking, answering] = await Promise.all(
         [a, b].map(({ host, transport }) => MeshRequests.create(host, transport)),
