@@ -79,7 +79,7 @@ describe('ACL file', () => {
     assert.equal((await rightsOf(patterns, '__proto__')).mayRead('u/__proto__/x'), true)
   })
 
-  it('denies everything when it is empty', async () => {
+  it('denies everything when it has no rules', async () => {
     const rights = await rightsOf('# nothing\n', 'a')
     assert.deepEqual(
       [rights.mayRead('a'), rights.mayWrite('a', 0, false), rights.mayReadSome('#')],

@@ -59,7 +59,7 @@ describe('access control of an embedded node', () => {
     })
   })
 
-  it('refuses a filter that an eq (literal match) rule denies, and stops delivering it to a resumed session', async () => {
+  it('refuses a filter that an eq (literal match) rule denies, and stops delivering to a resumed session’s subscription with that filter', async () => {
     const everything: ClientRule = { permission: 'allow', action: 'all', topic: '#' }
     let acl = [everything]
     await start({}, { access: { authenticate: () => ({ acl }) } })

@@ -157,7 +157,7 @@ describe('HttpCredentials', () => {
     }
   })
 
-  it('refuses a client whose response has an invalid acl, expire_at or client_attrs, regardless of onFailure', async () => {
+  it('refuses a client if the service returns an invalid acl, expire_at or client_attrs, regardless of onFailure', async () => {
     for (const restriction of [
       { acl: [{ permission: 'deny' }] },
       { expire_at: 'soon' },
@@ -169,7 +169,7 @@ describe('HttpCredentials', () => {
     }
   })
 
-  it('refuses a client whose expire_at has passed', async () => {
+  it('refuses a client if the service returns an expire_at in the past', async () => {
     server.answer = () => json({ result: 'allow', expire_at: 1 })
     assert.equal((await verdictOn(await open(), device)).type, 'refused')
   })
