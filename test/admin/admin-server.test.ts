@@ -192,7 +192,7 @@ describe('createAdminServer', () => {
     })
   })
 
-  describe('routes for the leader, sessions, nodes and draining', () => {
+  describe('on its routes for the leader, sessions, nodes and draining', () => {
     let control: FakeControl
     let url: string
 
@@ -320,7 +320,7 @@ describe('createAdminServer', () => {
       })
     })
 
-    it('drains at the requested rate, 100 clients per second by default', async () => {
+    it('starts a drain with the requested rate, 100 clients per second by default', async () => {
       const { status, body } = await post({ ratePerSecond: 50, force: true })
       assert.equal(status, 202)
       assert.equal(body['state'], 'draining')

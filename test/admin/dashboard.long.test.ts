@@ -134,7 +134,7 @@ describe('the dashboard in Chromium', function () {
         assert.deepEqual(outside, [])
       }
 
-      it(`shows the resource use and replica lag of each node${narrowCi}`, async () => {
+      it(`shows the resource use and replica lag of another node${narrowCi}`, async () => {
         await goTo('Cluster')
         const cells = row('node-2', 'in sync').getByRole('cell')
         for (const text of [/^[\d,]+ %$/, /^[\d.,]+ [MG]iB$/, /^[\d,]+ ms$/])
@@ -215,7 +215,7 @@ describe('the dashboard in Chromium', function () {
         await row('node-1', 'a client subscribes to site/+/temperature').waitFor()
       })
 
-      it(`traces a message from its publisher to its receivers${narrowCi}`, async () => {
+      it(`traces a message from its publisher to a subscriber on another node${narrowCi}`, async () => {
         const [panel, sensor] = [await mesh.connect(1, 'panel'), await mesh.connect(0, 'sensor')]
         await panel.subscribeAsync('site/#', { qos: 1 })
         await goTo('Routing')

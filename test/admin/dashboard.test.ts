@@ -69,7 +69,7 @@ describe('the dashboard', () => {
       assert.equal((await fetch(`${url}/dashboard/${file}`)).status, 404, file)
   })
 
-  it('reaches another member through the node that serves it, even if their tokens differ', async () => {
+  it('reaches another member through the node that serves the page, even if the two nodes have different tokens', async () => {
     const control = new FakeControl()
     const url = await start('node-0', TOKENS[0])
     await start('node-1', TOKENS[1], control)
@@ -89,7 +89,7 @@ describe('the dashboard', () => {
     )
   })
 
-  it('gets, for a request to another member, 401 without a token, 502 if it is unreachable and 400 if forwarded twice', async () => {
+  it('gets 401 for a request to another member without a token, 502 for an unreachable member, and 400 for a path through two members', async () => {
     const url = await start('node-0', TOKENS[0])
     await start('node-1')
     const headers = { authorization: `Bearer ${TOKENS[0]}` }

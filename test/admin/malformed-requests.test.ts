@@ -78,7 +78,7 @@ describe('the admin server', () => {
       assert.equal(errorOf(await exchange(request('POST /api/v1/reload'))), '500 INTERNAL')
   })
 
-  describe('behind a load balancer that sends the PROXY protocol', () => {
+  describe('which accepts an optional PROXY protocol header', () => {
     const v1 = Buffer.from('PROXY TCP4 203.0.113.7 192.0.2.1 40000 8080\r\n')
     // A version 2 header with the LOCAL command and four bytes of padding.
     const v2 = Buffer.from('0d0a0d0a000d0a515549540a2000000404000100', 'hex')

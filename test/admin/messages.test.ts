@@ -3,7 +3,7 @@ import { createAdminServer, type AdminServer } from '../../src/admin/admin-serve
 import { runCli } from '../cli/run-cli.ts'
 import { adminOptions, FakeMessages } from './fake-node.ts'
 
-describe('messages published through the admin API', () => {
+describe('messages in the admin API', () => {
   let messages: FakeMessages
   let server: AdminServer
 
@@ -22,7 +22,7 @@ describe('messages published through the admin API', () => {
   const published = () =>
     messages.published.map(({ payload, ...rest }) => ({ ...rest, payload: Buffer.from(payload).toString() }))
 
-  it('are sent as text or bytes, by default at QoS 0 and not retained', async () => {
+  it('are published as text or bytes, by default at QoS 0 and not retained', async () => {
     const { status, body } = await call('POST', 'publish', { topic: 'a/b', payload: 'grün' })
     assert.deepEqual([status, body], [200, { nodeId: 'node-0', topic: 'a/b', accepted: true }])
     await call('POST', 'publish', { topic: 'c', payload: 'b24=', encoding: 'base64', qos: 2, retain: true })
@@ -35,7 +35,7 @@ describe('messages published through the admin API', () => {
     assert.deepEqual([late.status, late.body['accepted']], [202, false])
   })
 
-  it('may have a 10 MB payload', async () => {
+  it('may be published with a 10 MB payload', async () => {
     const payload = Buffer.alloc(10_000_000, 7)
     const { status } = await call('POST', 'publish', {
       topic: 'firmware',
@@ -46,7 +46,7 @@ describe('messages published through the admin API', () => {
     assert.equal(messages.published[0]?.payload.length, payload.length)
   })
 
-  it('are refused with a status and a reason if they are invalid or the node rejects them', async () => {
+  it('are not published, and the response gives a status and a reason, if they are invalid or the node rejects them', async () => {
     for (const [body, status, message] of [
       [{ topic: 'a/#' }, 400, /topic misuses a wildcard/],
       [{ topic: '' }, 400, /topic is empty/],

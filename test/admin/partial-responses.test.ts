@@ -9,7 +9,7 @@ import { adminOptions, FakeControl, FakeMembers, FakeNode, idle } from './fake-n
 
 const WORKERS = ['edge', 'edge.w1']
 
-describe('admin responses when a worker does not respond', () => {
+describe('admin responses of a node with two workers', () => {
   const servers: AdminServer[] = []
   let members: FakeMembers
   let url: string
@@ -59,12 +59,12 @@ describe('admin responses when a worker does not respond', () => {
       assert.equal((await fetch(`${url}/api/v1/sessions?next=${next}`)).status, 404, next)
   })
 
-  it('name the worker in a session, a client history, the topic tree, the statistics and the queue list', async () => {
+  it('name an unreachable worker in a session, a client history, the topic tree, the statistics and the queue list', async () => {
     for (const path of ['sessions/x', 'story?clientId=x', 'topics', 'stats', 'queues'])
       assert.deepEqual((await get<StatsView>(`/api/v1/${path}`)).silent, ['edge.w1'], path)
   })
 
-  it('name the worker in the cluster and node status', async () => {
+  it('name an unreachable worker in the cluster and node status', async () => {
     assert.deepEqual((await get<ClusterStatusView>('/cluster/status')).silent, ['edge.w1'])
     const status = await get<NodeStatusView>('/api/v1/status')
     assert.match(renderStatus(status, 0), /these counts are incomplete: edge\.w1 did not respond/)
@@ -72,7 +72,7 @@ describe('admin responses when a worker does not respond', () => {
     assert.equal((await get<NodeStatusView>('/api/v1/status')).cluster.silent, undefined)
   })
 
-  it('report the worker as down in the metrics', async () => {
+  it('report an unreachable worker as down in the metrics', async () => {
     const samples = async (): Promise<unknown> =>
       (await (await fetch(`${url}/metrics`)).text()).match(/^grapevine_worker_up.*/gm)
     const up = (worker: number, value: number): string => `grapevine_worker_up{worker="${worker}"} ${value}`
@@ -81,7 +81,7 @@ describe('admin responses when a worker does not respond', () => {
     assert.deepEqual(await samples(), [up(0, 1), up(1, 1)])
   })
 
-  it('do not report the node as drained', async () => {
+  it('do not report the node as drained while one worker is unreachable', async () => {
     const control = new FakeControl()
     control.drainStatus = () => ({ ...idle, state: 'drained' })
     url = await start('edge', { control })
