@@ -170,7 +170,7 @@ describe('operator commands', () => {
     await fault(2, /expected "nodes" or "nodes forget NODE"/, 'nodes', 'forget')
   })
 
-  it('nodes: shows every member with its load', async () => {
+  it('nodes: shows every member, with its load if that is known', async () => {
     const text = await run('nodes')
     assert.match(text, /^node-0 \* +ready +- +known +3 +11 +22 /m)
     assert.match(text, /^node-1 +ready +leader +up +known +3 +\? +\? /m)

@@ -56,7 +56,7 @@ describe('grapevine start', () => {
     )
   }
 
-  it('does not load the etcd, mesh, JWT, WebSocket, OpenTelemetry, Kafka or PostgreSQL packages unless they are configured', async () => {
+  it('does not load the etcd, mesh, JWT, WebSocket, OpenTelemetry, Kafka or PostgreSQL packages for a single node that uses none of them', async () => {
     const packages = await packagesOf()
     assert(packages.has('fastify'), 'it sees what is loaded')
     for (const name of [
