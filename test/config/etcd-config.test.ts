@@ -4,7 +4,7 @@ import type { NodeConfigInput } from '../../src/config/schema.ts'
 
 type EtcdInput = NonNullable<NonNullable<NodeConfigInput['coordination']>['etcd']>
 
-describe('configuration of etcd', () => {
+describe('configuration of etcd and replication', () => {
   const parse = (etcd: EtcdInput): unknown =>
     parseConfig({ auth: { anonymous: true }, coordination: { store: 'etcd', etcd } })
   const refuses = (etcd: EtcdInput, pattern: RegExp): void => assert.throws(() => parse(etcd), pattern)
@@ -15,7 +15,7 @@ describe('configuration of etcd', () => {
     parse({ ...secure, caFile: 'ca', certFile: 'c', keyFile: 'k', username: 'u', passwordFile: 'p' })
   })
 
-  it('refuses a mix of http and https', () =>
+  it('refuses a mix of http and https endpoints', () =>
     refuses(
       { endpoints: ['http://a:2379', 'https://b:2379'] },
       /coordination\.etcd\.endpoints: some are http and some https/,

@@ -9,7 +9,7 @@ import { loadConfig } from '../../src/config/load-config.ts'
 const numbered = (count: number, line: (index: number) => string): string =>
   Array.from({ length: count }, (_, index) => line(index)).join('\n')
 
-describe('a large or deeply nested configuration file', () => {
+describe('the YAML of a configuration', () => {
   let directory: string
   let file: string
 
@@ -48,10 +48,10 @@ describe('a large or deeply nested configuration file', () => {
   })
 
   const cases: readonly (readonly [string, string, RegExp])[] = [
-    ['nested lists', `webhooks: ${'['.repeat(100_000)}`, /32 levels/],
-    ['nested block lists', `webhooks:\n${'- '.repeat(100_000)}x`, /32 levels/],
+    ['100,000 nested lists', `webhooks: ${'['.repeat(100_000)}`, /32 levels/],
+    ['100,000 nested block lists', `webhooks:\n${'- '.repeat(100_000)}x`, /32 levels/],
     [
-      'nesting through aliases',
+      '40 levels of nesting through aliases',
       `a0: &a0 x\n${numbered(40, n => `a${n + 1}: &a${n + 1} [*a${n}]`)}`,
       /32 levels/,
     ],
@@ -87,7 +87,7 @@ describe('a large or deeply nested configuration file', () => {
     await assert.rejects(check(), { code: 2, stdout: /big\.yaml line 1/ })
   })
 
-  it('may still declare thousands of queues and use aliases', async () => {
+  it('may declare thousands of queues and use aliases', async () => {
     const queues = numbered(2000, n => `    - { name: q${n}, filters: [site/${n}/#] }`)
     const { config } = await load(
       `auth: { anonymous: &on true }\nmqtt: { retainAvailable: *on }\nqueues:\n  declared:\n${queues}`,
@@ -95,7 +95,7 @@ describe('a large or deeply nested configuration file', () => {
     assert.equal(config.queues.declared.length, 2000)
   })
 
-  it('is also refused for a circular alias when the YAML comes from an environment variable', async () => {
+  it('is refused for a circular alias when it comes from an environment variable', async () => {
     const env = { GRAPEVINE_WEBHOOKS: '[&a { name: *a }]' }
     await assert.rejects(loadConfig({ env, flags: {} }), { code: 'CONFIG_INVALID' })
   })

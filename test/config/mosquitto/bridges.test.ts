@@ -22,12 +22,12 @@ describe('bridges converted from a mosquitto.conf', () => {
     ])
   })
 
-  it('name the default client id of Mosquitto, which keeps the remote session', async () => {
+  it('come with a note on setting clientId to Mosquitto’s default, HOSTNAME.NAME', async () => {
     const { notes } = await convert('connection up|address cloud|topic a')
     assert.match(notes, /set clientId to HOSTNAME\.NAME/)
   })
 
-  it('keep their topics, TLS and session settings', async () => {
+  it('keep their topics, TLS and session settings, except that QoS 2 becomes QoS 1', async () => {
     const { connectors, values, notes } = await convert(
       'connection aws iot|address iot.example:8883|bridge_protocol_version mqttv50|cleansession true|clientid plant-7|' +
         'bridge_cafile /ca|bridge_certfile /crt|bridge_keyfile /key|bridge_alpn x|bridge_outgoing_retain false|' +

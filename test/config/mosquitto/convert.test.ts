@@ -170,7 +170,7 @@ describe('config from-mosquitto', () => {
       await refuses('check_retain_source true|password_file p|acl_file a', 1)
     })
 
-    it('are reported without the password or key of a bridge, or the value of a plugin option', async () => {
+    it('and bridge passwords are reported without quoting a password, a pre-shared key or the value of a plugin option', async () => {
       const { notes, values } = await convert(
         'connection up|address h|topic a|username u|password s3cret|local_password s3cret|connection psk|bridge_psk s3cret',
       )
@@ -312,7 +312,7 @@ describe('config from-mosquitto', () => {
   })
 
   describe('conversion of limits', () => {
-    it('converts each limit that has an equivalent', async () => {
+    it('converts the limits on connections, packets, sessions and queues', async () => {
       const { mqtt, sessions, queues } = await convert(
         `${OPEN}|max_topic_alias 3|global_max_connections 70|max_inflight_messages 1000|max_packet_size 9000|` +
           'message_size_limit 4096|max_keepalive 120|sys_interval 65535|retain_available false|' +
@@ -357,7 +357,7 @@ describe('config from-mosquitto', () => {
       return (await convertConf(await readConf(file))).values
     }
 
-    it('says that the log goes to standard error', async () => {
+    it('answers log_dest file with a note that Grapevine logs to standard error', async () => {
       const { notes } = await convertText('log_dest file /var/m.log')
       assert.match(notes.join('\n'), /logs to standard error/)
     })
