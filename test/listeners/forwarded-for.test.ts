@@ -11,10 +11,15 @@ describe('X-Forwarded-For', () => {
 
   for (const [title, peer, header, client] of [
     ['names the client behind a trusted proxy', PROXY, '203.0.113.7', '203.0.113.7:0'],
-    ['is ignored from any other peer', '198.51.100.1:1', '203.0.113.7', '198.51.100.1:1'],
-    ['ignores entries that the client supplied', PROXY, '10.0.0.9, 203.0.113.7', '203.0.113.7:0'],
+    ['is ignored from a peer that is not a trusted proxy', '198.51.100.1:1', '203.0.113.7', '198.51.100.1:1'],
     [
-      'skips a chain of trusted proxies',
+      'is not trusted for entries that the client itself supplied',
+      PROXY,
+      '10.0.0.9, 203.0.113.7',
+      '203.0.113.7:0',
+    ],
+    [
+      'names the client behind a chain of trusted proxies',
       PROXY,
       '192.0.2.1, 203.0.113.7,2001:db8::1, 10.1.1.1',
       '203.0.113.7:0',

@@ -10,7 +10,7 @@ import { testComponents } from './support/components.ts'
 const PARTIAL_HELLO = Buffer.from('1603010200010001fc', 'hex')
 
 describe('A connection that stalls before MQTT starts', () => {
-  it('is closed with one recorded cause, whether it sends nothing or one byte per second', async function () {
+  it('is closed with one recorded cause, whether it sends nothing or one byte of a TLS handshake per second', async function () {
     this.timeout(6 * limits.connectTimeoutMs)
     const certificates = new Certificates()
     const tls = certificates.make('server')
