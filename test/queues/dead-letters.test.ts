@@ -81,7 +81,7 @@ describe('dead letters of durable queues', function () {
   })
 
   for (const source of ['b', 'c@mail'])
-    it(`are redriven to ${source} unchanged, and to no other group, queue or subscriber`, async () => {
+    it(`are redriven unchanged to their source (${source}), and to no other group, queue or subscriber`, async () => {
       const [base = ''] = source.split('@')
       const dead = `${base}-dead`
       const names = [base, `${base}@mail`, `${base}-other`]

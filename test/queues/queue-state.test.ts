@@ -17,7 +17,7 @@ describe('a durable queue on simulated nodes', function () {
   this.timeout(120_000)
 
   for (const disruption of ['restart', 'migration', 'failover'] as const)
-    describe(`after a ${disruption} of its owner`, () => {
+    describe(`after a disruption of its owner (${disruption})`, () => {
       it('reports the age of its oldest message and expires messages by their enqueue time', async () => {
         const { oldestMs = 0, ...rest } = await play('messages age', disruption)
         assert.equal(Math.floor(oldestMs / 1000), 60)
@@ -49,7 +49,7 @@ describe('a durable queue on simulated nodes', function () {
     assert.deepEqual(await play('a refused message and a long backlog expire'), { messages: 0, expired: 701 })
   })
 
-  it('serves a stream reader while a partition is down, and a reader that resumes later does not miss that partition', async () => {
+  it('serves a stream reader while a partition is down, and a reader that resumes later misses no message of that partition', async () => {
     const { before, resumed } = await play('a reader resumes after a partition was down')
     assert(before.length > 0 && before.length < 30)
     assert.deepEqual(new Set(payloadsOf([...before, ...resumed])), new Set(numbered(30)))
@@ -69,7 +69,7 @@ describe('a durable queue on simulated nodes', function () {
   })
 
   describe('that is ordered', () => {
-    it('keeps delivering when its owner is drained while a third node is down, and after that node returns', async () => {
+    it('keeps delivering when its owner is drained while a third node is down, and after the third node returns', async () => {
       const { whileDown, got } = await play('an ordered queue is drained while a third node is down')
       assert.equal(whileDown, 600)
       assert.deepEqual([...new Set(got)], numbered(605))

@@ -265,7 +265,7 @@ describe('a durable queue', function () {
       await until(`${name}@b`, ({ consumers }) => consumers.length === 0)
     })
 
-    it('returns the dead letters of a group to that group only with put-back', async () => {
+    it('republishes (put-back) the dead letters of a group to that group and no other', async () => {
       const dead = await make()
       const name = await makeGroups({ deadLetters: dead })
       const [a, b] = [await come(0, 'a'), await come(1, 'b')]
@@ -293,7 +293,7 @@ describe('a durable queue', function () {
     })
   })
 
-  describe('with ackTopics', () => {
+  describe('that receives publications to $ack, $nack or $reject', () => {
     const idOf = ({ properties }: IPublishPacket): string =>
       String(properties?.userProperties?.['message-id'])
     const say = async (client: RawClient, name: string, what: string, id: string, qos: 0 | 1 | 2 = 1) => {
@@ -314,7 +314,7 @@ describe('a durable queue', function () {
     }
 
     for (const node of [0, 1])
-      it(`completes messages on $ack in any order, and not on PUBACK, for a consumer on node ${node}`, async () => {
+      it(`completes messages on $ack in any order, and not on PUBACK, with ackTopics and a consumer on node ${node}`, async () => {
         const name = await make({ ackTopics: true, answerMs: 2000 })
         const consumer = await come(node, 'consumer')
         await consumer.subscribe(`$queue/${name}`, { qos: 1 })
@@ -334,7 +334,7 @@ describe('a durable queue', function () {
         await until(name, ({ messages, done: count }) => messages === 0 && count === 2)
       })
 
-    it('retries a message on $nack and dead-letters it on $reject', async () => {
+    it('retries a message on $nack and dead-letters it on $reject, with ackTopics', async () => {
       const dead = await make()
       const name = await make({ ackTopics: true, deadLetters: dead })
       const consumer = await come(1, 'consumer')
@@ -354,7 +354,7 @@ describe('a durable queue', function () {
       assert.deepEqual((await old.subscribe(`$queue/${name}`, { qos: 1 })).granted, [0x80])
     })
 
-    it('never enqueues a publication to an acknowledgement topic', async () => {
+    it('does not enqueue them, even without ackTopics', async () => {
       const name = await make()
       const client = await come(0, 'client')
       assert.equal(await say(client, name, 'ack', 'x'), 0)
@@ -403,7 +403,7 @@ describe('a durable queue', function () {
         assert.equal((await statusOf(name)).messages, 31)
       })
 
-    it('gives every message an offset, and resumes at the message with the requested one', async () => {
+    it('gives every message an offset, and starts a reader at the message with the requested offset', async () => {
       const name = await make()
       const publisher = await come(1, 'publisher')
       await publisher.publishThrough(`${name}/x`, 'one', { qos: 1 })
@@ -482,7 +482,7 @@ describe('a durable queue', function () {
     )
   })
 
-  it('serves the example consumer from QUEUES.md one job at a time, and its keep-alive outlasts a job', async () => {
+  it('delivers one job at a time to the example consumer from QUEUES.md, whose keep-alive outlasts a 60 s job', async () => {
     const name = await make()
     const jobs: { resolve: () => void; reject: () => void }[] = []
     let options: IClientOptions = {}
@@ -610,7 +610,7 @@ describe('a durable queue', function () {
   })
 })
 
-describe('a durable queue whose owner stops', function () {
+describe('a durable queue whose owner stops or drains', function () {
   this.timeout(60_000)
   let mesh: RealMesh
 
@@ -628,7 +628,7 @@ describe('a durable queue whose owner stops', function () {
     return status?.nodeId === 'node-0' ? [0, 1] : [1, 0]
   }
 
-  it('has all messages when the owner returns, including those published meanwhile', async () => {
+  it('has all messages when the stopped owner returns, including those published meanwhile', async () => {
     const [owner, other] = await make()
     const publisher = await mesh.connect(other, 'publisher')
     await publisher.publishAsync('jobs/1', 'before', { qos: 1 })

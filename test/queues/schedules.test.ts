@@ -15,12 +15,12 @@ describe('a message of a durable queue', function () {
     assert.deepEqual(after, before)
   })
 
-  it('is enqueued once if the owner crashes before confirming it', async () => {
+  it('is enqueued once if the owner crashes before its acceptance reaches the publisher’s node', async () => {
     const { before, outstanding, got } = await play('acceptance lost with the owner')
     assert.deepEqual([before, outstanding, got], [1, 0, [['p-1', 1]]])
   })
 
-  it('is not redelivered if it was acknowledged while the owner was down', async () => {
+  it('is not redelivered if its consumer acknowledged it while the owner was down', async () => {
     assert.deepEqual(await play('answer after the death of the owner'), { left: 0, got: [['p-1', 1]] })
   })
 
@@ -65,7 +65,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual(await play('a slow disk'), { before: [], after: [['p-1', 1]] })
   })
 
-  it('keeps its order within its key when a node crashes during a resize', async () => {
+  it('keeps its order within its key in an ordered queue when a node crashes during a resize', async () => {
     const { got } = await play('an owner dies while partitions are added')
     const all = Array.from({ length: 27 }, (_, index) => index + 1)
     assert.deepEqual(new Set(got), new Set(all))
@@ -75,12 +75,12 @@ describe('a message of a durable queue', function () {
     }
   })
 
-  it('keeps its order within its key if it was in the outbox of a node that was offline during a resize', async () => {
+  it('keeps its position in an ordered queue if it was in the outbox of a node that was offline during a resize', async () => {
     const { got } = await play('a resize while the node of the publisher is offline')
     assert.deepEqual(got, ['p-1', 'p-2', 'p-3', 'p-4', 'p-5', 'p-6'])
   })
 
-  it('keeps its position in an ordered queue when a long network partition interrupts the queue’s migration', async () => {
+  it('keeps its position in an ordered queue when a network partition interrupts the queue’s migration and the new owner restarts', async () => {
     const { hasMoved, meanwhile, got } = await play('a long ordered queue moves through a cut')
     assert.ok(hasMoved && (meanwhile ?? 0) < 63)
     const all = Array.from({ length: 63 }, (_, index) => `p-${index + 1}`)
@@ -93,7 +93,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([after.toSorted(), got], [['node-0', 'node-1'], 9]) // prettier-ignore
   })
 
-  it('has no partitioned queue to go to while any member lacks partition support, because declaring one is refused', async () => {
+  it('cannot go to a partitioned queue while a member lacks partition support, because declaring such a queue is refused', async () => {
     assert.deepEqual(await play('partitions with an older node'), { before: ['node-1'], after: 'declared' })
   })
 
