@@ -76,7 +76,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     await assert.rejects(collect(0, '$queue/none'), { ...expected, code: 'SUBSCRIPTION_REFUSED' })
   })
 
-  it('emit events in the webhook format for network clients only, even if another listener throws', async () => {
+  it('emit events in the webhook format for network clients only, even if another event handler throws', async () => {
     const node = mesh.node(0)
     const events: NodeEvent[] = []
     const record = (event: NodeEvent): number => events.push(event)
@@ -154,7 +154,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     assert.equal((JSON.parse(String(events[0].payload)) as { sockport: number }).sockport, Number(url.port))
   })
 
-  it('drain and stop while in-process subscriptions are open', async () => {
+  it('let one of them drain and stop while it has an in-process subscription open', async () => {
     const left: string[] = []
     mesh.node(1).on('node.left', ({ member }) => left.push(member))
     await collect(0, 'open/#')

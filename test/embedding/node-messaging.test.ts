@@ -8,7 +8,7 @@ import type { MqttOptions } from '../../src/mqtt/mqtt-services.ts'
 import { MemoryLogger } from '../listeners/support/components.ts'
 import { defaultOptions, MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 
-describe('node.publish() and node.subscribe()', () => {
+describe('the in-process client behind node.publish() and node.subscribe()', () => {
   let harness: MqttHarness
   let logger: MemoryLogger
   let node: NodeMessaging
@@ -102,7 +102,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.equal(publish.state, 'resolved')
   })
 
-  it('waits until the node is ready, and rejects waiting and later calls when it stops', async () => {
+  it('waits until the node is ready, and rejects waiting and later calls when the node stops', async () => {
     start({}, new Promise(() => undefined))
     const calls = [watch(publishAll(['a'])), watch(node.subscribe('t', () => undefined))]
     await harness.clock.advance(60_000)
@@ -187,7 +187,7 @@ describe('node.publish() and node.subscribe()', () => {
     assert.deepEqual(texts(messages), numbers(5))
   })
 
-  it('does not let a network client use an in-process client id', async () => {
+  it('has a client id that a network client cannot use', async () => {
     await collect('t')
     const [clientId = ''] = harness.broker.sessions.sessions.keys()
     const client = await harness.connect(clientId)
