@@ -78,7 +78,7 @@ describe('A connector in a simulated cluster', function () {
     assert.equal(stage.world.nodes.flatMap(({ broker }) => broker?.connectors.here() ?? []).length, 3)
   })
 
-  it('keeps the stored definition when a node restarts with an older one in its configuration', async () => {
+  it('keeps its stored definition when a node restarts with an older definition in the configuration', async () => {
     stage = await new ConnectorStage(1).start()
     await stage.apply({ filters: ['u/#'] })
     Object.assign(stage.world, { queues: [connectorQueue(out)] })

@@ -123,7 +123,7 @@ describe('three linked clusters of two broker processes and an etcd each, 100 ms
     for (const step of cleanup.reverse()) await step()
   })
 
-  it('lose and loop no message, agree on retained messages after network partitions, and send no unsubscribed topics', async () => {
+  it('lose and loop no message, agree on retained messages after network partitions, and do not send each other topics without a subscriber', async () => {
     const regions = await Promise.all(
       names.map(async name => {
         const [client, subscriber] = [await connect(brokers[name][0]), await connect(brokers[name][1])]
