@@ -48,7 +48,7 @@ describe('the subscription propagation and session takeover workloads', function
     ])
   })
 
-  it('take over sessions and receive their queued messages without loss', async () => {
+  it('receive every queued message when sessions are resumed on the same broker', async () => {
     const takeovers = { sessions: 3, queued: 150, payloadBytes: 64, pauseMs: 1 }
     const [port = 0] = portsOf(0)
     const result = await new Takeover(takeovers, { ports: [port, port], version: 4 }, timing).run()
