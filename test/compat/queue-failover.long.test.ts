@@ -91,7 +91,7 @@ describe('a queue on an upgraded node whose replica host runs the older release 
     await untilStatus(NEW, 'dead', ({ messages }) => messages === 1)
   })
 
-  it('accepts a --max-bytes update on both releases, but refuses --filter, which the old one would not apply', async () => {
+  it('applies a --max-bytes update on both nodes, but refuses a --filter update, which the old release would not apply', async () => {
     await lab.stop(NEW)
     lab.upgrade(NEW)
     await lab.startNode(NEW)
