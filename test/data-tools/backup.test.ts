@@ -111,7 +111,7 @@ describe('backup and restore of a node with the embedded store', function () {
     await assertSession(await start(config), 'kept', [])
   })
 
-  it('allows only operators to take a backup, audits the requests, and refuses a request under /nodes/ID', async () => {
+  it('allows only operators to take a backup, audits the requests, and refuses a backup through the /nodes/ID proxy', async () => {
     const audit: (LogFields | undefined)[] = []
     const info = (message: string, fields?: LogFields): void => {
       if (message === 'admin order') audit.push(fields)
@@ -139,7 +139,7 @@ describe('backup and restore of a node with the embedded store', function () {
     )
   })
 
-  it('keeps serving while a download stalls, and allows the next backup once it is abandoned', async () => {
+  it('keeps serving while a download stalls, and allows the next backup once that download is cancelled', async () => {
     const node = await start(configOf('a'))
     // Even compressed, these payloads exceed the socket buffers, so the download stalls.
     const payloads = Array.from(

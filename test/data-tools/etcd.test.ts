@@ -38,7 +38,7 @@ describe('data directories and etcd', function () {
   describe('migrate', () => {
     const options = { ...quiet, discardConflicts: false, isDryRun: false }
 
-    it('is suggested by the startup error, refuses a running node, and completes after being interrupted twice', async () => {
+    it('is suggested when a standalone node is restarted with etcd, refuses a running node, and completes after being interrupted twice', async () => {
       const standalone = await start(configOf('a'))
       await writeSample(standalone, 'sample')
       const config = configOf('a', { etcd })
@@ -59,7 +59,7 @@ describe('data directories and etcd', function () {
       await assertSample(await start(config), 'sample')
     })
 
-    it('reports conflicts with a cluster before it changes anything, and can discard the conflicting local data', async () => {
+    it('reports conflicts with a cluster before changing anything, and can discard the conflicting local data', async () => {
       const standalone = await start(configOf('a'))
       const member = await start(configOf('b', { etcd }))
       await writeSample(standalone, 'sample')
@@ -192,7 +192,7 @@ describe('data directories and etcd', function () {
       }
     })
 
-    it('leaves sessions with their new owners, and discards an existing replica only on request', async () => {
+    it('leaves a session that migrated after the backup with its new owner, and discards an existing replica only on request', async () => {
       const [a, b] = await Promise.all([start(configOf('a', { etcd })), start(configOf('b', { etcd }))])
       for (const clientId of ['stays', 'moves']) await createSession(a, clientId)
       await adminRequest(a, 'PUT', 'queues/deleted', {})
