@@ -133,7 +133,7 @@ describe('pods of the Helm chart, on separate hosts and under load', function ()
     await cluster.assertDeliveries({ isOrderKept: false })
   })
 
-  it('lose nothing when the grace period ends during the drain', async () => {
+  it('lose nothing when one is killed during its drain, as at the end of a grace period', async () => {
     const drained = preStop('n1')
     await cluster.progress(50)
     await cluster.kill('n1')

@@ -10,7 +10,7 @@ import { Authority } from '../support/authority.ts'
 
 const script = join(import.meta.dirname, '../../deploy/helm/grapevine/files/will-return.mjs')
 
-describe("the chart's preStop hook", function () {
+describe("the script that tells the Helm chart's preStop hook whether to drain", function () {
   this.timeout(60_000)
   let serviceAccount: string
   let api: Server
@@ -53,19 +53,19 @@ describe("the chart's preStop hook", function () {
     return child.exitCode !== 0
   }
 
-  it('drains only the pods that a scale-in removes', async () => {
+  it('requests a drain only for the pods that a scale-in removes', async () => {
     reply = { status: 200, body: { spec: { replicas: 10 } } }
     assert.equal(await drains('mqtt-2-9'), false)
     assert.deepEqual(requests, ['/apis/apps/v1/namespaces/iot/statefulsets/mqtt-2/scale Bearer secret'])
     assert.equal(await drains('mqtt-2-10'), true)
   })
 
-  it('drains on a scale-in to zero', async () => {
+  it('requests a drain on a scale-in to zero', async () => {
     reply = { status: 200, body: { spec: {} } }
     assert.equal(await drains('mqtt-0'), true)
   })
 
-  it('drains if the Kubernetes API refuses the request', async () => {
+  it('requests a drain if the Kubernetes API refuses the request', async () => {
     reply = { status: 403, body: { kind: 'Status', reason: 'Forbidden' } }
     assert.equal(await drains('mqtt-0'), true)
     assert.equal(requests.length, 1)

@@ -11,7 +11,7 @@ import { RealMesh } from '../support/real-mesh.ts'
 
 const deploy = join(import.meta.dirname, '../../deploy')
 
-describe('a node under a supervisor', function () {
+describe('deployment', function () {
   this.timeout(120_000)
   let directory: string
   let flags: string[]
@@ -39,8 +39,8 @@ describe('a node under a supervisor', function () {
     return output
   }
 
-  describe('in a container', () => {
-    it('takes its id from the volume when the host name has changed, unless an id is configured', async () => {
+  describe('in containers:', () => {
+    it('a node takes its id from the data directory instead of the host name, and refuses a different configured id', async () => {
       const identity = { cluster: 'grapevine', node: '3f2a9c1be07d', coordination: 'embedded' } as const
       await claimDataDir(join(directory, 'data'), identity)
       assert.match(await startAndStop(), /^3f2a9c1be07d +mqtt:/m)
@@ -49,12 +49,12 @@ describe('a node under a supervisor', function () {
       assert.match((await runCli(['start', ...flags, '--node.id=other'])).stderr, /DATA_DIR_FOREIGN/)
     })
 
-    it('starts on a freshly formatted volume, with the empty zone that Kubernetes passes for a missing label', async () => {
+    it('a node starts in a data directory that holds only lost+found, with the empty zone that Kubernetes passes for a missing label', async () => {
       await mkdir(join(directory, 'data', 'lost+found'), { recursive: true })
       await startAndStop({ GRAPEVINE_NODE__ZONE: '' })
     })
 
-    it('has a distinct image tag in each Compose service that builds the image', async () => {
+    it('each Compose service that builds the image has a distinct image tag', async () => {
       const { services } = parse(await readFile(join(deploy, 'container/compose.yaml'), 'utf8'), {
         merge: true,
       }) as { services: Record<string, { build?: object; image?: string }> }
@@ -65,13 +65,13 @@ describe('a node under a supervisor', function () {
     })
   })
 
-  describe('with systemd', () => {
+  describe('with systemd:', () => {
     const setting = async (name: string): Promise<string | undefined> => {
       const unit = await readFile(join(deploy, 'systemd/grapevine.service'), 'utf8')
       return new RegExp(`^${name}=(.*)$`, 'm').exec(unit)?.[1]
     }
 
-    it('exits with the RestartPreventExitStatus code for an invalid password file or TLS file', async () => {
+    it('a node exits with the RestartPreventExitStatus code for an invalid password file or TLS file', async () => {
       const file = join(directory, 'broken')
       await writeFile(file, 'neither a user nor a certificate\n')
       const tls = ['--mqtt.tls.port=0', `--mqtt.tls.certFile=${file}`, `--mqtt.tls.keyFile=${file}`]
@@ -86,7 +86,7 @@ describe('a node under a supervisor', function () {
       }
     })
 
-    it('is restarted with a delay after exit code 1, and at once after a kill', async () => {
+    it('ExecStopPost waits 10 s after exit code 1, but not after a kill or a clean exit', async () => {
       const [, script = ''] = /^\/bin\/sh -c '(.*)'$/.exec((await setting('ExecStopPost')) ?? '') ?? []
       const delay = (EXIT_CODE: string, EXIT_STATUS: string): string =>
         spawnSync('/bin/sh', ['-c', `sleep() { echo $1; }; ${script.replaceAll('$$', '$')}`], {
@@ -96,12 +96,12 @@ describe('a node under a supervisor', function () {
       assert.deepEqual([delay('exited', '1'), delay('killed', 'KILL'), delay('exited', '0')], ['10', '', ''])
     })
 
-    it('has OOMPolicy=continue, so that the OOM kill of one worker does not stop the service', async () => {
+    it('the unit has OOMPolicy=continue, so that the OOM kill of one worker does not stop the service', async () => {
       assert.equal(await setting('OOMPolicy'), 'continue')
     })
   })
 
-  it('exports grapevine_stand_ins, the failover gauge that alerts query, even without replication', async () => {
+  it('without replication still exports grapevine_stand_ins, the failover gauge that alerts query', async () => {
     const mesh = await RealMesh.start({
       nodeIds: ['a'],
       store: 'shared',
