@@ -8,7 +8,7 @@ import { wantRemotely } from '../support/remote-filters.ts'
  * A crash rolls back uncommitted state. If a QoS 2 packet had been sent before its commit, the restarted broker could
  * resend a released message, or send a different message under an identifier that the client still holds.
  */
-describe('QoS 2 delivery to a persistent session', () => {
+describe('A broker that handles a QoS 2 message', () => {
   let commits: (() => void)[]
   let isHolding: boolean
   let harness: MqttHarness
@@ -48,7 +48,7 @@ describe('QoS 2 delivery to a persistent session', () => {
     })
   }
 
-  it('sends PUBREL only after the receipt of PUBREC is committed to the journal', async () => {
+  it('sends PUBREL to a persistent session only after the receipt of PUBREC is committed to the journal', async () => {
     publish()
     await harness.settle()
     const messageId = subscriber.of('publish')[0]?.messageId ?? 0
@@ -61,7 +61,7 @@ describe('QoS 2 delivery to a persistent session', () => {
     assert.equal(subscriber.of('pubrel')[0]?.messageId, messageId)
   })
 
-  it('sends PUBLISH only after the message and its identifier are committed', async () => {
+  it('sends PUBLISH to a persistent session only after the message and its identifier are committed', async () => {
     isHolding = true
     publish()
     await harness.settle()

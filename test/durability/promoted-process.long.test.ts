@@ -54,7 +54,7 @@ describe('The process of a promoted replica', function () {
     assert.equal(await brokers.get('b')?.metric('grapevine_stand_ins'), 0)
   }
 
-  it('is restarted after a crash and exits when its host is killed; the restarted host completes the failover', async () => {
+  it('is restarted after a crash and exits when the replica host is killed; the restarted host completes the failover', async () => {
     const host = await holdFailoverOpen()
     process.kill(childPids(host)[0]!, 'SIGKILL')
     await until(() => childPids(host).length === 2)
@@ -67,7 +67,7 @@ describe('The process of a promoted replica', function () {
     await assertFailoverCompletes()
   })
 
-  it('does not prevent the failover from completing if it outlives its host', async () => {
+  it('can outlive a killed replica host without preventing the restarted host from completing the failover', async () => {
     const host = await holdFailoverOpen()
     const orphan = childPids(host)[0]!
     process.kill(orphan, 'SIGSTOP')
