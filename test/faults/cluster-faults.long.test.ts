@@ -7,7 +7,7 @@ import { LEASE_TTL_MS, LoadedCluster } from './loaded-cluster.ts'
  * Long-running fault scenarios from docs/RUNBOOK.md. Each test checks deliveries against the publishers'
  * acknowledgements.
  */
-describe('a cluster of three under load and faults', function () {
+describe('a cluster of three under load', function () {
   this.timeout(300_000)
   let cluster: LoadedCluster
   let lab: ClusterLab
@@ -155,7 +155,7 @@ describe('a cluster of three under load and faults', function () {
     await cluster.assertDeliveries()
   })
 
-  it('delivers everything over one slow link without holding up the other nodes', async () => {
+  it('keeps acknowledging on the other nodes while one node is throttled to 256 kbit/s, and delivers everything afterwards', async () => {
     await cluster.connectAll()
     await cluster.progress()
     await lab.network.slow('n0', 256)
