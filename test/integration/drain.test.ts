@@ -93,7 +93,7 @@ describe('draining one of two nodes', () => {
     assert.deepEqual(received, [...Array.from({ length: 20 }, (_, i) => String(i)), 'last'])
   })
 
-  it('redirects clients to sessions.serverReference, refuses new ones, and reports not ready until it is cancelled', async () => {
+  it('redirects clients to sessions.serverReference, refuses new ones, and reports not ready until the drain is cancelled', async () => {
     const client = await mesh.connect(0, 'connected')
     const farewell = new Promise<{ reasonCode?: number; properties?: { serverReference?: string } }>(
       resolve => client.once('disconnect', resolve),

@@ -26,7 +26,7 @@ describe('forwarding in a mesh of three nodes', () => {
 
   afterEach(() => mesh.close())
 
-  it("spools acknowledged messages for the sessions of an offline node, even across a restart of the publisher's node", async () => {
+  it("keeps acknowledged messages for the sessions of an offline node in an outbox, even across a restart of the publisher's node", async () => {
     const durable = await mesh.connect(2, 'durable', DURABLE)
     await durable.subscribeAsync('kept/+', { qos: 1 })
     await interestSpread({ 'node-2': 1 })
@@ -58,7 +58,7 @@ describe('forwarding in a mesh of three nodes', () => {
     )
   })
 
-  it('spools for an offline node even on a node that started later, until an operator forgets the offline node', async () => {
+  it('stores messages for an offline node even on a node that restarted since, until an operator forgets the offline node', async () => {
     const durable = await mesh.connect(2, 'durable', DURABLE)
     await durable.subscribeAsync('kept/+', { qos: 2 })
     await interestSpread({ 'node-2': 1 })

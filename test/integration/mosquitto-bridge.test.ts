@@ -109,7 +109,7 @@ for (const protocol of ['mqttv31', 'mqttv311', 'mqttv50']) {
       assert.deepEqual(gotHere.lines, ['both/1 there', 'both/2 here'])
     })
 
-    it('keeps retained messages and their deletions in sync on both sides', async () => {
+    it('relays retained messages in both directions, and applies a deletion made in the cluster', async () => {
       const here = await mesh.connect(1, 'retainer')
       const live = await listen(there, 'kept')
       await here.publishAsync('kept/here', 'a', { qos: 1, retain: true })

@@ -8,7 +8,7 @@ import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 
 const nodes = [0, 1, 2]
 
-describe('a reload of three nodes under load', function () {
+describe('a reload of the password and ACL files on three nodes under load', function () {
   this.timeout(60_000)
   let directory = ''
   let mesh: RealMesh
@@ -36,7 +36,7 @@ describe('a reload of three nodes under load', function () {
       nodes.map(index => mesh.connect(index, `${username}-${index}`, { username, password: 'secret' })),
     )
 
-  it('disconnects removed users, revokes denied access, and loses no messages', async () => {
+  it('disconnects removed users, withholds messages that the new ACL denies, and loses no messages', async () => {
     const staying = await connectAt('staying')
     const removed = await connectAt('removed')
     const limited = await connectAt('limited')

@@ -11,7 +11,7 @@ describe('two nodes on one machine and a third on another', () => {
 
   afterEach(() => mesh.close())
 
-  it('propagate each subscription to all nodes before its SUBACK, without having to fetch lost changes', async () => {
+  it('propagate each subscription to all nodes before its SUBACK with barrier "all", without having to fetch lost changes', async () => {
     const received: string[] = []
     const clients = await Promise.all(mesh.nodes.map((_, i) => mesh.connect(i, `client-${i}`)))
     for (const [i, client] of clients.entries())

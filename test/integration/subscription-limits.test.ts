@@ -17,7 +17,7 @@ describe('a client that exceeds the subscription limit of a session', function (
     { version: 5, code: 0x97 },
     { version: 4, code: 0x80 },
   ] as const) {
-    it(`gets SUBACK code ${code} for each excess subscription, while the others work (protocol version ${version})`, async () => {
+    it(`gets SUBACK code 0x${code.toString(16)} for each excess subscription, while the others work (protocol version ${version})`, async () => {
       const client = await RawClient.open(broker.port, version)
       await client.connect({ clientId: `c${version}` })
       const filters = ['a', '+/b', 'c', 'd', 'e/#'].map(topic => ({ topic, qos: 0 as const }))
