@@ -30,7 +30,7 @@ describe('StatsHistory', () => {
 
   afterEach(() => stats.close())
 
-  it('records the rates and the propagation time of each interval', () => {
+  it('records the message rates and the subscription propagation time of each interval', () => {
     received += 50
     counts[1] = 3
     stats.record(2000)
