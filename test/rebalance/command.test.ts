@@ -18,7 +18,7 @@ import { NodeProcess } from '../workers/node-process.ts'
 describe('grapevine rebalance', function () {
   this.timeout(120_000)
 
-  describe('on a full node with two workers and an empty node', () => {
+  describe('on an empty node and a two-worker node that starts with all sessions', () => {
     let directory: string
     let etcd: PrivateEtcd
     let full: NodeProcess
