@@ -43,7 +43,7 @@ describe('the test runner', () => {
     assert.equal(code, 1)
   })
 
-  it('runs simulations beside the other groups, at a low priority and without their timeouts', async () => {
+  it('runs simulations beside the other groups, at a low priority and with test timeouts disabled', async () => {
     const waitsFor = (name: string): string =>
       `while (!existsSync(new URL('${name}', import.meta.url))) await setTimeout(20)`
     const creates = (name: string): string => `writeFileSync(new URL('${name}', import.meta.url), '')`
