@@ -15,7 +15,7 @@ const blocks = [
 /** A generous real-time limit, after which a hung simulation is aborted. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000
 
-describe('Simulated clusters under faults', () => {
+describe('Chaos runs on simulated clusters', () => {
   for (const block of blocks) {
     const without = block.keptFaults === undefined ? '' : ', with no faults injected'
     const nodeLoss = 'copies' in block ? ', with permanent node loss' : ''

@@ -310,7 +310,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run, 'session-present')
     })
 
-    it('allows a missing session ended by a later connection while this CONNECT was pending', () => {
+    it('allows Session Present 0 for a CONNECT that was pending while a later connection ended the session', () => {
       const { run, subscriber } = wellBehaved()
       subscriber.closedMs = 33
       run.connect('sub', 'node-1', 35, { sessionPresent: false, connackMs: 50, connackWrittenMs: 50 })
@@ -499,7 +499,7 @@ describe('Invariant checkers of chaos runs', () => {
     finds(run)
   })
 
-  describe('the shared-groups checker, in a run without faults,', () => {
+  describe('the shared-groups checker', () => {
     /** Builds a run in which both members of a shared subscription received the same message. */
     function twiceInGroup(): { run: OutcomeBuilder; shared: PublishRecord; other: ConnectionRecord } {
       const { run, publisher, subscriber } = wellBehaved()
@@ -515,7 +515,7 @@ describe('Invariant checkers of chaos runs', () => {
       return { run, shared, other }
     }
 
-    it('reports a message that two members received', () => {
+    it('reports a message that two members received in a run without faults', () => {
       finds(twiceInGroup().run, 'shared-groups')
     })
 
@@ -568,7 +568,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run)
     })
 
-    it('allows a message that two members received once a fault is added to the run', () => {
+    it('allows a message that two members received in a run with a fault, even a much later one', () => {
       const { run } = twiceInGroup()
       run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 90_000, toMs: 91_000 }] }
       finds(run)

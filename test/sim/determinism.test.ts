@@ -39,7 +39,7 @@ describe('A simulation', function () {
     assert.match(await simulate<string>({ kind: 'rejection' }), /forgotten/)
   })
 
-  it('that hangs can be aborted without affecting other simulations', async () => {
+  it('that hangs does not block another simulation, and can be aborted', async () => {
     const stop = new AbortController()
     const endless = simulate({ kind: 'endless' }, stop.signal)
     await simulate({ kind: 'globals' })

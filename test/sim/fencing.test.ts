@@ -7,7 +7,7 @@ function stopAndGoOn(isFenced: boolean, outage: Outage): Promise<FencingResult> 
 }
 
 describe('A node paused for longer than its lease', () => {
-  it('acknowledges nothing when it resumes', async () => {
+  it('does not acknowledge, on resuming, a message from a client that another node has taken over', async () => {
     assert.deepEqual(await stopAndGoOn(true, 'stopped'), { found: [], acknowledged: 0, isBack: true })
   })
 
@@ -23,7 +23,7 @@ describe('A node paused for longer than its lease', () => {
 })
 
 describe('A node partitioned from the coordination store and its peers for longer than its lease', () => {
-  it('acknowledges nothing during the partition, and serves again afterwards without a restart', async () => {
+  it('does not acknowledge a client that another node has taken over, and is ready again after the partition without a restart', async () => {
     assert.deepEqual(await stopAndGoOn(true, 'cut off'), { found: [], acknowledged: 0, isBack: true })
   })
 

@@ -49,7 +49,7 @@ describe('sim capacity', () => {
       assert.ok(text.includes(resourceTitle(name)), name)
   })
 
-  it('prints the current terms, and keeps the released ids in the JSON document', async () => {
+  it('prints terms such as "CPU" in the text report, but keeps released ids such as "processor (storm)" in the JSON document', async () => {
     const overloaded = capacityPlan(
       new Map(Object.entries({ ...small, 'cores-per-node': '0.01', 'storm-minutes': '0.1' })),
     )

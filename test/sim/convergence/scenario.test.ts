@@ -77,7 +77,7 @@ describe('parseScenario', () => {
       /^partition.to: ends at 3/,
     ],
     [
-      'a partition after the changes',
+      'a partition that begins after the subscription changes have ended',
       { seconds: 10, partition: { from: 20, to: 9, cut: 'half' } },
       /^partition.from: begins at 20 s/m,
     ],

@@ -64,7 +64,7 @@ describe('a simulation of subscription propagation', function () {
     assert.ok(Math.abs(cpu.mean - workMs / 5000) < 0.02, `${cpu.mean} and ${workMs / 5000}`)
   })
 
-  it('is slower when the nodes are further apart', async () => {
+  it('reports longer delays when the nodes are further apart', async () => {
     const results = await resultsOf({ nodes: 6, profile: ['one-rack', 'three-zones', 'three-regions'] })
     const medians = results.map(({ everywhere }) => everywhere.p50)
     assert.deepEqual(

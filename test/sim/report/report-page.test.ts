@@ -110,7 +110,7 @@ describe('reportPage', () => {
     assert.match(page, /10M <span class="soft">20</)
   })
 
-  it('shows each value of a heat map and marks pairs that were not run', () => {
+  it('shows each value of a heat map and marks the parameter combinations that were not run', () => {
     const page = pageOf({
       kind: 'heat',
       title: 'P99',

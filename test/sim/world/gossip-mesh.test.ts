@@ -97,7 +97,7 @@ describe('GossipMesh', () => {
     )
   })
 
-  it('recovers a lost message when a member requests it after a neighbour advertises its id', async () => {
+  it('recovers a lost message by requesting it (IWANT) after another member advertises its id (IHAVE)', async () => {
     const cluster = makeCluster(12, { degree: 2 })
     await cluster.clock.advance(3000)
     cluster.isBlocked = (_from, to) => to === 'node-5'
