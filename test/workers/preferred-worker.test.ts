@@ -10,7 +10,7 @@ describe('The preferred worker of a client', () => {
     for (const count of counts) assert(count > 1800 && count < 2200, counts.join())
   })
 
-  it('stays the same when a worker is added, unless it becomes the new worker', () => {
+  it('either stays the same or changes to the new worker when a worker is added', () => {
     const moved = clientIds.filter(clientId => preferredWorker(clientId, 4) !== preferredWorker(clientId, 3))
     assert(moved.length > 1800 && moved.length < 2200)
     assert(moved.every(clientId => preferredWorker(clientId, 4) === 3))

@@ -90,7 +90,7 @@ describe('a node with workers', function () {
     assert.deepEqual([stats.nodes.map(({ nodeId }) => nodeId), stats.silent], [['edge'], []])
   })
 
-  it('routes 2,000 reconnecting clients to the workers that have their sessions, without migrations', async () => {
+  it('resumes the sessions of 2,000 reconnecting clients, with no migration between workers in a sample of 50', async () => {
     await start(2)
     for (let round = 0; round < 2; round++) {
       const present = await Promise.all(
