@@ -143,6 +143,7 @@ describe('A broker that receives malformed or unusual input while it serves othe
         ]
         client.send(connectFrame({ version, flags: 0x06, payload: [field(broker.unique()), ...will] }))
         const answers = await client.closed()
+        assert.equal(answers.length, 1)
         for (const answer of answers) {
           assert(answer.cmd === 'connack')
           assert.notEqual(answer.reasonCode ?? answer.returnCode, 0)

@@ -240,6 +240,7 @@ describe('RoutingInspector', () => {
     assert.match(because('sticky').because, /always the same member for this publisher/)
     assert.match(because('sticky', '').because, /without a client id/)
     assert.match(because('hash-topic').because, /always the same member for this topic/)
+    assert.notEqual(because('sticky').node, undefined)
     assert.equal(because('sticky').node, because('sticky').node)
   })
 
