@@ -5,12 +5,12 @@ export type NodeId = string
 export type ClientId = string
 
 /**
- * Identifies one run of a broker process. It is an etcd revision, so a later run of the same node has a higher number.
- * 0 is never a valid incarnation.
+ * Identifies one run of a broker process. It is derived from the coordination store's epoch and revision, so a later run of the same node
+ * has a higher number. 0 is never a valid incarnation.
  */
 export type Incarnation = number
 
-/** Message ids of dead letters carry a synthetic incarnation at or above this value, which no node reaches. */
+/** Messages moved between queues or partitions, such as dead letters, have a synthetic incarnation from here up. No node reaches it. */
 export const DEAD_LETTERS_FROM = 8191 * 2 ** 40
 
 /**

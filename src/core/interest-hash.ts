@@ -1,9 +1,9 @@
 /**
- * Maps exact topic filters to 64-bit hashes and Bloom filter positions, identically on every node (gossip/WIRE.md).
+ * Maps topic filters to 64-bit hashes and Bloom filter positions, identically on every node (gossip/WIRE.md).
  *
- * Used by the node that owns an interest, which counts positions, and by its peers, which look topics up. The hasher
- * stores its last result so that hashing does not allocate. Invariant: a position in a Bloom filter of size 2^k is the
- * low k bits of the position in any larger one, so a Bloom filter can be widened by repeating it.
+ * Used by the node that owns an interest, which counts positions, and by its peers, which look topics up. The hasher stores its last result
+ * so that hashing does not allocate. Invariant: a position in a Bloom filter of size 2^k is the low k bits of the position in any larger
+ * one, so a Bloom filter can be widened by repeating it.
  */
 
 /** Bloom filter positions per topic filter. Fixed by the wire format, which has one bit for each in a removal. */

@@ -30,7 +30,7 @@ export const limits = {
   loginsWaitingMax: 20_000,
   /** Client ids, users and addresses whose recent connect rate is tracked; up to twice as many are kept. */
   recentClientsMin: 10_000,
-  /** Rapid reconnects of one client id per minute; beyond it the id is banned for the configured `clientHoldMs`. */
+  /** Rapid reconnects of one client id per minute, unless `clientConnectsPerMinute` is set; beyond it the id is banned for `clientHoldMs`. */
   flappingConnectsPerMinuteMax: 300,
   /** Clients, users and addresses that may be banned at one time. */
   bansMax: 10_000,
@@ -56,15 +56,15 @@ export const limits = {
   sessionExcessBytesMax: 32 * 1024 * 1024,
   sessionExcessMessagesMax: 65_536,
   /**
-   * Messages, and KiB, of a session's queue that are held in memory or read at a time. The rest of a persistent session's queue is only on
-   * disk.
+   * Messages, and KiB, of a session's queue that are held in memory or read at a time (eight times as many for a connector). The rest of a
+   * persistent session's queue is only on disk.
    */
   queueWindow: 512,
   /** Sessions per minute whose first dropped message is logged; the others are summarized. */
   fullSessionsNamedPerMinuteMax: 100,
   /** Listen backlog; short backlogs make connection storms wait a second for a SYN retry. */
   listenBacklog: 8192,
-  /** Topics in a routing cache, and subscribers or nodes across all its entries; the cache is cleared when full. */
+  /** Topics in a routing cache, and subscribers or nodes across its entries. A full cache is cleared; `RemoteIndex` overwrites slots. */
   topicCacheEntriesMax: 8_192,
   topicCacheItemsMax: 1_000_000,
   /** Trie nodes visited to match a topic against remote wildcards; beyond it every node with a wildcard matches (counted). */
@@ -75,7 +75,7 @@ export const limits = {
   wildcardShapesMax: 32,
   /** An offline session with more subscriptions than this is not converted to the compact (packed) form. */
   packedSubscriptionsMax: 128,
-  /** Members of a cluster, this node included. Per-member tables are sized for it, and `sim capacity` refuses more. */
+  /** Members of a cluster, this node included. Not enforced on joining: it bounds the migration rate limiters and `sim capacity`. */
   clusterNodesMax: 1024,
   /** Match results for longer topics are not cached. */
   cachedTopicLengthMax: 512,
@@ -88,7 +88,7 @@ export const limits = {
   memberRequestTimeoutMs: 8000,
   /** Bytes queued for one peer on one channel; beyond it `PeerTransport.send` returns false. */
   peerQueueBytesMax: 32 * 1024 * 1024,
-  /** QoS ≥ 1 publications that one peer has not yet accepted; beyond it the node stops reading from their publishers. */
+  /** QoS ≥ 1 publications that one peer has not yet accepted, while its outbox is not in use; beyond it their publishers are paused. */
   forwardUnacceptedMax: 65_536,
   /** Message ids kept per origin incarnation for deduplication; as many again for ids that arrive out of order. */
   seenNumbersMax: 65_536,
@@ -132,7 +132,7 @@ export const limits = {
    * the whole store.
    */
   changeLogEntriesMax: 4096,
-  /** Ids of QoS 2 publications from other nodes kept on disk; a duplicate that is older is treated as new. */
+  /** Message ids that `SeenJournal` keeps on disk, and as many for shared subscriptions; a duplicate that is older is treated as new. */
   seenIdsKeptMax: 65_536,
   /** Tombstones of retained messages; beyond it the oldest is dropped, and its message may reappear. */
   retainedDeletionsMax: 1_000_000,
@@ -209,11 +209,11 @@ export const limits = {
   /** Rate and burst, in bytes, of unsolicited session migration frames from one member that carry messages. */
   sessionBytesPerSecondMax: 128 * 1024 * 1024,
   sessionBytesBurstMax: 2 * 1024 * 1024 * 1024,
-  /** Session data per migration frame, unless a single message is larger. */
+  /** Session data per migration frame; the last message of a frame may take it beyond this. */
   transferFrameBytes: 48 * 1024,
   /** Data per frame of the queue remainder (tail) that follows a migrated session; one frame is in flight at a time. */
   tailFrameBytes: 96 * 1024,
-  /** Queued messages, and bytes, that migrate before the client is served; the rest follows in the tail. */
+  /** Unsent messages, and bytes, that migrate before the client is served; the rest follows in the tail. No limit if a tail is pending. */
   snapshotMessagesMax: 256,
   snapshotBytesMax: 256 * 1024,
   /** Timeout for a migrating session to arrive. */
@@ -279,9 +279,7 @@ export const limits = {
   sampledPerSecondMax: 5000,
   /** Characters of a topic in the topic tree; longer topics are left out. */
   sampledTopicLengthMax: 1024,
-  /**
-   * Limits on what the admin API shows of a session: subscriptions, in-flight and queued messages, and payload bytes.
-   */
+  /** Limits on what the admin API shows of a session: subscriptions, in-flight and queued messages, and payload bytes. */
   shownSubscriptionsMax: 200,
   shownMessagesMax: 50,
   shownPayloadBytesMax: 4096,

@@ -42,8 +42,8 @@ export interface RetainedStamp {
 }
 
 /**
- * An accepted PUBLISH being routed to subscribers, on the ingress node or on a node it was forwarded to. It is shared
- * by all deliveries and must not be modified once routing has begun.
+ * An accepted PUBLISH being routed to subscribers, on the ingress node or on a node it was forwarded to. It is shared by all deliveries and
+ * must not be modified once routing has begun, except that the router fills in `id`, `growth` and `publisherKey`.
  */
 export interface Publication {
   readonly topic: string
@@ -63,7 +63,7 @@ export interface Publication {
   readonly properties: Uint8Array | undefined
   /** Expiry time on this node's timeline (timeline.ts); undefined if the message never expires. */
   readonly expiresAtMs: number | undefined
-  /** Id of the publishing client. Empty if the message came from the broker itself, or from a node that did not send the id. */
+  /** The publisher's client id; empty if from the broker, or from a node that did not send it. Durable queues keep `MessageMetadata` here. */
   readonly publisher: string
   /** The latest queue resize number (`QueueDeclaration.growth`) in effect on the node that routed the message. */
   readonly growth?: number | undefined

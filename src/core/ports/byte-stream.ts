@@ -4,7 +4,7 @@
  * Ordering: bytes arrive and leave in order. Loss: only when the stream ends. No callback runs after `onClose`.
  */
 export interface ByteStream {
-  /** The remote `address:port`, for logs. */
+  /** The remote `address:port`, for logs, bans and per-address limits. */
   readonly remote: string
   /** The port on which the connection was accepted. May be undefined once it has closed. */
   readonly localPort?: number | undefined
@@ -12,7 +12,7 @@ export interface ByteStream {
   readonly isInProcess?: boolean
   /** Undefined if the client presented no certificate. */
   readonly certificate?: PeerCertificate | undefined
-  /** Do not modify the bytes until `pendingBytes` is 0. False means the buffer is full and `onDrain` will follow. */
+  /** Do not modify the bytes until `pendingBytes` is 0. False: the buffer is full and `onDrain` will follow, or the stream is closing. */
   write(bytes: Uint8Array): boolean
   /** Bytes written but not yet handed to the OS. If it is 0 right after `write`, the buffer may be reused. */
   readonly pendingBytes: number
@@ -46,7 +46,7 @@ export interface ByteStreamListener {
   /** Checked after `onData`: true if the listener keeps no reference to the chunk, so its memory can be freed. */
   readonly hasCopied?: boolean
   onDrain(): void
-  /** The peer has half-closed. The listener must call `end`; if this method is absent, the stream ends itself. */
+  /** The peer has half-closed (TCP and TLS only). The listener must call `end`; if this method is absent, the stream ends itself. */
   onEnd?(): void
   /** Called once. `error` is a one-line reason if the close was not orderly. */
   onClose(error: string | undefined): void

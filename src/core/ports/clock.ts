@@ -6,8 +6,8 @@ export interface Timer {
 /**
  * The only source of time for core code, so that it can run in virtual time.
  *
- * Ordering: tasks run one at a time, never inside the call that scheduled them, in order of due time; tasks due at the
- * same time run in the order scheduled. Loss: none; a task may run late by any amount, never early.
+ * Ordering: tasks run one at a time, never inside the call that scheduled them, in order of due time and then of scheduling (real timers
+ * only roughly). Loss: none; a task may run late by any amount, but `schedule` never runs one early.
  */
 export interface Clock {
   /** Monotonic, fractional ms from an arbitrary origin. In a simulation it advances only as tasks come due. */

@@ -182,7 +182,9 @@ export interface ConnectorStatus extends SenderStatus, Readonly<ImportCounters> 
   readonly maxBytes: number
 }
 
-/** `conflict`: the name, type or revision does not match. `busy`: an earlier resize is draining. `unsupported`: a member is too old. */
+/**
+ * `conflict`: name, type or revision mismatch. `busy`: an earlier resize is draining. `unsupported`: a member is too old or not yet linked.
+ */
 export interface ConnectorRefusal {
   readonly refusal: 'conflict' | 'busy' | 'full' | 'unsupported'
   readonly message: string

@@ -10,8 +10,8 @@ export type LogEvent = `${string}.${string}`
 export type LogEventFields = LogFields & { readonly event: LogEvent }
 
 /**
- * The operator log, one line per event: `info` for state changes, `warn` for conditions to watch, `error` for
- * conditions that need action, `debug` for developers. Never throws or blocks.
+ * The operator log, one line per event: `info` for state changes, `warn` for conditions to watch, `error` for conditions that need action,
+ * `debug` for developers. Never throws. Writes to stderr are synchronous, and block if its reader stalls.
  */
 export interface Logger {
   /** Pass expensive `fields` as a function, which is called only if the line is written. */

@@ -37,9 +37,7 @@ export interface MemberDescription {
   readonly dataDirId?: string
   /** The `FencingToken.epoch` in which this node last claimed all its sessions; absent if not reported. */
   readonly claimedEpoch?: number
-  /**
-   * The member's load as reported a few seconds ago. A change of load alone does not trigger a membership notification.
-   */
+  /** Updated at most every 15 s, and only after a significant change. A change of load alone triggers no membership notification. */
   readonly load?: MemberLoad
   /** Description of a health problem, for operators; absent if the node is healthy. */
   readonly health?: string

@@ -27,7 +27,7 @@ export interface QueueDeclaration {
   readonly deliveriesMax?: number | undefined
   /** If true, consumers acknowledge by publishing to an acknowledgement topic instead of with PUBACK. */
   readonly ackTopics?: boolean | undefined
-  /** If true, messages with the same key are processed one at a time, in order. */
+  /** If true, messages with the same key are processed in order, and one at a time unless the queue is a connector's. */
   readonly ordered?: boolean | undefined
   /** The queue that dead letters go to. */
   readonly deadLetters?: string | undefined
@@ -133,7 +133,7 @@ export interface QueueStatus extends Readonly<QueueCounters> {
   }[]
   /** Set while an ordered queue withholds messages to keep their order. */
   readonly paused?: QueuePause | undefined
-  /** True if every connected node routes to the queue. */
+  /** True if every member confirmed in time that it routes to the queue. */
   readonly isRouted: boolean
   /** The `revision` of the declaration that the owner has applied. */
   readonly revision: number
@@ -167,8 +167,8 @@ export interface QueueControl {
   /** The queues and partitions that this node owns. */
   here(): readonly QueueStatus[]
   /**
-   * Creates a queue. Refusals: `exists` (a different queue has that name), `full` (`limits.queuesMax` is reached), or
-   * the list of members that are not known to support partitions.
+   * Creates a queue. Refusals: `exists` (a queue has that name), `full` (`limits.queuesMax` is reached), or the list of members that are
+   * not known to support the partitions or connector that it needs.
    */
   declare(options: QueueOptions): Promise<'declared' | 'exists' | 'full' | readonly NodeId[]>
   /**
@@ -183,7 +183,7 @@ export interface QueueControl {
   update(name: string, changes: QueueChanges): Promise<'updated' | 'unknown' | QueueUpdateRefusal>
   /** Deletes the queue and its messages. Returns false if it does not exist. */
   delete(name: string): Promise<boolean>
-  /** Returns the first messages of a queue that are in memory, or undefined if this node does not own it. */
+  /** Returns up to `messagesMax` of the first messages in memory from each partition that this node owns; undefined if it owns none. */
   look(name: string, messagesMax: number): readonly QueueMessage[] | undefined
   /**
    * Republishes up to `count` messages to their original topics and removes them from the queue. Returns the number
@@ -196,7 +196,7 @@ export interface QueueControl {
 
 export interface QueueMessage {
   readonly position: number
-  /** Number of times the message was delivered to a consumer. */
+  /** Attempts since this node opened the partition. A redelivery after a consumer detached is not a new attempt. */
   readonly attempts: number
   readonly state: 'waiting' | 'under-way' | 'again' | 'parked'
   readonly publication: Publication

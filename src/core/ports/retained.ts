@@ -1,8 +1,8 @@
 import type { Publication, RetainedStamp } from '../publication.ts'
 
 /**
- * A replicated retained message. An entry without a payload is a tombstone, kept for a while so that a delayed older
- * message cannot undo the deletion.
+ * A replicated retained message. An entry whose payload size (`payloadBytesOf`) is 0 is a tombstone, kept for a while so that a delayed
+ * older message cannot undo the deletion.
  */
 export type RetainedEntry = Publication & {
   readonly stamp: RetainedStamp
@@ -51,7 +51,7 @@ export interface RetainedIndex {
   /** Returns the topics whose message expires at or before `nowMs` on the node's timeline. */
   expiredAt(nowMs: number): readonly string[]
   readonly size: number
-  /** Bytes of payloads, topics and properties. */
+  /** Bytes of topics, properties and payloads, except payloads that only other nodes store. */
   readonly byteCount: number
 }
 

@@ -83,13 +83,14 @@ export interface LocalGroup {
 /** Index of the subscriptions of this node's clients. */
 export interface LocalIndex {
   /**
-   * Adds a subscription, replacing the subscriber's existing one with the same filter and group. Returns true if peers
-   * must be notified: it is the first ordinary subscription to its filter here (0 → 1), or its group gained a member.
+   * Adds a subscription, replacing the subscriber's existing one with the same filter and group. Returns true if peers must be notified: it
+   * is the first ordinary subscription to its filter here (0 → 1), or its group gained a member. Always false for a subscriber with a
+   * `partitionRoute`, whose filters are announced as a group.
    */
   add(subscription: LocalSubscription): boolean
   /**
-   * Removes a subscription. Returns true if peers must be notified: it was the last ordinary subscription to its filter
-   * (1 → 0), or its group lost a member. Returns false for an unknown subscription.
+   * Removes a subscription. Returns true if peers must be notified: it was the last ordinary subscription to its filter (1 → 0), or its
+   * group lost a member. Returns false for an unknown subscription, and for a filter that only queue partitions had.
    */
   remove(filter: string, group: string | undefined, subscriber: LocalDelivery): boolean
   /**
@@ -156,9 +157,9 @@ export interface RemoteGroup {
 }
 
 /**
- * The known interest of one peer. Exact filters are held in a Bloom filter of 2^bits positions; wildcards and shared
- * subscriptions ("patterns") are held exactly. The interest exchange is the writer and is responsible for ordering. See
- * src/core/interest-hash.ts for hashes, positions, segments and checksums.
+ * The known interest of one peer. Exact filters, and wildcard filters of a common shape, are held in a Bloom filter of 2^bits positions;
+ * other wildcards and shared subscriptions ("patterns") are held exactly. The interest exchange is the writer and is responsible for
+ * ordering. See src/core/interest-hash.ts for hashes, positions, segments and checksums.
  */
 export interface RemoteNodeInterest {
   /** While a live peer's interest is unknown, every topic matches it (PROTOCOL 1.3). New nodes start as unknown. */
@@ -201,11 +202,11 @@ export interface RemoteIndex {
    * `matchShared` returns undefined. The result is valid until the next change and must not be modified.
    */
   match(topic: string): readonly NodeId[]
-  /** Returns the matching queue partitions with their nodes, except those whose nodes `match` already returns. */
+  /** Returns the matching queue partitions with their nodes; none if `matchShared` returns undefined, as `match` then has those nodes. */
   matchParts(topic: string): readonly RemoteGroup[]
   /**
-   * Returns exactly the matching shared subscriptions and their remote members, valid as for `match`. Returns undefined
-   * if `limits.wildcardVisitsMax` was exceeded; `match` then includes every node that has a pattern.
+   * Returns exactly the matching shared subscriptions and their remote members, valid as for `match`. Returns undefined if
+   * `limits.wildcardVisitsMax` was exceeded; `match` then includes every node that may have a matching pattern.
    */
   matchShared(topic: string): readonly RemoteGroup[] | undefined
 }
@@ -273,9 +274,9 @@ export interface SharedTarget {
 /** Forwards publications to other nodes. */
 export interface Forwarder {
   /**
-   * Forwards to a node's ordinary subscribers. Never throws. QoS 0 is sent, or dropped and counted. QoS ≥ 1 is sent in
-   * order, and resent after a reconnect, until the peer accepts it. `acceptance` expects one settlement or, if the peer
-   * is lagging or offline, requires the outbox write to be committed instead.
+   * Forwards to a node's ordinary subscribers. Never throws. QoS 0 is sent, or dropped and counted. QoS ≥ 1 is sent in order, and resent
+   * after a reconnect, until the peer accepts it. `acceptance` expects one settlement or, if the peer is lagging or offline, requires the
+   * outbox write to be committed instead. If an offline peer's outbox has no space, the message is dropped and counted.
    */
   forward(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void
   /**
@@ -363,10 +364,9 @@ export type AppliedLevel = 'settled' | 'quorum' | 'all'
 /** Waits until a subscription has taken effect on other nodes (PROTOCOL 1.4). */
 export interface RouteBarrier {
   /**
-   * Calls `done` once, never synchronously: with true when the members required by `level` have applied all of this
-   * node's interest changes so far, or with false after `timeoutMs`. Completes promptly if there are no other members.
-   * A non-member incarnation that may be running on peer leases counts as a member that is unlinked and applies
-   * nothing.
+   * Calls `done` once, never synchronously: with true when the members required by `level` have applied all of this node's interest changes
+   * so far, or with false after `timeoutMs` (at once beyond `limits.barrierWaitsMax`). Completes promptly if there are no other members. A
+   * non-member incarnation that may be running on peer leases counts as a member that is unlinked and applies nothing.
    */
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void
   /** True if all live members have applied every interest change made up to `timeMs` on this node's clock. */

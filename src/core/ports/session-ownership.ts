@@ -37,10 +37,10 @@ export type ClaimAnswer =
   | {
       readonly status: 'refused'
       /**
-       * `unavailable`: the coordination store is not responding. `owner-unreachable`: the owner is alive but
-       * unreachable. `owner-lost`: the owner is dead, holds state that the client needs, and `sessions.onOwnerLost`
-       * says to wait. `contended`: other nodes kept winning the claim. `suspended`: this node cannot renew its lease.
-       * `quota`: the coordination store is nearly full and accepts no new persistent sessions.
+       * `unavailable`: the coordination store is not responding or was just replaced, or too many claims are waiting. `owner-unreachable`:
+       * the owner is alive but unreachable. `owner-lost`: the owner is dead, holds state that the client needs, and its failover, its grace
+       * period or `sessions.onOwnerLost` requires a wait. `contended`: other nodes kept winning the claim. `suspended`: this node cannot
+       * renew its lease. `quota`: the coordination store is nearly full and accepts no new persistent sessions.
        */
       readonly reason: ClaimRefusal
     }

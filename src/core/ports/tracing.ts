@@ -63,8 +63,8 @@ export interface TracePage {
 export interface TraceControl {
   /** Starts a trace on every linked member. Returns its name, or undefined if too many traces are running. */
   start(request: TraceRequest): string | undefined
-  /** Returns undefined if the trace does not exist. */
+  /** Returns undefined unless the trace exists and was started on this node. */
   read(name: string, from: number): TracePage | undefined
-  /** Stops the trace on every node and discards its spans. Returns false if the trace does not exist. */
+  /** Stops the trace on every node and discards its spans. Returns false unless it exists and was started on this node. */
   stop(name: string): boolean
 }

@@ -9,10 +9,10 @@ export interface OperatorMessage {
 }
 
 /**
- * `accepted`: every affected node has the message, on disk where required. `under-way`: a lagging node will still
- * receive it. Otherwise nothing was published. `not-serving`: the node is not serving or is suspended. `too-large`:
- * above the size limit for clients. `not-retained`: retained messages are disabled. `no-room`: no space for another
- * retained message. `no-queue`: the target durable queue is full or not declared.
+ * `accepted`: routed and, at QoS ≥ 1, accepted by or spooled for every affected node. `under-way`: published, but not accepted within three
+ * seconds. Otherwise nothing was published. `not-serving`: the node is not serving or is suspended. `too-large`: above the size limit for
+ * clients. `not-retained`: retained messages are disabled. `no-room`: no space for another retained message. `no-queue`: the target durable
+ * queue is full or not declared.
  */
 export type PublishOutcome =
   'accepted' | 'under-way' | 'not-serving' | 'too-large' | 'not-retained' | 'no-room' | 'no-queue'

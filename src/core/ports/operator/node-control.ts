@@ -105,7 +105,7 @@ export interface DrainOptions {
   readonly ratePerSecond: number
   /** Drain even if no other member is ready to take the sessions; they then stay on this node's disk. */
   readonly isForced: boolean
-  /** `keep` leaves offline sessions here; `yield` migrates them slowly. By default they migrate at full speed. */
+  /** `keep` leaves offline sessions here. `yield` slows their migration while reconnecting clients request sessions. */
   readonly offlineSessions?: 'keep' | 'yield'
 }
 
@@ -126,7 +126,7 @@ export interface DrainStatus {
   readonly clientsAsked: number
   readonly sessionsMoved: number
   readonly offersRefused: number
-  /** Messages published here that live members have yet to accept, and messages stored for offline nodes. */
+  /** Messages that live members have yet to accept (orphaned shared-subscription ones too), and those stored for offline nodes. */
   readonly messagesForMembers: number
   readonly messagesForGone: number
   /** Human-readable description of what blocks the drain; undefined if nothing does. */
@@ -196,10 +196,10 @@ export interface NodeControl {
   /** Returns the next page, or undefined if the cursor is unknown: already used, or evicted by later listings. */
   moreSessions(next: string): SessionPage | undefined
   /**
-   * Makes all current and future members discard the interest and pending QoS ≥ 1 messages kept for a permanently lost
-   * node and its workers. `over`: nothing was kept for it. `member`: refused, the node is live. `goes-on`: refused, an
-   * in-sync replica is or will be promoted; `isForced` overrides this until the promotion. `unknown`: no such node.
-   * Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown.
+   * Makes all current and future members discard the interest and pending QoS ≥ 1 messages kept for a permanently lost node and its
+   * workers. `over`: it is already retired. `member`: refused, the node is live and nothing is kept for an earlier id of it. `goes-on`:
+   * refused, an in-sync replica is or will be promoted; `isForced` overrides this until the promotion. `unknown`: nothing is kept for it,
+   * and it is not retired. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown.
    */
   forgetNode(
     nodeId: NodeId,

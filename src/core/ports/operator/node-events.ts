@@ -20,11 +20,11 @@ export type WebhookEvent = (typeof webhookEvents)[number]
 
 /** Receives the events of this node. Its methods never throw or block. */
 export interface NodeEvents extends ClientEvents {
-  /** Reports that a node has joined or left. `NodeEventReporter` ensures that only one member reports each event. */
+  /** Reports that a node has joined or left. `NodeEventReporter` picks one member to report it, and another if that one fails. */
   nodeChanged(event: 'node.joined' | 'node.left', nodeId: NodeId): void
   /**
-   * Called for every message that this node accepts from its publisher, before routing. Undefined if the implementation
-   * never needs messages, which keeps the call off the publish path.
+   * Called for every message published on this node, before routing: also wills, admin messages and dead letters, but not `$SYS`
+   * statistics. Undefined if the implementation never needs messages, which keeps the call off the publish path.
    */
   readonly published?: ((publication: Publication) => void) | undefined
 }

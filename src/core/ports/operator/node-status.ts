@@ -49,11 +49,11 @@ export interface MemberStatus {
   readonly state: MemberState
   readonly leader: boolean
   readonly self: boolean
-  /** True if this node has a link to the member; always true for self. */
+  /** True if the queried member is, or has a link to, each worker of the node. */
   readonly linkUp: boolean
-  /** True if this node knows the member's complete interest; always true for self. */
+  /** True if the queried member knows the complete interest of each worker of the node. */
   readonly interestKnown: boolean
-  /** Number of distinct filters on the member, as known to this node. */
+  /** Number of distinct filters on the member, as known to this node; summed over its workers. */
   readonly filters: number
   readonly version: string
   readonly mqttAddress: string

@@ -35,7 +35,7 @@ export interface LocalRecipient {
 export type RouteReason =
   /** The node has non-shared subscriptions with this wildcard filter. Never a false positive. */
   | { readonly kind: 'pattern'; readonly filter: string }
-  /** The node's Bloom filter contains the topic, so it probably has a subscription to exactly this topic. */
+  /** The node's Bloom filter contains the topic, or a hashed wildcard filter that matches it, so it probably has a subscriber. */
   | { readonly kind: 'exact'; readonly falsePositiveRate: number }
   /** The node has members of a matching shared subscription. */
   | { readonly kind: 'group'; readonly group: string; readonly filter: string; readonly members: number }
@@ -103,7 +103,7 @@ export interface Explanation {
   readonly local: Bounded<LocalRecipient>
   readonly nodes: Bounded<RecipientNode>
   readonly groups: Bounded<GroupChoice>
-  /** Number of nodes that would not receive the message. */
+  /** Number of other nodes that `nodes` does not count. One of them may still be chosen for a shared subscription. */
   readonly nodesLeftOut: number
   /** The topic's retained message on this node. */
   readonly retained: RetainedFact | undefined
@@ -111,7 +111,7 @@ export interface Explanation {
   readonly waitsFor: readonly string[]
 }
 
-/** Statistics of the local copy of a peer's Bloom filter of exact filters. Large Bloom filters are sampled. */
+/** Statistics of the local copy of a peer's Bloom filter of exact and hashed wildcard filters. Large ones are sampled. */
 export interface ExactTable {
   /** The Bloom filter has 2^bits positions. */
   readonly bits: number
@@ -131,9 +131,9 @@ export interface NodeRoutes {
   readonly sequence: number | undefined
   readonly isKnown: boolean
   readonly isMember: boolean
-  /** Number of wildcard filters and shared subscriptions. */
+  /** Number of wildcard filters and shared subscriptions; for a peer, without the wildcards hashed into its Bloom filter. */
   readonly patterns: number
-  /** Announced number of filters without wildcards; undefined if unknown. */
+  /** Number of filters that `patterns` does not count; undefined if unknown. */
   readonly exactFilters: number | undefined
   /** Undefined for the queried node, which holds the filters themselves, and for a peer with no Bloom filter yet. */
   readonly table: ExactTable | undefined
@@ -178,7 +178,7 @@ export interface FilterHolder {
 
 /** Operator queries about routing. They have no side effects: round-robin positions and caches are unchanged. */
 export interface RoutingControl {
-  /** Returns why a topic name is invalid, completing "the topic …", or undefined if it may be published to. */
+  /** Returns why a topic name is invalid, completing "the topic …", or undefined. Reserved topics count as valid. */
   topicFault(topic: string): string | undefined
   /** Like `topicFault`, for a filter, which may be shared. */
   filterFault(filter: string): string | undefined

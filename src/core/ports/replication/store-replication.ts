@@ -32,7 +32,7 @@ export interface StoreReplication {
   begin(life: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
   /** Sets the replica host. */
   replicateTo(nodeId: NodeId | undefined): void
-  /** True if that node is linked but runs a version that cannot host replicas. */
+  /** True if that node, when its link last came up, ran a version that cannot host replicas. */
   lacksReplication(nodeId: NodeId): boolean
   /** True if there is a link to that node and, as a replica host, it would honor a restart notice. */
   honorsRestartNotice(nodeId: NodeId): boolean

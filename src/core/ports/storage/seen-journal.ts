@@ -10,25 +10,25 @@ export interface SeenId extends MessageId {
 export interface SeenEarlier {
   /** Delivered ids in arrival order. */
   readonly ids: readonly SeenId[]
-  /** Keys of deliveries to shared subscription members, in arrival order. */
+  /** The keys passed to `rememberShared`, in order. */
   readonly shared: readonly string[]
   /** The previous incarnation, whose own publications all count as delivered; undefined if there was none. */
   readonly life: Incarnation | undefined
 }
 
 /**
- * Persists the ids of delivered publications that were relayed or came from peers at QoS 2. A restarted node needs them
- * to drop duplicates, because the sender may not have received the acceptance.
+ * Persists the ids of delivered wills, and of publications that were relayed or came from peers at QoS 2. A restarted node needs them to
+ * drop duplicates, because the sender may not have received the acceptance.
  *
- * Only the last `limits.seenIdsKeptMax` ids are kept. Ordering, loss, failure: as for `Store`. Inside
- * `SessionJournal.atomically` on the same store, a call is part of that batch.
+ * Only the last `limits.seenIdsKeptMax` ids are kept. Ordering, loss, failure: as for `Store`. Inside `SessionJournal.atomically` on the
+ * same store, a call is part of that batch.
  */
 export interface SeenJournal {
   /** Records the node's current incarnation. */
   begin(incarnation: Incarnation): void
   /** Records a delivered id. Returns the journal sequence that must be committed. */
   remember(id: SeenId): number
-  /** Like `remember`, for a delivery to a group member. `key` identifies the message and the shared subscription. */
+  /** Like `remember`, for a delivery to a group member or a dispatch to a node. `key` names the message and the shared subscription. */
   rememberShared(key: string): number
   /** Call only before the first write. Throws `GrapevineError` STORE_CORRUPT naming the key. */
   load(): Promise<SeenEarlier>

@@ -5,12 +5,10 @@ import type { QueueDeclaration } from '../queues.ts'
 import type { PendingForward, SharedTarget } from '../routing.ts'
 import type { QoS } from '../../qos.ts'
 
-/**
- * Marks a session that is migrating away. Messages that arrive from now on follow as the migration tail (PROTOCOL 5).
- */
+/** Marks a session that is migrating away. Messages that arrive from now on follow as the migration tail (PROTOCOL 5). */
 export interface DepartureMark {
   readonly to: NodeId
-  /** Messages with a lower position are in the snapshot. */
+  /** Messages with a lower position are in the snapshot, or in the part of the tail that the new owner has stored. */
   readonly nextPosition: number
   /**
    * Messages below this position were queued before the session left; they follow unchanged, ahead of later arrivals.
@@ -224,11 +222,11 @@ export type SessionPart =
   | { readonly type: 'debt'; readonly debt: PendingForward }
 
 /**
- * All changes to durable session state go through this journal. Each method appends its change without blocking and
- * returns the sequence number that must be committed before the change is acknowledged.
+ * All changes to durable session state go through this journal. Each method appends its change without blocking and returns the sequence
+ * number that must be committed before the change is acknowledged, except those that return an `OrphanSetId`.
  *
- * Ordering and failure semantics are those of `Store`; each call is atomic. `load` may only be called before the first
- * change.
+ * Ordering and failure semantics are those of `Store`, but a change after a failure is ignored instead of throwing. Each call except
+ * `leave` is atomic. `load` may only be called before the first change.
  */
 export interface SessionJournal {
   putSession(record: SessionRecord): number
@@ -297,9 +295,9 @@ export interface SessionJournal {
   readonly committed: number
   onCommitted(listener: (upTo: number) => void): void
   /**
-   * Yields every stored session, staged session and set of orphaned messages, in no particular order. Unless a session
-   * is migrating, its messages beyond the first `queuedMax` are only summarized in `rest`. Throws `GrapevineError`
-   * STORE_CORRUPT naming the key.
+   * Yields every stored session, staged session and set of orphaned messages, in no particular order. Unless a session is migrating, its
+   * messages beyond the first `queuedMax` are only summarized in `rest`, except released and shared-subscription ones. Throws
+   * `GrapevineError` STORE_CORRUPT naming the key.
    */
   load(queuedMax?: number): AsyncIterable<StoredSession>
 }

@@ -59,6 +59,6 @@ export interface Store {
   readonly openings?: StoreOpenings
   /** Makes every atomic write end with the operations that `trailer` returns; `upTo` is the write's last sequence. */
   setWriteTrailer?(trailer: (upTo: number) => readonly StoreOperation[]): void
-  /** Flushes, then releases files and locks. Idempotent. */
+  /** Flushes to the local disk without waiting for replicas, then releases files and locks. Idempotent. */
   close(): Promise<void>
 }
