@@ -29,7 +29,7 @@ export interface CoordinatorPorts {
 export interface CoordinatorOptions extends NodeLeaseOptions {
   /** How long a node may be silent before its replica here is promoted. Defaults to the lease TTL. */
   readonly standInAfterMs?: number | undefined
-  /** True if this node is replicated. Its lease is then shortened to expire when failover is due. */
+  /** True if this node is replicated and is not a promoted replica. Its lease is then shortened to expire when failover is due. */
   readonly isCopied?: boolean | undefined
   readonly cluster: string
   readonly nodeId: NodeId

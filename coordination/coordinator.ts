@@ -52,7 +52,7 @@ import { SessionChannel } from './transfer/session-channel.ts'
 export interface CoordinatorListener {
   /** Called with the live members, including this node, sorted by node id. */
   onMembersChanged?(members: readonly Member[]): void
-  /** Called when `absentNodes` or `knownNodes.retired` has changed. */
+  /** Called when `knownNodes` may have changed. `absentNodes` also changes with the members, without this call. */
   onKnownNodesChanged?(): void
   /** Called when `unseen.list` has changed. */
   onUnseenChanged?(): void
@@ -64,7 +64,7 @@ export interface CoordinatorListener {
    * surrendered. `wasAway` is true if the node had to re-register.
    */
   onResumed?(lostClientIds: readonly ClientId[], wasAway: boolean): void
-  /** Called when another process has taken this node's id. This process stays suspended permanently and should stop. */
+  /** Called when another process or a failover has taken this node's id. This process stays suspended permanently and should stop. */
   onFailed?(error: GrapevineError): void
 }
 
@@ -213,8 +213,8 @@ export class Coordinator implements SessionOwnership {
 
   /**
    * Registers this node as a member and returns its incarnation. Waits slightly over one lease TTL for a crashed
-   * earlier incarnation to expire. Throws NODE_ID_TAKEN if that one is still alive, COORDINATION_UNAVAILABLE if the
-   * store does not respond, and COORDINATION_CLOSED if `leave` is called meanwhile.
+   * earlier incarnation on another data directory to expire. Throws NODE_ID_TAKEN if that one is still alive or a failover is in the way,
+   * COORDINATION_UNAVAILABLE if the store does not respond, and COORDINATION_CLOSED if `leave` is called meanwhile.
    */
   async join(description: MemberDescription): Promise<Incarnation> {
     await this.epoch.load()
@@ -297,7 +297,7 @@ export class Coordinator implements SessionOwnership {
     return [...others, self].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))
   }
 
-  /** Former members that are currently down and expected to return. */
+  /** Nodes that are down and expected to return. It may omit those that first joined after this node; see `KnownNodes.known`. */
   get absentNodes(): readonly NodeId[] {
     const live = new Set(this.members.map(({ nodeId }) => nodeId))
     const known = new Set([...this.knownNodes.known, ...this.epoch.awaited])
@@ -350,8 +350,8 @@ export class Coordinator implements SessionOwnership {
 
   /**
    * Leaves the cluster and gives up the member key and leadership. Idempotent; never rejects. `isDrained`: no session
-   * remains on this disk, so no node need wait for its return. `hasMoved`: all sessions have migrated, so failover is
-   * not urgent.
+   * or unforwarded message remains on this node, so no node need wait for its return. `hasMoved`: all sessions have migrated, so
+   * failover is not urgent.
    */
   async leave(isDrained = false, hasMoved = false): Promise<void> {
     this.#isJoined = false
@@ -396,16 +396,14 @@ export class Coordinator implements SessionOwnership {
     })
   }
 
-  /**
-   * Records that all sessions have migrated. If the store does not respond, failover happens after the normal delay.
-   */
+  /** Records that all sessions have migrated. If the store does not respond, failover happens after the normal delay. */
   async #noteMoved(): Promise<void> {
     const { compare, operation } = this.#registration.removal()
     const isOurs = [isPresent(this.#registration.key), compare]
     await this.#ports.store.transact({ compare: isOurs, success: [operation], failure: [] })
   }
 
-  /** Status of a node that is down. `over`: it was drained or forgotten. `goes-on`: it will fail over to a replica. */
+  /** Status of a node that is down. `over`: it is retired. `goes-on`: its failover to a replica is pending or in progress. */
   #failureStatusOf(nodeId: NodeId): 'over' | 'goes-on' | undefined {
     if (this.knownNodes.retired.has(nodeId)) return 'over'
     return this.hasReplicaOnMember(nodeId) ? 'goes-on' : undefined

@@ -39,7 +39,7 @@ interface BatchEntry {
   readonly transaction: CoordinationTransaction
 }
 
-/** Maximum operations per batch. With the outer comparison this stays below etcd's limit of 128. */
+/** Maximum operations per batch. etcd adds the size of the largest nested transaction, and the sum must not exceed 128. */
 export const OPERATIONS_MAX = 120
 const BYTES_MAX = 512 * 1024
 /** Enough to keep the store busy while this node processes earlier responses. */

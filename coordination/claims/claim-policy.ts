@@ -13,7 +13,7 @@ import type { IncarnationRef } from '../records/keys.ts'
 import { parseRecord } from '../records/member-record.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 
-/** `wait`: refuse the client until the owner returns. `fresh`: abandon the state after the grace period. */
+/** `wait`: refuse the client until the owner returns or the session expires. `fresh`: abandon the state after the grace period. */
 export type OwnerLostPolicy = 'wait' | 'fresh'
 
 /** Death record of an incarnation, written by the leader or by the node itself when it left. */

@@ -6,7 +6,7 @@ import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../src/core/latency-hist
 export interface ClaimStats {
   /** Latency from the first request to a remote owner until the session was claimed. */
   readonly takeovers: LatencyHistogram
-  /** Claims that needed the coordination store. */
+  /** Claims of sessions that this node did not already own. A claim counts again after each wait for a failover. */
   claims: number
   claimed: number
   readonly refused: Record<ClaimRefusal, number>
@@ -20,7 +20,7 @@ export interface ClaimStats {
   fullBatches: number
   /** Batches of unknown outcome. */
   unknownBatches: number
-  /** Keys put or deleted by successful batched operations; `bytesWritten` sums their keys and values. */
+  /** Keys put or deleted by successful batched operations and `claimAtOnce`; `bytesWritten` sums their keys and values. */
   writes: number
   bytesWritten: number
   /** Expiry or will updates dropped because too many were pending. */

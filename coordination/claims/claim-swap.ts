@@ -32,7 +32,7 @@ export interface Swap {
   /** True if the record came from this node's own write of unknown outcome, which this swap repeats. */
   readonly isSettling: boolean
   readonly nonce: string
-  /** Time of the change of owner, in wall clock ms. */
+  /** Time of this claim, in wall clock ms. */
   readonly sinceMs: number
 }
 

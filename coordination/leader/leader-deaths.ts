@@ -2,9 +2,9 @@
  * Death records (`dead/…`): which incarnations have ended, and when.
  *
  * Every process remembers the members it saw disappear, so a new leader also knows of the old leader's death; other
- * deaths are inferred from records that name an absent incarnation. Invariant: a death record is written only while the
- * incarnation has no member key and no peer lease, and is deleted if it returns. Its sessions and wills are untouched
- * until `graceEndMs`.
+ * deaths are inferred from records that name an absent incarnation. Invariant: the leader records a death only while the
+ * incarnation has no member key and no peer lease, deletes the record if it returns, and leaves its sessions and wills alone
+ * until `graceEndMs`. A drained node writes its own record, while it is still a member.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -49,7 +49,7 @@ interface DeathsContext {
   readonly logger: Logger
   readonly keys: CoordinationKeys
   readonly liveness: Liveness
-  /** Longest time after a death for which wills and sessions wait for a pending failover. Default: 0. */
+  /** Time after a death up to which a pending failover extends `graceEndMs`; default 0. See also `FAILOVER_GRACE_MS`. */
   readonly failoverGraceMs?: number
 }
 

@@ -1,5 +1,5 @@
 /**
- * One leadership term: the only path by which a leader writes.
+ * One leadership term: the only path by which the leader's duties write keys. Compaction bypasses it and is not fenced.
  *
  * Invariant: every write is fenced by the revision of the leader key, so a deposed leader's in-flight writes are never
  * applied. After the term ends, every call throws TermOver, which stops the duty.

@@ -1,8 +1,8 @@
 /**
  * Publishes the wills of dead nodes' clients exactly once, on the leader (PROTOCOL 11).
  *
- * A due will is moved from `wills/` to `firing/` in a fenced transaction that finds the will and the session record
- * unchanged, then published, then deleted. Invariant: a will in `firing/` is always published, by this leader or a
+ * A due will is moved from `wills/` to `firing/` in a fenced transaction that finds it unchanged (see `Verdict`),
+ * then published, then deleted. Invariant: a will stored in full in `firing/` is always published, by this leader or a
  * later one, under its original message id, by which every node drops duplicates.
  */
 import { errorMessage } from '../../src/core/errors.ts'
@@ -34,13 +34,13 @@ interface WillsContext {
 export interface LeaderWillStats {
   /** Wills of dead nodes' clients published by this node as leader, including retries. */
   published: number
-  /** Wills that could not be published because only their header was stored or they were unreadable. */
+  /** Wills in `firing/` that were header-only or unreadable, and so not published. Unreadable ones in `wills/` are not counted. */
   leftOut: number
 }
 
 /** A decision about one client of a dead node, applied only if the keys it was based on are unchanged. */
 export interface Verdict {
-  /** Comparisons on the session record, the will and the owner's member key. */
+  /** Comparisons on the owner's member key, the will, and the session record if it still names that owner. */
   readonly compare: readonly CoordinationCompare[]
   /** Writes that end the session or discard the will, if any. */
   readonly operations: readonly CoordinationOperation[]

@@ -125,7 +125,7 @@ export class Leadership {
     })
   }
 
-  /** Steps down if leading, and stops campaigning until `stand`. Used while the node drains. */
+  /** Steps down if leading, and stops campaigning until `stand`. Used by a draining node and by a promoted replica. */
   resign(): void {
     this.#hasResigned = true
     this.#retry?.cancel()

@@ -3,7 +3,7 @@
  * they have not reclaimed them yet.
  *
  * For each node it remembers the latest epoch in which its member record declared all its sessions claimed. Invariant:
- * a node stays tracked until it is retired (drained, or forgotten by an operator).
+ * a node stays tracked until it is retired (drained, completely failed over, or forgotten by an operator).
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { OwnerClaims } from '../../src/core/ports/storage/epoch-memory.ts'

@@ -1,10 +1,10 @@
 /**
  * Tracks every node that has been in this cluster, and which are retired and need nothing kept for them (PROTOCOL 7).
  *
- * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing or an
- * operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: a node is retired only while its
- * key says so; a missing key (an emptied store) proves nothing. If restoring a backup undoes a retirement, this class
- * writes the mark again.
+ * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing, its
+ * failover has completed or an operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: a node is
+ * retired only while its key says so; a missing key (an emptied store) proves nothing. If restoring a backup undoes a
+ * retirement, this class writes the mark again.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type {

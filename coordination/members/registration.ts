@@ -97,7 +97,7 @@ export class Registration {
     this.#description = dataDirId === undefined ? description : { ...description, dataDirId }
   }
 
-  /** True for an earlier incarnation of this node that ran on this same data directory. */
+  /** True for an earlier incarnation of this node that ran on this data directory, or whose promoted replica this directory is. */
   isProvenDead({ nodeId, incarnation }: IncarnationRef): boolean {
     const isEarlier = nodeId === this.#context.nodeId && incarnation < this.#incarnation
     return isEarlier && this.#sameDirSince > 0 && incarnation >= this.#sameDirSince
@@ -299,7 +299,7 @@ export class Registration {
 
   /**
    * Handles an incarnation key that changed since this process wrote it. Throws NODE_ID_TAKEN if a later incarnation
-   * wrote it. Otherwise the store was restored or emptied, and the key is rewritten for the current incarnation.
+   * wrote it. Otherwise the store was replaced or the node was retired, and the key is rewritten for the current incarnation.
    */
   async #claimAgain(found: CoordinationEntry | undefined): Promise<void> {
     const { keys, nodeId, random, dataDirId } = this.#context

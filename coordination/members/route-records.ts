@@ -33,7 +33,7 @@ interface RecordsContext {
   readonly nodeId: NodeId
   /** This process's incarnation; 0 before it is allocated. */
   readonly incarnation: () => Incarnation
-  /** The lease to attach writes to; undefined while the node has none. */
+  /** The lease to attach writes to; undefined while the node has none or is suspended. */
   readonly leaseId: () => string | undefined
 }
 

@@ -8,7 +8,7 @@
 import type { Clock } from '../../src/core/ports/clock.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 
-/** Maximum refusals remembered. Beyond it no more incarnations are refused, so nothing is taken from them either. */
+/** Maximum refusals remembered. Beyond it this node refuses no more incarnations, so a takeover needs another witness. */
 const REFUSED_MAX = 65_536
 
 export class PeerLeaseGrantor {

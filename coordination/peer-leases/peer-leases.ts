@@ -5,7 +5,8 @@
  *   promise-refuse {witness, nodeId, incarnation, revision} → promise-refused {nodeId, incarnation, revision}
  *
  * A node that cannot renew its store lease keeps serving while it holds peer leases from all other members (its witnesses).
- * Invariant: while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen.
+ * Invariant: while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen,
+ * unless an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -154,7 +155,7 @@ export class PeerLeases {
     this.#witnessList.reset()
   }
 
-  /** True if every witness has granted a peer lease. Must be cheap: it is called before every acknowledgement. */
+  /** True if there are witnesses and all their peer leases are valid. Must be cheap: it may run before every acknowledgement. */
   isHeld(): boolean {
     return this.#requester.isHeld()
   }

@@ -5,8 +5,8 @@
  * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `onChanged` reports
  * every witness that others can read, so until a write is confirmed it reports the union of all lists since the last confirmed one.
  *
- * The key is deleted on leave, by the next incarnation on the same disk, or by the leader once another incarnation of
- * the node has registered. A node that never returns leaves one key of about 30 B per member.
+ * The key is deleted on leave, by the next incarnation on the same disk, or by the leader or `grapevine nodes fence` once another
+ * incarnation of the node has registered. A node that never returns leaves one key of about 30 B per member.
  */
 import { isNodeId, type NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -48,7 +48,7 @@ export class WitnessList {
     this.want(this.#wanted)
   }
 
-  /** Sets the desired witnesses: the other registered members. The witness list key is written in the background. */
+  /** Sets the desired witnesses: the other members, registered or on peer leases. The witness list key is written in the background. */
   want(witnesses: readonly IncarnationRef[]): void {
     this.#wanted = witnesses.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
     if (this.#self !== undefined && !this.#isWriting) void this.#write(this.#self)

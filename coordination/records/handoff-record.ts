@@ -20,7 +20,7 @@ const ANSWERS = ['consent', 'moved', 'retry', 'refused'] as const
 
 /**
  * `consent`: the owner has released the session and kept no state. `moved`: a third node now owns it, with its state.
- * `retry`: the claimant's view is stale; read the record again. `refused`: there is state and no node can relay it.
+ * `retry`: the claimant's view is stale; read the record again. `refused`: there is state, and no node relayed it or the owner is too busy.
  */
 export type HandoffAnswer = (typeof ANSWERS)[number]
 

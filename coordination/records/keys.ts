@@ -160,7 +160,7 @@ export class CoordinationKeys {
     return `${this.witnessLists}${nodeId}/`
   }
 
-  /** The will of a client connected to that incarnation. */
+  /** Key of the will of a client connected to that incarnation, or disconnected and within its will delay. */
   will(nodeId: NodeId, incarnation: Incarnation, clientId: ClientId): string {
     return this.willsOf(nodeId, incarnation) + clientId
   }

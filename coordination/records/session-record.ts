@@ -27,7 +27,7 @@ export interface OwnershipRecord {
   readonly how: OwnershipOrigin
   /** The previous owner, if it was another node. */
   readonly from?: NodeId | undefined
-  /** Wall clock ms of the last change of owner. */
+  /** Wall clock ms of the last claim or reclaim, even one that did not change the owner. */
   readonly sinceMs: number
 }
 

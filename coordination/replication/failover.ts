@@ -31,7 +31,7 @@ export interface FailoverContext {
   readonly isMember: (nodeId: NodeId) => boolean
   /** True if the node's machine has joined under another member id, and so will not return under this one. */
   readonly isReplaced: (nodeId: NodeId) => boolean
-  /** Silence required before failover; a node heard from more recently may be alive. */
+  /** Silence required before failover, unless the node itself requested it; a node heard from more recently may be alive. */
   readonly standInAfterMs: number
   /** Time allowed for a cleanly stopped or paused node to return before failover begins. */
   readonly returnGraceMs: number

@@ -3,7 +3,8 @@
  *
  * It is written at a planned stop and before the journal is loaded, on a lease of its own that lasts `sessions.restartGraceMs` and is
  * renewed only while loading makes progress. It counts the starts since the node last served, so that a crash loop cannot postpone failover
- * forever. The key is advisory: without it, failover only begins sooner. No method rejects.
+ * forever. The key is advisory: without it, failover only begins sooner. No method rejects. At process start, `writeEarlyRestartNotice`
+ * creates the key if it is absent, with a TTL that may be shorter.
  */
 import { errorMessage } from '../../src/core/errors.ts'
 import type { NodeId } from '../../src/core/ids.ts'

@@ -4,8 +4,8 @@
  *
  * Each node persists the epoch and the highest revision it has seen; a store that is behind them has been replaced. The
  * first node to notice raises the epoch, and the others see that through a watch. The listener re-registers and
- * reclaims. Invariant: `current` only increases, and after the first `settle` the listener is notified of every
- * increase before anything is done in the new epoch.
+ * reclaims. Invariant: `current` only increases, and only in `settle`. The listener is notified when the watch or a revision
+ * regression reveals a replacement; `settle` itself adopts a new epoch without notifying it.
  */
 import type {
   CoordinationEntry,
@@ -109,7 +109,7 @@ export class ClusterEpoch {
     if (this.#current > 0) this.#save()
   }
 
-  /** The latest queue resize number under which this node, in any incarnation, has published. */
+  /** The latest queue resize number to which this node, in any incarnation, has switched its routing. */
   get growth(): number {
     return this.#growth
   }

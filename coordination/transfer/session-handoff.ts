@@ -54,7 +54,7 @@ const REFUSED_PAUSE_MS = 500
 const WITHDRAW_MS = 60_000
 
 export class SessionHandoff {
-  /** Requests made through the store, and their outcomes. `unanswered` means timed out. */
+  /** Requests made through the store, and their outcomes. `unanswered`: timed out, not written, or either node left. */
   readonly stats: Record<'asked' | 'unanswered' | HandoffAnswer, number> = {
     asked: 0,
     consent: 0,

@@ -18,7 +18,7 @@ import { type PartReader, readAll } from '../records/part-reader.ts'
 
 /**
  * `consent`: the owner has stopped serving the session, and its state, if held and wanted, is staged here. `retry`: the
- * claimant's view is stale or premature; read the record again. `unreachable`: no response.
+ * claimant's view is stale or premature; read the record again. `unreachable`: no response, or a refused handoff.
  */
 export type ConsentAnswer = 'consent' | 'retry' | 'unreachable'
 

@@ -5,8 +5,8 @@
  * everywhere, then waits for other nodes to flush their messages to this one. Once the live nodes have, it sends
  * `caught-up`, so the new owner delivers what it received directly. Once the down nodes have too, however long that
  * takes, it withdraws the session's routes and ends. Invariants: a message is dropped here only after the new owner has
- * confirmed that it is on disk or unwanted; duplicates are detected by position; the old routes are withdrawn only when
- * nothing more can arrive by them.
+ * confirmed that it is on disk or unwanted, or the session has ended; duplicates are detected by position; the old routes are
+ * withdrawn only when nothing more can arrive by them.
  */
 import type { ClientId, FencingToken, NodeId } from '../../src/core/ids.ts'
 import { compareTokens } from '../../src/core/ids.ts'

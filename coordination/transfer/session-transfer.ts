@@ -63,7 +63,7 @@ export class SessionTransfer {
   /** Linked nodes that support the `routed` frame, by which a session's new owner reports that every node routes to it. */
   readonly #routedSenders = new Set<NodeId>()
   #lastOffer = 0
-  /** Called when another member asks for a session of this node, whether for a client or after an offer. */
+  /** Called when another member asks over a link for a session of this node, whether for a client or after an offer. */
   onRequested: (clientId: ClientId) => void = () => undefined
 
   constructor(context: TransferContext, owned: OwnedSessions, sessions: SessionPorts) {
@@ -137,7 +137,7 @@ export class SessionTransfer {
     this.#claimant.taken(clientId)
   }
 
-  /** Discards the staged session state. Call when the claim was refused and none of its writes can still be applied. */
+  /** Discards the staged session state. Call when a claim ended without using it and none of its writes can still be applied. */
   discardStaged(clientId: ClientId): void {
     this.#claimant.discard(clientId)
   }
