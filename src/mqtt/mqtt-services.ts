@@ -32,14 +32,14 @@ import type { PublishEncoder } from './wire/publish-encoder.ts'
 
 /** MQTT settings. See the configuration reference for units and defaults. */
 export interface MqttOptions {
-  /** Longest keep alive interval in seconds; 0 lets the client decide. */
+  /** Longest keep alive interval of MQTT 5 clients, in seconds; 0 lets the client decide. */
   readonly keepAliveMax: number
   readonly packetBytesMax: number
   readonly topicLevelsMax: number
   readonly receiveMax: number
   /** Number of topic aliases a client may use; 0 disables them. */
   readonly topicAliasMax: number
-  /** True if clients may connect unauthenticated. If credentials are configured, only those without a user name may. */
+  /** True if clients may connect unauthenticated (with credentials configured, only without a user name). A listener may override it. */
   readonly anonymous: boolean
   /** True to refuse a subscription if the ACL denies every topic that its filter matches. */
   readonly refuseUnreadable?: boolean | undefined
@@ -51,11 +51,11 @@ export interface MqttOptions {
   readonly connectionsMax: number
   /** Longest session expiry interval in seconds. */
   readonly expiryIntervalMax: number
-  /** Server Reference sent to MQTT 5 clients while the node drains; undefined to send none. */
+  /** Server Reference sent to MQTT 5 clients while the node drains, and to those that a rebalance disconnects; undefined to send none. */
   readonly serverReference?: string | undefined
-  /** True if the redirect is permanent (0x9D Server moved). */
+  /** True if the redirect of a drain is permanent (0x9D Server moved). */
   readonly serverMoved?: boolean | undefined
-  /** Maximum number of messages in a session's queue; Infinity means no limit. */
+  /** Limit on the messages in a client's queue; Infinity means none. It may be exceeded during backpressure (`SlowSubscribers`). */
   readonly queueMessagesMax: number
   readonly queueBytesMax: number
   /** Limit, both in messages and in KiB, on a journaled session's waiting messages in memory. The rest are on disk. */
@@ -84,7 +84,7 @@ export interface MqttOptions {
   readonly limits?: ClientLimits
 }
 
-/** The configuration section `limits`; 0 means no limit. */
+/** The configuration section `limits`; 0 means no limit. Flapping clients are banned by a built-in limit too, unless `clientHoldMs` is 0. */
 export interface ClientLimits {
   readonly publishesPerSecond: number
   readonly publishBytesPerSecond: number
@@ -97,7 +97,7 @@ export interface ClientLimits {
   readonly clientHoldMs: number
 }
 
-/** Counters since the node started, and current queue totals. Exported as metrics. */
+/** Counters since the node started, and current queue totals. Most are exported as metrics or under `$SYS/broker/…`. */
 export interface MqttStats {
   connectionsAccepted: number
   connectionsClosed: number
@@ -106,7 +106,7 @@ export interface MqttStats {
   packetFaults: number
   /** Received packets of all types. */
   packetsReceived: number
-  /** Packets sent other than PUBLISH. */
+  /** Packets sent other than PUBLISH, DISCONNECT and a CONNACK that refuses the client. */
   answersSent: number
   publishesReceived: number
   publishesSent: number
@@ -130,13 +130,13 @@ export interface MqttStats {
   barriersMissed: number
   /** SUBACKs at barrier level `settled` that were sent before every linked node had applied the subscription. */
   subacksUnsettled: number
-  /** Subscriptions refused because the session reached its subscription or wildcard level limit. */
+  /** Filters refused by `limits.filtersPerSubscribeMax` or, except for queue filters, by the session's subscription or wildcard limit. */
   subscriptionsOverQuota: number
   /** Times that a client was throttled for exceeding its publish rate limit. */
   publishersSlowed: number
   /** PUBLISH packets refused or dropped for exceeding the publish rate limit. */
   publishesOverLimit: number
-  /** Direct publications to a durable queue that was full or did not exist. */
+  /** Direct publications from MQTT 5 clients that were refused because their durable queue was full or did not exist. */
   publishesUnqueued: number
   /** PUBLISH packets and wills denied by the ACL, and PUBLISH packets to reserved `$SYS` topics. */
   publishesDenied: number

@@ -2,7 +2,7 @@
  * Publishes messages that do not arrive on a client connection, such as wills, presence events and messages from the
  * admin API.
  *
- * It validates nothing. Callers can wait until every affected node has the message and the local journal has committed.
+ * It validates nothing. Callers can wait until the journal has committed and each affected node, or the outbox for it, has the message.
  */
 import type { Acceptance } from '../core/ports/routing.ts'
 import type { Publication } from '../core/publication.ts'
@@ -32,7 +32,7 @@ export class OwnPublications {
     router.publish(message, message.qos === 0 ? undefined : acceptance)
   }
 
-  /** Resolves once the peers have accepted the message and the journal has committed. False means its target queue is full or unknown. */
+  /** Resolves when a PUBACK would be sent; at QoS 0, after the local commit only. False means its target queue is full or unknown. */
   publishAndWait(message: Publication): Promise<boolean> {
     return new Promise(resolve => {
       const acceptance = new ClusterAcceptance(this.#services.journal, isQueueFilter(message.topic), resolve)

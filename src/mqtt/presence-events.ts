@@ -51,7 +51,7 @@ export class PresenceEvents {
     if (isClientSession && disconnectedAtMs === undefined) this.#unreported.set(clientId, username)
   }
 
-  /** Cancels the crash report of a client that has connected to another node since. */
+  /** Cancels the crash report of a client whose stored session was discarded or replaced, as when it has connected to another node. */
   superseded(clientId: ClientId): void {
     this.#unreported.delete(clientId)
   }
@@ -82,7 +82,7 @@ export class PresenceEvents {
     })
   }
 
-  /** Called for every closed connection. `reasonCode` is set if the broker disconnected the client. */
+  /** Called when a connection closes, unless its CONNECT was refused. `reasonCode` is set if the broker disconnected the client. */
   closed(connection: ClientConnection, cause: EndCause | 'left', reasonCode?: number): void {
     const client = this.#connected.get(connection)
     if (client === undefined) return

@@ -1,8 +1,8 @@
 /**
  * Shares the nodes' interest summaries as retained messages under `$SYS/links/interest/NODE`, and computes their union.
  *
- * A summary outlives its node's process, because offline sessions do. It is deleted `REMOVAL_DELAY_MS` after the node
- * is retired.
+ * A summary outlives its node's process, because offline sessions do. It is deleted `REMOVAL_DELAY_MS` after the node is retired, once all
+ * other nodes are reachable.
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { Publication } from '../../core/publication.ts'

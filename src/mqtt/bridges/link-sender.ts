@@ -1,4 +1,4 @@
-/** The driver of a cluster link: sends what the remote cluster subscribes to, and every retained message with its timestamp. */
+/** A cluster link's driver. Within its filters, sends what the remote cluster subscribes to, and all retained messages with timestamps. */
 import type { Dial, LinkDefinition } from '../../core/ports/bridges.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type {

@@ -1,9 +1,9 @@
 /**
  * Pending acknowledgements for one client, in the order of its packets [MQTT-4.6.0-2].
  *
- * A slot waits until every destination (such as a peer) has accepted the message, the journal has committed, and no
- * slow subscriber is applying back-pressure. The connection checks whether the node may acknowledge at all when it
- * flushes. Invariant: each slot is released exactly once, complete and in order.
+ * A slot waits until every destination (such as a peer) has accepted the message, the journal has committed, and no slow subscriber is
+ * applying back-pressure. The connection checks whether the node may acknowledge at all when it flushes. Invariant: each slot is released
+ * at most once, complete and in order; none is after the connection has closed.
  */
 import type { Acceptance } from '../../core/ports/routing.ts'
 import { packetType } from '../wire/packet-types.ts'
@@ -34,7 +34,7 @@ export class AcknowledgementSlot implements Acceptance {
   heldCount = 0
   /** True if a destination peer's forwarding queue is full, so that the publisher must pause. */
   isFull = false
-  /** Rejects a direct publish to a full or unknown queue. Undefined if the response cannot carry a reason code. */
+  /** Rejects a direct publish to a full or unknown queue. Set by `allowRefusal`, only for an MQTT 5 PUBLISH to a queue without RETAIN. */
   refuse: Acceptance['refuse']
   /** Called after the response has been written. */
   afterwards: (() => void) | undefined

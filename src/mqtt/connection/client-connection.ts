@@ -62,7 +62,7 @@ interface InputEnd {
 const HALF_CLOSE_TIMEOUT_MS = 3000
 /** The bit that marks QoS 2 in the first byte of PUBLISH. */
 const QOS_2_FLAG = 0x04
-/** Reason codes of a node that is stopping or draining. */
+/** Reason codes of a node that is stopping, draining or rebalancing. */
 const SHUTDOWN_REASONS: readonly number[] = [
   reason.serverShuttingDown,
   reason.useAnotherServer,
@@ -101,13 +101,13 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   openReceives: Set<number> | undefined
   /** Topics by client-assigned alias. */
   topicAliases: Map<number, string> | undefined
-  /** Undefined unless publish rate limits are configured. */
+  /** Undefined unless publish rate limits are configured, and always for an in-process client. */
   throttle: PublishThrottle | undefined
   #sender: PublishSender | undefined
   #retained: RetainedDelivery | undefined
   /** Exists only while input is incomplete or unprocessed. */
   #framer: PacketFramer | undefined
-  /** Exists only while output is pending. */
+  /** Exists only while output is pending or the stream may still be using its buffers. */
   #output: OutputBuffer | undefined
   #acknowledgements: AcknowledgementQueue | undefined
   /** Exists from the first throttled packet until processing has caught up with the input. */
@@ -265,7 +265,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.#retained.add(messages, match)
   }
 
-  /** Resumes reading when a node-wide condition clears: a suspension ends, or forwarding queues have space again. */
+  /** Resumes reading when a node-wide condition clears: the node begins to serve, a suspension ends, or forwarding queues have space again. */
   awaitWake(): void {
     this.services.scheduler.awaitWake(this)
   }
@@ -397,8 +397,8 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   /**
-   * Refuses CONNECT with the encoded CONNACK, unless that is too large for the client, and closes [MQTT-3.2.2-7].
-   * `detail` goes only to the log and may contain information that the client must not see.
+   * Refuses CONNECT with the encoded CONNACK, unless that is too large for the client, and closes [MQTT-3.2.2-7]. `detail` goes only to the
+   * log and to client events, and may contain information that the client must not see.
    */
   refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string): void {
     if (this.state === 'closed') return

@@ -88,7 +88,7 @@ export class ClientDirectory {
     }
   }
 
-  /** While draining, every CONNECT is refused and redirected to another node. */
+  /** While draining, every CONNECT is refused, with a redirect if `serverReference` is set. */
   setDraining(isDraining: boolean): void {
     this.#registry.isDraining = isDraining
   }

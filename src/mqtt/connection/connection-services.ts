@@ -24,9 +24,9 @@ export interface ConnectionServices extends MqttServices {
 
 /** The session registry as seen by connections. */
 export interface SessionsForConnections {
-  /** False until the node knows which sessions it owns. CONNECTs wait until then. */
+  /** False until the node has joined and synchronized with its peers. CONNECTs wait until then. */
   readonly isServing: boolean
-  /** True while clients are redirected to other nodes. */
+  /** True while the node drains, and so refuses every CONNECT. */
   readonly isDraining: boolean
   readonly establisher: {
     /** Finds, claims and attaches the session for a CONNECT, and sends CONNACK, possibly asynchronously. */

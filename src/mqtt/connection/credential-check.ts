@@ -13,9 +13,9 @@ interface CheckCallbacks {
 }
 
 /**
- * Authenticates a CONNECT that names no authentication method. If the listener has no credential source,
- * `auth.anonymous` decides for all clients; otherwise that setting applies only to clients without a user name. The
- * socket is not read until there is a verdict.
+ * Authenticates a CONNECT that names no authentication method. If the listener has no credential source, `auth.anonymous` (its own, or else
+ * the global one) decides for all clients; otherwise that setting applies only to clients without a user name. The socket is not read until
+ * there is a verdict.
  */
 export function checkCredentials(
   connection: ClientConnection,

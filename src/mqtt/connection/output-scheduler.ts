@@ -1,6 +1,6 @@
 /**
- * Flushes connections with pending output once per tick, and wakes connections that wait for a node-wide event: a
- * journal commit, space in the forwarding queues, or the end of a suspension.
+ * Flushes connections with pending output once per tick, and wakes connections that wait for a node-wide event: a journal commit, space in
+ * the forwarding queues, the start of serving, or the end of a suspension.
  *
  * It is independent of MQTT. Invariant: a connection passed to `mark` is either flushed in the same tick or is in one of the
  * waiting sets.

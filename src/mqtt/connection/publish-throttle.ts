@@ -1,9 +1,9 @@
 /**
  * Per-connection publish rate limit. Exists only if `limits` configures one.
  *
- * A packet of any size is accepted whole, and the next PUBLISH waits until the deficit is repaid. The wait is capped at
- * ten seconds, so that the client does not assume that the node is down. Other packets ahead of that PUBLISH are
- * handled immediately.
+ * A packet of any size is accepted whole, and the next PUBLISH waits until the deficit is repaid, or is refused (MQTT 5 with
+ * `publishExcess: refuse`). The wait is capped at ten seconds, so that the client does not assume that the node is down. Other packets
+ * ahead of that PUBLISH are handled immediately.
  */
 import type { Timer } from '../../core/ports/clock.ts'
 import { RateLimit } from '../../core/rate-limit.ts'

@@ -27,8 +27,8 @@ const queueRefusals: typeof subscriptionRefusals = {
 }
 
 /**
- * Logs the first refused PUBLISH and SUBSCRIBE requests of each minute. The client stays connected and may not learn
- * the reason: QoS 0 has no acknowledgement, and MQTT 3.1.1 has no reason codes.
+ * Logs the first unauthorized publishes and refused subscriptions of each minute. The client stays connected and may not learn the reason:
+ * QoS 0 has no acknowledgement, and MQTT 3.1.1 has no reason codes.
  */
 export class RefusedRequests {
   readonly #clock: Clock

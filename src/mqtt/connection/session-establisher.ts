@@ -77,7 +77,7 @@ export class SessionEstablisher {
     }
     const hasWill = request.will !== undefined || session?.will !== undefined
     const isChanged = request.expiryIntervalSeconds !== session?.expiryIntervalSeconds
-    // The will and expiry must be in the coordination store before CONNACK, in case this node fails.
+    // The expiry and the will (if it fits the will budget) must be in the coordination store before CONNACK, in case this node fails.
     if (session?.isClaimed !== true || hasWill || isChanged) this.#claim(request)
     else this.#establish(request, session.token, true)
   }

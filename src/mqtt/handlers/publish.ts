@@ -19,7 +19,7 @@ const DOLLAR = 0x24
  * 2. Refuses a message that the client may not publish (`refusalOf`). QoS 1 and 2 may have to wait (`holdOf`).
  * 3. Opens a slot for the PUBACK or PUBREC (`takeAcknowledged`) and detects QoS 2 duplicates.
  * 4. Retains the message if requested. `MeshRouter.publish` routes it to local sessions and subscribed nodes.
- * 5. Acknowledges once the journal has committed and those nodes have accepted (acknowledgement-queue.ts).
+ * 5. Acknowledges once the journal has committed and those nodes have accepted, or their outboxes hold the message (acknowledgement-queue.ts).
  */
 export function handlePublish(
   connection: ClientConnection,

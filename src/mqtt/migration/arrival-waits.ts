@@ -2,9 +2,9 @@
  * Controls how long a migrated session waits for its tails: the messages that its previous owners still forward. Direct
  * messages (routed straight to this node) are held until those owners have caught up.
  *
- * The wait times out after `HOLD_MS`, unless a long queue is still arriving; the remaining tail is then delivered out
- * of order, which is counted. Message ids are remembered until no tail can repeat them. Invariant: messages released by
- * a change of `Session.tails` are sent only after that change is on disk.
+ * The wait times out after `HOLD_MS`; the remaining tail is then delivered out of order, which is counted. It does not time out while a
+ * long queue is still arriving, or if `Session.waitsForTails` (but see `ORDERED_HOLD_MS`). Message ids are remembered until no tail can
+ * repeat them. Invariant: messages released by `change` are sent only after the change is on disk.
  */
 import type { ClientId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'

@@ -1,9 +1,9 @@
 /**
  * The new owner's side of a migration (PROTOCOL 5): a session is staged first, then activated by a claim.
  *
- * A staged session is on disk but otherwise invisible. After activation its client receives the transferred messages at
- * once. `SessionTails` receives the migration tails and `ArrivalWaits` limits the wait for them. Invariant: a message
- * that arrives both in a tail and directly is queued once.
+ * A staged session is on disk but otherwise invisible. After activation its client receives the transferred messages at once.
+ * `SessionTails` receives the migration tails and `ArrivalWaits` limits the wait for them. Invariant: a message that arrives both in a tail
+ * and directly is queued once, within the id limits of `SessionArrival`.
  */
 import type { ClientId, FencingToken, Incarnation } from '../../core/ids.ts'
 import { compareTokens } from '../../core/ids.ts'

@@ -1,11 +1,10 @@
 /**
  * The old owner's side of a migration (PROTOCOL 5).
  *
- * A departing session has no client and needs a new claim to get one. It stays in the routes, and its messages are
- * queued durably, behind those of the snapshot, until the new owner has them. The caller tracks who the new owner is. All
- * nodes must route to the session here before the handover: otherwise a node could send early messages directly to the
- * new owner and later ones through the tail, which reorders them. Invariant: every message accepted for the session is
- * on this node's disk or the new owner's.
+ * A departing session has no client and needs a new claim to get one. It stays in the routes, and its messages are queued durably, behind
+ * those of the snapshot, until the new owner has them. The caller tracks who the new owner is. The handover waits up to `ROUTED_MS` for all
+ * nodes to route to the session here: otherwise a node could send early messages directly to the new owner and later ones through the tail,
+ * which reorders them. Invariant: every message accepted for the session is on this node's disk or the new owner's.
  */
 import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
 import { compareTokens } from '../../core/ids.ts'
@@ -35,8 +34,8 @@ import { willRecord } from '../session/will.ts'
  */
 const GAP = 2 ** 26
 /**
- * Maximum wait for all nodes to route to the session here: long enough for two gossip digests to repair a lost update,
- * and shorter than the migration timeout.
+ * Maximum wait for all nodes to route to the session here: long enough for two routing digests, at their default interval, to repair a lost
+ * update, and shorter than the freeze timeout (`FREEZE_MS` in session-transfer-owner.ts).
  */
 const ROUTED_MS = 2000
 

@@ -1,11 +1,10 @@
 /**
  * Inserts the messages of a migration tail into the session's queue at their original positions.
  *
- * A previous owner stays in the routes until the new routes apply everywhere, so its tail has all messages up to then,
- * in order, even if a publisher changed nodes. A message that also arrived directly moves forward to its tail position.
- * One that only arrived directly stays behind the tail: its sender had already dropped the old route, as all nodes know
- * an owner before the session leaves it (session-departures.ts). Invariant: waiting messages of a tail are sent in the
- * tail's order.
+ * A previous owner stays in the routes until the new routes apply everywhere, so its tail has all messages up to then, in order, even if a
+ * publisher changed nodes. A message that also arrived directly moves forward to its tail position. One that only arrived directly stays
+ * behind the tail: its sender had already dropped the old route, as all nodes know an owner before the session leaves it, unless that wait
+ * timed out (session-departures.ts). Invariant: waiting messages of a tail are sent in the tail's order.
  */
 import type { QueuedRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'

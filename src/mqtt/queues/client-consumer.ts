@@ -50,7 +50,7 @@ export class ClientConsumer implements QueueConsumer, DeliveryOwner {
         ? session.queueDeliveries
         : new SessionDeliveries(session)
     this.start = filter.sinceMs === undefined ? undefined : { sinceMs: filter.sinceMs }
-    // The other half of the in-flight window is left for ordinary subscriptions.
+    // The other half of the in-flight window is left for the client's other subscriptions.
     this.credit = Math.max(1, Math.floor(client.inflightMax / 2))
     this.#attachment = connector.connect(filter.name, this)
   }

@@ -1,8 +1,9 @@
 /**
  * Per-message state of a durable queue, stored in the `publisher` field of the queue's copy of a publication.
  *
- * Only routing reads that field (for No Local), so it is free once a message is enqueued. Every release stores, replicates and migrates it
- * unchanged and none shows it to clients. Rows and frames therefore keep their format, and the state survives a stay on an older node.
+ * The publisher's id is not needed once a message is enqueued, except by connectors, which keep it in `origin`. Every release stores,
+ * replicates and migrates the field unchanged and none shows it to clients. Rows and frames therefore keep their format, and the state
+ * survives a stay on an older node.
  *
  * Format: NUL, which no client id contains [MQTT-1.5.4-2], then comma-separated decimal fields in the order of `MessageMetadata`. Missing
  * fields are 0. In a connector's queue, a space and `origin` follow.

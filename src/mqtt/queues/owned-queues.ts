@@ -1,9 +1,8 @@
 /**
  * Claims, routes and opens the partitions that this node owns.
  *
- * A partition without an owner is created by the node that ranks first for its name. From then on it is a session like
- * any other, and stays until it migrates or fails over. Invariant: a partition is open here only while this node owns
- * its session.
+ * A partition without an owner is created by the node that `#isPreferredOwner` selects. From then on it is a session like any other, and
+ * stays until it migrates or fails over. Invariant: a partition is open here only while this node owns its session.
  */
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -40,14 +39,14 @@ export interface OwnedQueuesPorts {
   readonly sessions: SessionRegistry
   readonly services: Pick<MqttServices, 'ownership' | 'barrier'>
   readonly queues: DeclaredQueues
-  /** Members that can own queues, including this node. */
+  /** The ready members that support queues. This node is among them only while it is ready. */
   readonly candidates: () => readonly NodeId[]
   /** Asks a node to adopt an idle session. */
   readonly offer: (clientId: string, to: NodeId) => Promise<boolean>
-  /** Resolves to the session's owner, even if that is down. Rejects if the coordination store is unavailable. */
+  /** Resolves to the session's owner, even if that is down, but not if it is retired. Rejects if the coordination store is unavailable. */
   readonly ownerOf: (clientId: string) => Promise<NodeId | undefined>
   readonly isRetired: (nodeId: NodeId) => boolean
-  /** Resolves to true once all destination nodes have stored the message, or to false if its queue refuses it. */
+  /** Resolves to true once the message is stored on, or in the outbox for, each destination node; to false if its queue refuses it. */
   readonly publish: (publication: Publication) => Promise<boolean>
   /** Called when a partition opens here, and without a dispatcher when it closes. */
   readonly onOpenChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void
@@ -67,7 +66,7 @@ interface OwnedPartition {
   readonly dispatcher: QueueDispatcher
   /** The declaration that was last applied. */
   declaration: QueueDeclaration
-  /** True once every linked node routes to the partition. */
+  /** True once every member routes to the partition. Stays false if that takes longer than `ROUTED_MS`. */
   isRouted: boolean
   /** Number of times the filters were announced. Only the latest announcement may set `isRouted`. */
   announcementCount: number

@@ -1,8 +1,8 @@
 /**
  * Tracks the consumers of one partition: the messages they hold, their free credit and the round-robin order.
  *
- * The dispatcher decides what happens to returned and refused messages. Invariant: a consumer that has timed out
- * receives nothing until it responds.
+ * The dispatcher decides what happens to returned and refused messages. Invariant: a consumer that has timed out receives nothing until it
+ * responds. With `ackTopics`, only single messages time out.
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { DeadLetterReason, QueueDeclaration, Delivery, QueueConsumer } from '../../core/ports/queues.ts'

@@ -1,5 +1,6 @@
 /**
- * Serves the `$stream` readers of one partition. Each reader receives every committed message from its start position on and removes none.
+ * Serves the `$stream` readers of one partition. From its start position on, each receives every committed message that is still queued and
+ * has not expired. Reading removes nothing.
  *
  * Invariant: no message is inserted behind a reader. Readers stop at positions reserved for a migration tail, and positions that were read
  * are closed to late tail messages.

@@ -42,8 +42,8 @@ import { encodeOrigin, stableId } from './message-origin.ts'
 const POSITIONS = 1_000_000
 
 /**
- * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps every matching
- * message, including QoS 0, and drops the oldest when it is full.
+ * The session that stores one partition of a durable queue; its client is a dispatcher. It keeps matching messages, including QoS 0. When
+ * it is full it drops the oldest, unless it can refuse the new one (`hasRoomFor`). While the node is full it takes no new ones.
  */
 export class QueueSession extends Session {
   readonly #declaration: () => QueueDeclaration | undefined

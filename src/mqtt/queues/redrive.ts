@@ -1,4 +1,4 @@
-/** Moves messages out of a dead-letter queue. A message is removed only after its destination has stored it. */
+/** Moves messages out of a dead-letter queue. A message is removed only once its destination, or the outbox for that node, has stored it. */
 import type { Delivery, QueueConsumer, RedriveResult } from '../../core/ports/queues.ts'
 import type { Publication } from '../../core/publication.ts'
 import { publishedTopic } from '../../core/queue-names.ts'

@@ -2,9 +2,9 @@
  * This node's replica of the retained messages: indexed in memory, stored with payloads in the journal, bounded,
  * subject to expiry, and eventually consistent across nodes.
  *
- * The ingress node stamps every change, and the later stamp wins. That includes deletions, so tombstones are kept for a
- * while. Delivery (`RetainedDelivery`), propagation to peers and placement of large payloads are handled elsewhere.
- * Invariant: memory and journal hold the same entries once the journal has committed.
+ * The ingress node stamps every change, and the later stamp wins. That includes deletions, so tombstones are kept for a while. Delivery
+ * (`RetainedDelivery`), propagation to peers and placement of large payloads are handled elsewhere. Invariant: memory and journal hold the
+ * same entries once the journal has committed, apart from the messages of `announce`.
  */
 import { HybridClock, wallMsOf } from '../../core/hybrid-clock.ts'
 import type { ClientId, Incarnation } from '../../core/ids.ts'

@@ -1,5 +1,5 @@
 /**
- * Caches the payloads of retained messages. All are in the journal; the most recent are also in memory.
+ * Caches the retained payloads that this node stores. All are in the journal; the most recent are also in memory.
  *
  * The index entry has no payload, but refers to the whole message while it is cached. Invariants: a payload that the
  * journal has not committed is never evicted; every read calls back once, unless the node stops.

@@ -71,7 +71,7 @@ export class HeldSessions implements SessionHolder {
     this.#byId.set(session.clientId, session)
   }
 
-  /** False until the node has joined its cluster. Until then CONNECTs wait and wills are not published. */
+  /** False until the node has joined and synchronized with its peers. Until then CONNECTs wait, and so do its sessions' wills. */
   get isServing(): boolean {
     return this.#isServing
   }

@@ -51,7 +51,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly #waits: ArrivalWaits
   readonly #sweepTimer: Timer
   readonly #watch: ConnectionWatch
-  /** While true, CONNECTs are refused and redirected to another node. */
+  /** While true, CONNECTs are refused, with a redirect if `serverReference` is set. */
   isDraining = false
   /** Peak number of concurrent connections. */
   connectionCountMax = 0
@@ -122,7 +122,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return this.#connections
   }
 
-  /** False until the node has joined its cluster. CONNECTs wait until then. */
+  /** False until the node has joined and synchronized with its peers. CONNECTs wait until then. */
   get isServing(): boolean {
     return this.held.isServing
   }
@@ -180,7 +180,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return [...this.held.byId.values()].filter(session => !session.isClaimed)
   }
 
-  /** Discards sessions that another node now owns. Departing sessions are kept, as their tail is still to be sent. */
+  /** Discards sessions that have ended or that another node now owns. Departing sessions are kept, as their tail is still to be sent. */
   discard(clientIds: readonly ClientId[]): void {
     for (const clientId of clientIds) {
       if (this.held.get(clientId)?.departure === undefined) this.held.surrender(clientId)

@@ -54,7 +54,7 @@ type SessionServices = Pick<
 export class Session implements LocalDelivery {
   readonly clientId: ClientId
   token: FencingToken
-  /** False for a restored session until this incarnation has claimed its ownership. */
+  /** False for a restored session, and for one that has begun to migrate away, until this incarnation claims its ownership. */
   isClaimed: boolean
   #client: SessionClient | undefined
   /** Seconds for which the session outlives its connection; 0 ends it with the connection. */
@@ -430,7 +430,7 @@ export class Session implements LocalDelivery {
     return (this.departure ?? this.arrival) === undefined && this.tails.length === 0
   }
 
-  /** The delivery queue, created on first use. Exposed for migration. */
+  /** The delivery queue, created on first use. Exposed for migration, durable queues and inspection. */
   get queue(): DeliveryQueue {
     return this.#messages()
   }

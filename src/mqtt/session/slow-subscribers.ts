@@ -1,10 +1,10 @@
 /**
  * Backpressure for sessions that have reached their queue limit.
  *
- * A full session with a connected client may exceed its limit for a while, and its publishers are held: they are
- * neither acknowledged nor read. A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets that time. Once
- * the time is used up, and while its client is offline, it drops messages instead. Invariant: a held publisher is released once for
- * each session that held it.
+ * A full session with a connected client may exceed its limit for a while, and its publishers are held: they are neither acknowledged nor
+ * read. A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets that time. It drops messages instead once
+ * that time is used up, beyond `limits.sessionExcessMessagesMax` or `sessionExcessBytesMax`, and while its client is offline. Invariant: a
+ * held publisher is released once for each session that held it.
  */
 import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'

@@ -2,8 +2,8 @@
  * Publishes the wills of this node's clients, immediately or after their delay unless the client returns (MQTT 5
  * section 3.1.3.2.2). On the cluster leader it also publishes the wills of dead nodes.
  *
- * A will keeps the id it got at CONNECT, so it is delivered once however often it is published. Invariant: each pending
- * will fires once or is cancelled; its copy in the coordination store is removed lazily afterwards.
+ * A will keeps the id it got at CONNECT, so nodes and sessions that remember the id drop a repeat. Invariant: each pending will fires once
+ * or is cancelled; its copy in the coordination store is removed lazily afterwards.
  */
 import type { ClientId, FencingToken } from '../../core/ids.ts'
 import type { Timer } from '../../core/ports/clock.ts'
@@ -100,9 +100,7 @@ export class WillScheduler {
     this.#keep(clientId, token, undefined)
   }
 
-  /**
-   * Publishes the will of a dead node's client. Resolves when all interested nodes have it and this node has stored it.
-   */
+  /** Publishes the will of a dead node's client. Resolves when `OwnPublications.publishAndWait` does. */
   async publishFor(will: WillRecord): Promise<void> {
     await this.#publications.publishAndWait(this.#messageOf(will))
   }
