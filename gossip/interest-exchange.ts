@@ -54,7 +54,7 @@ export interface InterestExchangeComponents {
 export interface InterestExchangeOptions {
   /** The cluster name, which seeds the filter hashes. */
   readonly cluster: string
-  /** Minimum time between two deltas of this node. */
+  /** Minimum time between this node's batches of deltas. A peer's pull or an etcd snapshot sends the pending batch early. */
   readonly batchIntervalMs: number
   /** Time between digests to each peer. Lost gossip is repaired within about two intervals. */
   readonly digestIntervalMs: number
@@ -228,7 +228,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#changed()
   }
 
-  /** Sets how many non-member incarnations may still be routing. Barriers count them as applying no changes. */
+  /** Sets how many non-member incarnations may still be routing. `quorum` and `all` barriers count them as applying nothing. */
   setUnseen(count: number): void {
     this.#tracker.setUnseen(count)
   }
@@ -243,7 +243,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return this.#local.sequence
   }
 
-  /** Members whose interest is unknown here, and which therefore match every topic. */
+  /** Members whose interest is unknown here. They match every topic, except a returning node that keeps its old routes until linked. */
   get missing(): readonly NodeId[] {
     return this.#nodesWhere(({ remote }) => !remote.isKnown)
   }

@@ -9,7 +9,7 @@ export interface InterestStats {
   /** Deltas published by gossip, and deltas sent over a link. */
   deltasSent: number
   deltasStreamed: number
-  /** Well-formed deltas received from current members, including duplicates. */
+  /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
   deltasReceived: number
   /** Individual changes applied from deltas. */
   changesApplied: number
@@ -21,7 +21,7 @@ export interface InterestStats {
   repairsReceived: number
   /** Bloom filter segments received in repairs. */
   segmentsReceived: number
-  /** Pulls caused by lost changes or a checksum mismatch. Initial pulls are not counted. */
+  /** Repairs caused by lost changes, a checksum mismatch or a peer's Bloom filter rebuild. Initial pulls are not counted. */
   repairs: number
   /** Peers' digests by comparison result; see the metric `gossip_digests_total`. */
   digestsAgreed: number

@@ -2,9 +2,9 @@
  * This node's side of the interest protocol. It numbers changes, batches them into deltas, and keeps the state that peers compare against:
  * a counting Bloom filter of hashed filters, the patterns, and the checksums of both.
  *
- * A change gets its sequence number when its batch is published, so the announced state always lies between two batches, and a filter
- * added and removed within one batch is never announced. The first change after a pause is published at the end of the turn, later ones
- * at most once per batch interval. Invariant: the announced state plus the pending changes equals the node's current filters.
+ * A change gets its sequence number when its batch is published, so the announced state always lies between two batches, and a filter added
+ * and removed within one batch is never announced. The first change after a pause is published at the end of the turn, later ones once per
+ * batch interval, or earlier by `repairFor`. Invariant: the announced state plus the pending changes equals the node's current filters.
  */
 import type { Incarnation, NodeId } from '../src/core/ids.ts'
 import { TopicHasher } from '../src/core/interest-hash.ts'
@@ -133,7 +133,7 @@ export class LocalInterest {
     this.#exactCount = initial.count
   }
 
-  /** Call exactly when a non-shared filter gets its first subscriber or loses its last, also before `start`. */
+  /** Call exactly when a non-shared filter enters or leaves `LocalIndex.filters`, also before `start`. */
   change(filter: string, isAdd: boolean): void {
     if (this.#isStopped) return
     const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)

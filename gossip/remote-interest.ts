@@ -2,7 +2,7 @@
  * This node's view of the interest of one peer incarnation.
  *
  * After an initial full transfer (a repair), it applies the peer's changes to the remote index exactly once and in sequence order. While
- * the interest is unknown, the peer matches every topic and deltas are buffered. Losses are detected by a gap or a
+ * the interest is unknown, the peer matches every topic (but see `inheritsRoutes`) and deltas are buffered. Losses are detected by a gap or a
  * digest, and only the differences are repaired. Frame handlers return the protocol violation, or undefined. Invariant:
  * while the interest is known, the index holds what an honest peer announced up to `sequence`.
  */
@@ -46,7 +46,7 @@ export interface RemoteInterestComponents {
   readonly whenToSendApplied: (send: () => void) => void
   /** Called when `isKnown` changes. */
   readonly onKnownChanged: () => void
-  /** Called when `state` changes. */
+  /** Called after a delta or a complete repair has changed `state`. */
   readonly onApplied: () => void
 }
 

@@ -5,7 +5,7 @@ import type { ByteWriter } from './byte-writer.ts'
 
 /** A wildcard filter, wildcard summary or shared subscription, with its number of members on one node. */
 export interface Pattern {
-  /** The shared subscription's group name; empty for an ordinary filter. */
+  /** A shared subscription's group name, a queue partition's `partitionRoute` or a `summaryGroup`; empty for an ordinary filter. */
   readonly group: string
   readonly filter: string
   /** Announced number of group members, or 1 for a non-shared filter; 0 means that the pattern is removed. */
