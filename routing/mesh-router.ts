@@ -1,9 +1,10 @@
 /**
- * Routes a client's PUBLISH or will to local sessions, to every node that may have a subscriber, and to one member of
- * each shared subscription in the cluster.
+ * Routes a message published on this node (by a client, a bridge or the broker, or as a will) to local sessions, to every node that may have
+ * a subscriber, and to one member of each shared subscription in the cluster.
  *
- * It assigns ids at QoS ≥ 1. Forwarded publications are never forwarded again. Invariant: as far as the other nodes'
- * interest is known, each shared subscription receives a publication through exactly one node.
+ * It assigns ids at QoS ≥ 1. A node that receives a forward routes it no further, except by `reassignShared`. Invariant: as far as the other
+ * nodes' interest is known and `limits.wildcardVisitsMax` is not exceeded, each shared subscription receives a publication through exactly
+ * one node.
  */
 import type { ClientId, Incarnation, NodeId } from '../src/core/ids.ts'
 import { limits } from '../src/core/limits.ts'
@@ -44,7 +45,7 @@ const NO_DISPATCHES: readonly SharedDispatch[] = []
 
 export class MeshRouter implements PublishRouter {
   readonly stats: RoutedCounts = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
-  /** The latest queue resize sequence number known to this node; attached to publications. It only increases. */
+  /** The number of the latest queue resize that this node's routing has switched to; attached to publications. It only increases. */
   growth = 0
   readonly #local: LocalRouter
   readonly #remote: RouterRemote

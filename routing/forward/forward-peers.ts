@@ -2,7 +2,7 @@
  * The registry of forwarding targets: members, offline nodes and forgotten nodes.
  *
  * It creates their queues and decides what happens to them when membership changes. Peers are never removed, so that
- * sequences continue if one returns. Invariant: everything at QoS ≥ 1 is kept for a former member unless it left
+ * sequences continue if one returns. Invariant: QoS ≥ 1 messages are kept for a former member, as far as its outbox has space, unless it left
  * holding no sessions or was forgotten; beyond `limits.offlineNodesMax` offline nodes, only one with an empty outbox is
  * forgotten.
  */
@@ -39,7 +39,7 @@ export interface ForwardPeersListener {
   onRefilled(nodeId: NodeId, peer: ForwardPeer): void
   /** Called when a queue stops being full. */
   onRoom(): void
-  /** Called with a shared-subscription message whose node is offline or unreachable, so that another node can take it. */
+  /** Called with a shared-subscription message or queue offer (`QueueOffers`) whose node is offline or unreachable, to reroute it. */
   onTakenBack(nodeId: NodeId, undelivered: Undelivered): void
   /** Called when a node's queue has been discarded. */
   onForgotten(): void
@@ -213,7 +213,7 @@ export class ForwardPeers {
 }
 
 /**
- * True for a shared-subscription message that is only in memory. At QoS 2 it must also be unsent, so that it cannot
+ * True for a shared-subscription message or queue offer that is only in memory. At QoS 2 it must also be unsent, so that it cannot
  * reach two members [MQTT-4.8.2-5].
  */
 function canRedispatch({ frame, isSent, position }: OutgoingForward): boolean {

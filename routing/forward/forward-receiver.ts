@@ -44,7 +44,7 @@ export interface ReceiverStats {
   duplicates: number
   /** Publications that had expired on arrival. */
   expired: number
-  /** Shared-subscription publications that no local member could take. */
+  /** Shared-subscription publications that no local member could take, and publications refused by a full durable queue. */
   refused: number
   /** Publications without a local match although the sender knows this node's interest: Bloom false positives, recent unsubscribes. */
   unmatched: number
@@ -59,7 +59,7 @@ interface Source {
   readonly incoming: IncomingForwards
   /** True once RESUME has been sent on the current link. */
   isGreeted: boolean
-  /** Sequences of refused shared-subscription publications; the oldest are evicted. */
+  /** Sequences of refused publications; the oldest are evicted. */
   readonly refused: Set<number>
   /** Refused sequences not yet reported on the current link. */
   unreported: number[]
@@ -215,7 +215,7 @@ export class ForwardReceiver {
     return storeSequence
   }
 
-  /** Returns the journal sequence to await, or undefined if no local member of the target group can take the publication. */
+  /** Returns the journal sequence to await, or undefined if no local member of the target group, or the target queue, can take it. */
   #deliver(from: PeerAddress, { publication, target }: ForwardedPublish): number | undefined {
     const { local, journal } = this.#components
     if (target !== undefined) return local.deliverToGroup(publication, target, from)

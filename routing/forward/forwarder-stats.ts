@@ -43,7 +43,7 @@ export interface ForwardQueueStatus {
   /** QoS ≥ 1 publications that the node has not accepted. */
   readonly waiting: number
   readonly isThroughOutbox: boolean
-  /** While true, local clients are paused if they publish messages that are forwarded to `nodeId`. */
+  /** While true, local clients are paused if they publish QoS ≥ 1 messages that are forwarded to `nodeId`. */
   readonly isFull: boolean
   readonly outboxMessages: number
   readonly outboxBytes: number

@@ -1,10 +1,10 @@
 /**
  * The ordered queue of QoS ≥ 1 publications that one peer has not accepted.
  *
- * In direct mode, publications are in memory and publishers wait for the peer. In durable mode, used while the peer is
- * lagging or offline, they go to the outbox, publishers wait only for the disk, and a window is read back for sending.
- * Durable mode ends when the peer accepts in time again. Invariants: publications are sent in the order added; a
- * publisher is acknowledged only when the peer has the publication or the outbox has committed it.
+ * In direct mode, publications are in memory and publishers wait for the peer. In durable mode, used while the peer is lagging or offline,
+ * they go to the outbox, publishers wait only for the disk, and a window is read back for sending. Durable mode ends when the peer accepts in
+ * time again. Invariants: publications are sent in the order added; a publisher is acknowledged only when the peer has the publication or the
+ * outbox has committed it, unless it is dropped (see `setOffline` and `discard`).
  */
 import type { ClientId } from '../../src/core/ids.ts'
 import { errorMessage } from '../../src/core/errors.ts'
@@ -32,7 +32,7 @@ export interface OutboxLimits {
 export interface OutboxStats {
   /** Publications written to an outbox. */
   stored: number
-  /** QoS ≥ 1 publications dropped because an offline node's outbox was full. */
+  /** QoS ≥ 1 publications dropped because an offline node's outbox was full, or this node was short of memory or disk. */
   outboxDropped: number
   /** Publications that expired in an outbox. */
   outboxExpired: number

@@ -1,5 +1,5 @@
 /**
- * Remembers the ids of recently delivered publications, to drop duplicates that arrive by another path: a will
+ * Remembers the ids of recently delivered publications, to drop duplicates that arrive by another path, such as a will
  * published by both its owner and the leader, or an outbox resent by a new incarnation of the ingress node.
  *
  * A node sends its own ordinary numbers in ascending order, so the last `seenNumbersMax` per incarnation are kept in a

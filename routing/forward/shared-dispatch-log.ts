@@ -2,7 +2,8 @@
  * Records which node received each QoS 2 publication of a shared subscription, so that a retransmission, even after
  * this node restarts, reaches the same member and no other (PROTOCOL 12.2).
  *
- * Invariant: a persisted entry is committed with the record that its QoS 2 PUBLISH was received. The oldest entries are evicted.
+ * Invariant: a first dispatch, if persisted, is committed with the record that its QoS 2 PUBLISH was received; a redispatch is written later.
+ * The oldest entries are evicted.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { evictOldest } from '../../src/core/collections/evict-oldest.ts'

@@ -1,8 +1,8 @@
 /**
  * Stores retained messages by topic and finds them by filter. It enforces neither expiry nor limits.
  *
- * If a message's payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a new
- * object. Other messages are stored as objects. Invariant: `size` and `byteCount` describe the stored messages.
+ * If a message has no properties and its payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a
+ * new object. Other messages are stored as objects. Invariant: `size` and `byteCount` describe the stored messages.
  */
 import { grown } from './topic-names.ts'
 import type { RetainedEntry, RetainedIndex } from '../../src/core/ports/retained.ts'

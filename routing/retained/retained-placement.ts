@@ -3,7 +3,7 @@
  *
  * Every node has every entry and computes the holders with `RetainedHolders`. A holder fetches a payload that it lacks,
  * and other nodes release theirs. Messages are forwarded with their payload, so this only repairs misses and follows
- * membership changes. Invariant: a payload is released only after both holders have confirmed that it is committed to
+ * membership changes. Invariant: a stored payload is released only after both holders have confirmed that it is committed to
  * their journals.
  */
 import type { NodeId } from '../../src/core/ids.ts'

@@ -2,12 +2,11 @@ import type { Publication } from '../../src/core/publication.ts'
 import type { PublishTracer } from './publish-tracer.ts'
 import type { TracedPublication } from './traced-publication.ts'
 
-/** Receives each publication published on this node (not forwarded to it), before it is routed. Must not throw. */
+/** Receives each publication published on this node (not forwards or `deliverLocally` messages), before it is routed. Must not throw. */
 type Sampler = (publication: Publication) => void
 
 /**
- * Shared per-node state that tells routing whether to trace or sample. While it does neither, the cost is one field
- * read per publication.
+ * Shared per-node state that tells routing whether to trace or sample. While it does neither, the cost is a few field reads per publication.
  */
 export class TracePoint {
   /** True while there is a tracer or a sampler. */

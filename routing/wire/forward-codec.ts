@@ -42,7 +42,7 @@ const STAMP = 0b0100_0000
 const SHARED = 0b1000_0000
 
 const SEQUENCE_OFFSET = 2
-/** Offset of the latest queue resize number known to the sender. The remaining expiry time follows. */
+/** Offset of `Publication.growth`, the queue resize number in effect where it was routed. The remaining expiry time follows. */
 const GROWTH_OFFSET = 10
 const EXPIRY_OFFSET = 12
 const FIXED_BYTES = 18
@@ -156,7 +156,7 @@ export function stampPublish(frame: Uint8Array, sequence: number, remainingMs: n
   writeUint32(frame, EXPIRY_OFFSET + 2, remainingMs % TWO_32)
 }
 
-/** Whether a PUBLISH frame is for a shared subscription. */
+/** Whether a PUBLISH frame has a target: a shared subscription, every group, or a queue offer (`QueueOffers`). */
 export function isForGroup(frame: Uint8Array): boolean {
   return ((frame[1] as number) & SHARED) !== 0
 }
@@ -166,7 +166,7 @@ export function isPublish(frame: Uint8Array): boolean {
   return frame[0] === frameKind.publish || frame[0] === frameKind.tracedPublish
 }
 
-/** Returns the id, if any, of a PUBLISH frame that this node encoded. */
+/** Returns the id, if any, of a PUBLISH frame that this node encoded or has validated. */
 export function idOf(frame: Uint8Array): MessageId | undefined {
   if (!isPublish(frame) || ((frame[1] as number) & ID) === 0) return undefined
   const topicAt = FIXED_BYTES + (frame[0] === frameKind.tracedPublish ? CONTEXT_BYTES : 0)
