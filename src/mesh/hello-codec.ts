@@ -7,7 +7,7 @@ export const LINK_WIRE_VERSION = 1
 /** The channels that every link has. */
 export const peerChannels: readonly PeerChannel[] = ['forward', 'interest', 'session', 'retained']
 
-/** The replication channel, opened only if both nodes support it (`peerFeatures.copies`). */
+/** The replication channel, opened only if both nodes support it (`peerFeatures.copies`), and never over `SiblingSockets`. */
 export const optionalChannel: PeerChannel = 'copies'
 
 /** Returns the libp2p protocol id of a channel's stream. */
