@@ -10,7 +10,7 @@ const BODY_FROM = 2
 const UNSEALED = '{'.charCodeAt(0)
 
 /**
- * Stores the coordination store's last known epoch and revision, as JSON in one checksummed record of the local store.
+ * Stores the `EpochMark` (the coordination store's last known epoch and revision, and related state) as JSON in one checksummed record.
  */
 export class StoreEpochMemory implements EpochMemory {
   readonly #store: Store
@@ -55,8 +55,7 @@ export class StoreEpochMemory implements EpochMemory {
     try {
       this.#store.append([{ type: 'put', key: KEY, value: seal(KEY, bytes) }])
     } catch (error) {
-      // Safe to ignore: a failed store already stops acknowledgements, and an outdated epoch record only makes rollback
-      // detection less sensitive.
+      // Safe to ignore: a failed store already stops acknowledgements, and `EpochMemory.load` may return an earlier value anyway.
       this.#logger.debug('could not store the coordination epoch', {
         event: 'coordination.epoch-save-failed',
         reason: errorMessage(error),

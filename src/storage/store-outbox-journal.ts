@@ -4,7 +4,7 @@ import type { JournalWriter } from './journal-writer.ts'
 import { allocate, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 /*
- * outbox/<node>/<position>: body: expires at (8, double; 0 = never), publisher (its length (2), then UTF-8; not in version 3),
+ * outbox/<node>/<position>: body: expires at (8, double; 0 = never), publisher (its length (2), then UTF-8; since version 4),
  * frame (the rest). Positions have 16 decimal digits, so that keys sort by position; a node id has no `/`.
  */
 

@@ -11,8 +11,8 @@ import { allocate, bodyEnd, seal, unseal } from './record-seal.ts'
 const SEEN_PREFIX = 'seen/'
 
 /**
- * Prefix of a second ring buffer, for deliveries to shared subscriptions. A record's body is its running number (8, a
- * double) and, in UTF-8, the string that identifies the message and the shared subscription.
+ * Prefix of a second ring buffer, for deliveries to shared subscriptions and `SharedDispatchLog` entries. A record's body is its running
+ * number (8, a double) and, in UTF-8, the string that identifies the message and the shared subscription.
  */
 const SHARED_PREFIX = 'seen-shared/'
 

@@ -45,9 +45,9 @@ export interface ReplicaOptions {
 /**
  * A replica of another node's store, kept in its own local store.
  *
- * Invariant: while it has a name, it equals the owner's store after some write group, even if either process crashes,
- * because a resync is applied in one batch. If that batch would be too large, the replica drops its name, which marks
- * it incomplete, and gets a new one when the resync ends.
+ * Invariant: while it has a name, and `distrust` was not called since its last resync, its replicated rows equal the owner's after some write
+ * group, even if either process crashes, because a resync is applied in one batch. If that batch would be too large, the replica drops its
+ * name, which marks it incomplete, and gets a new one when the resync ends.
  */
 export class Replica {
   readonly store: Store

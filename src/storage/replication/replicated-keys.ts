@@ -5,7 +5,7 @@ import { pagesOf } from '../pages.ts'
 
 /**
  * The replicated key prefixes: sessions and their queues, outboxes, deduplication ids, the saved `Timeline` and store epoch.
- * Sorted, and none is a prefix of another. Retained messages are excluded because every node has them.
+ * Sorted, and none is a prefix of another. Retained messages are excluded because they are replicated separately (PROTOCOL 10).
  */
 const REPLICATED_PREFIXES = ['coordination/epoch', 'outbox/', 'retained-alive', 'seen', 'session/'] as const
 
