@@ -1,8 +1,8 @@
 /**
  * Combines all ACL sources: a denial from any source wins; otherwise some source must allow the topic.
  *
- * Decisions are cached per client and topic. Invariant: a source's decisions never change, so a reload creates a new
- * `ClientRules` and new rights for every client.
+ * Decisions are cached per client and topic. The cache is never invalidated: a reload, or `reauthorize` after a hook has changed its
+ * decisions, creates new rights for every client.
  */
 import { limits } from '../core/limits.ts'
 import type {

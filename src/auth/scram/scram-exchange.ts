@@ -2,7 +2,7 @@
  * The server side of one SCRAM-SHA-256 exchange (RFC 5802, RFC 7677) without channel binding: client-first,
  * server-first, client-final, server-final. Each step is synchronous and cheap, because the client derives the key.
  *
- * It never reveals whether a user exists: an unknown user gets a normal challenge and fails at the proof, like a wrong
+ * A single exchange does not reveal whether a user exists: an unknown user gets a normal challenge and fails at the proof, like a wrong
  * password. It succeeds at most once, and only for a proof over exactly the messages of this exchange.
  */
 import { timingSafeEqual } from 'node:crypto'

@@ -18,8 +18,8 @@ export interface ScramOptions {
   readonly verifiers: ReadonlyMap<string, ScramVerifier>
   readonly random: Random
   /**
-   * A secret of at least 16 bytes from which unknown users' salts are derived. It must be the same on all nodes and
-   * across restarts, because a salt that changes reveals that the user is unknown.
+   * A secret of at least 16 bytes from which unknown users' salts are derived. A salt that changes reveals that the user is unknown, and
+   * `loadAccess` draws a new secret on each node at every start and reload.
    */
   readonly probeSecret: Uint8Array
 }
@@ -61,7 +61,7 @@ export class ScramSha256 implements AuthenticationMethod {
     return known === undefined ? { verifier: decoy, isKnown: false } : { verifier: known, isKnown: true }
   }
 
-  /** Returns a fake verifier for an unknown user. It is stable for each name, with the iteration count and salt length of some real user. */
+  /** Derives a fake verifier from an unknown user's name and `probeSecret`, with the iteration count and salt length of some real user. */
   #decoyVerifier(username: string): ScramVerifier {
     const length = 4 + SCRAM_SALT_BYTES_MAX + 2 * SCRAM_KEY_BYTES
     const bytes = Buffer.from(
