@@ -8,7 +8,7 @@ import type { SkippedNode, Survey } from './rebalancer.ts'
 
 const PATH = '/api/v1/rebalance'
 
-/** Asks every member for its counts, because the loads in the member list are up to 15 seconds old. */
+/** Asks every member for its counts, because the loads in the member list lag behind and omit small changes. */
 export async function surveyCluster(client: AdminClient): Promise<Survey> {
   const { nodes } = await fetchNodes(client)
   const results = await Promise.all(nodes.map(node => surveyNode(client, node)))
