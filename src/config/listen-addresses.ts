@@ -13,7 +13,7 @@ export interface ListenAddress {
   readonly port: number
 }
 
-/** Returns every port that the node is configured to listen on. With etcd, a node's workers use consecutive mesh ports. */
+/** Returns every configured port, even the mesh port that a standalone node never binds. With etcd, workers use consecutive mesh ports. */
 export function listenAddresses(config: NodeConfig): ListenAddress[] {
   const { mqtt, mesh, admin, coordination } = config
   const meshPorts = mesh.port === 0 || coordination.store === 'embedded' ? 1 : workerCount(config)

@@ -1,4 +1,4 @@
-/** Every directive of Mosquitto 2.0 and 2.1, with its syntax and how the converter treats it. docs/FROM-MOSQUITTO.md lists the same. */
+/** Every Mosquitto 2.0 and 2.1 directive, with its syntax and treatment. docs/FROM-MOSQUITTO.md lists all except some bridge options. */
 import { boolean, duration, integer, oneOf, text, type Syntax, type Value } from './value-syntax.ts'
 
 /** `access` is per listener under `per_listener_settings true`, and global otherwise. `structure` changes what later lines apply to. */
