@@ -1,4 +1,4 @@
-/** The records of the coordination store that no data directory can rebuild: bans and queue declarations. */
+/** The records of the coordination store that a backup or a migration copies: bans and queue declarations. */
 import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { parseRecord } from '../../coordination/records/member-record.ts'
 import { isAtRevision, resultOf } from '../../coordination/store/store-calls.ts'
