@@ -13,7 +13,7 @@ export function listenerKey({ name, protocol }: ListenerOptions): string {
 }
 
 /**
- * True if the primary process accepts the listener's connections and hands each to the worker that has its session. Workers share the other
+ * True if the primary process accepts the listener's connections and hands each to its client id's preferred worker. Workers share the other
  * ports with SO_REUSEPORT; where the system lacks that, as macOS does, those connections are handed over too, round-robin.
  */
 export function isHandedOver({ protocol, connectionsMax }: ListenerOptions): boolean {
