@@ -2,8 +2,8 @@
  * One broker, made of the coordination, gossip, routing and MQTT cores. The phases in `assembly/` build them.
  *
  * It orders the node's lifecycle (restore, join, exchange interest, serve, leave) and passes events between the cores. It has no protocol
- * of its own and knows no adapter: `create-node.ts` supplies real ports, the simulator simulated ones. Invariant: no client is served
- * before this node and every live member know each other's interest.
+ * of its own and knows no adapter: `wiring/` supplies real ports, the simulator simulated ones. Invariant: it begins to serve clients only
+ * once it and every current member know each other's interest.
  */
 import type { Bans } from '../../coordination/members/bans.ts'
 import type { Coordinator } from '../../coordination/coordinator.ts'

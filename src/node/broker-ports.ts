@@ -40,7 +40,7 @@ export interface BrokerPorts {
   readonly journal: SessionJournal
   /** Empties the journals in the local store, when their contents are obsolete. */
   clearJournals(): Promise<void>
-  /** Absent if the node neither has a replica nor hosts any. */
+  /** Absent on a standalone node. A node that is not replicated itself still has it, to host the replicas of others. */
   readonly copying?: StoreReplication | undefined
   readonly standIns?: PromotedReplicas | undefined
   /** Marks this node as restarting, which delays its failover. Withdrawn once the broker serves. Absent without replication. */
@@ -53,7 +53,7 @@ export interface BrokerPorts {
   /** Absent on a promoted replica, which migrates connector partitions without running their senders. */
   readonly connectors?: ConnectorAdapters | undefined
   readonly coordinationStore: CoordinationStore
-  /** Renews this broker's lease while the event loop is stalled. It cannot be shared with another broker. */
+  /** Renews a replicated broker's shortened lease during an event loop stall, for up to `leaseTtlMs`. It serves only one broker. */
   readonly leaseStandby?: LeaseStandby | undefined
   /** Reports when the coordination store is too full for new persistent sessions. */
   readonly storeSize: { isNearQuota(): boolean }
@@ -88,7 +88,7 @@ export interface BrokerOptions {
   readonly isRenamed?: boolean
   /**
    * Set if this broker is a promoted replica: the id of the member that hosts it until its sessions have migrated. A promoted replica
-   * accepts no clients, never leads and has no retained messages.
+   * accepts no clients, never leads and does not synchronize retained messages.
    */
   readonly standIn?: NodeId
   /** With `standIn`: the host's `Member.machine`. */

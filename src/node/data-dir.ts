@@ -15,7 +15,7 @@ export interface DataDirIdentity {
 const MARKER_FILE = 'grapevine.json'
 /** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */
 const NAME_FILE = 'joined-as'
-/** Holds the machine's boot id while the store is open and may have acknowledged writes that are not yet on disk. */
+/** Holds the machine's boot id while a replicated store is open and may have acknowledged writes that are not yet on disk. */
 const RUN_FILE = 'machine-run'
 /** Holds the number of undelivered events of each webhook. */
 const WEBHOOK_LOSS_FILE = 'webhook-losses'

@@ -29,8 +29,8 @@ export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSou
   readonly stopped: Promise<Error | undefined>
   /**
    * Refuses new clients, disconnects the connected ones and migrates all sessions to other nodes. Resolves with the
-   * drain status when no session is left, on timeout, or when no other node can take them. Once the drain has started,
-   * the node does not accept clients again, unless an operator cancels the drain.
+   * drain status when no session is left, on timeout, when no other node can take them, or when the drain waits only for offline nodes. Once
+   * the drain has started, the node does not accept clients again, unless an operator cancels the drain.
    */
   drain(options: NodeDrainOptions): Promise<DrainStatus>
   /**

@@ -41,7 +41,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
   return { eventLog, timeline, coordinator, nodeEvents }
 }
 
-/** Creates the replica manager. Returns undefined if the node neither has a replica nor hosts any. */
+/** Creates the replica manager. Returns undefined if the node can neither have nor host a replica. */
 export function assembleReplication(
   { clock, logger, copying, standIns }: BrokerPorts,
   options: BrokerOptions,

@@ -1,7 +1,7 @@
 /**
- * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the
- * remaining sessions. The node is drained when it has no sessions, its peers have accepted all its forwards, and they
- * have flushed theirs to it.
+ * Empties a node before it stops: refuses new clients, disconnects the connected ones at a set rate, and migrates the remaining sessions.
+ * The node is drained when it has no sessions, the current members have accepted all its forwards, and they have flushed
+ * theirs to it. Outboxes for offline nodes may remain.
  *
  * This class only schedules; `ClusterOwnership.offer` migrates, and no session is ended. Invariants: a session is
  * offered to one member at a time and never while its client is connected; without a target no client is disconnected,

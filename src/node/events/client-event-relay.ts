@@ -2,7 +2,7 @@ import { IN_PROCESS_REMOTE, isInProcessId } from '../../core/in-process.ts'
 import type { ClientEvent, ClientEvents } from '../../core/ports/operator/client-events.ts'
 import type { PresenceEvents } from '../../mqtt/presence-events.ts'
 
-/** Passes client events to the client history, the presence topics and, except for in-process clients, to webhooks and `node.on()`. */
+/** Passes client events to the client history and, except for in-process clients, to webhooks and `node.on()`. */
 export class ClientEventRelay implements ClientEvents {
   presence: PresenceEvents | undefined
   readonly #history: ClientEvents

@@ -29,7 +29,7 @@ interface BrokerView {
   readonly copy?: MemberReplica | undefined
 }
 
-/** Returns the readiness checks that decide whether a broker accepts clients. */
+/** Returns the checks that `/ready` reports. They only report: a broker with a failing check may still accept clients. */
 export function brokerReadiness({
   isOwner,
   isOnPeerLeases,

@@ -1,5 +1,5 @@
 /**
- * Samples the messages that clients publish on this node, for the dashboard's topic tree.
+ * Samples the messages published on this node, by clients, links or the broker itself, for the dashboard's topic tree.
  *
  * Filters, topics per filter, bytes per topic and messages per second are all bounded. Invariant: the sampler is on the
  * publish path only while some filter has been read recently.

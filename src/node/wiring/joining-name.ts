@@ -21,8 +21,8 @@ interface JoiningNameContext {
 }
 
 /**
- * Returns the member id to join under, which has a suffix while the configured id is in use by a failover. Rejects with
- * COORDINATION_UNAVAILABLE, and with NODE_ID_TAKEN if the node is running elsewhere.
+ * Returns the member id to join under. It gets a suffix if a failover is still using the configured id, and the disk keeps that suffixed id
+ * at later starts. Rejects with COORDINATION_UNAVAILABLE, and with NODE_ID_TAKEN if the node is running elsewhere.
  */
 export async function joiningName(
   context: JoiningNameContext,
@@ -49,7 +49,7 @@ export async function joiningName(
       { ...context, keys },
       { nodeId: node.id, disk, ...past, patienceMs, ...(onWaiting && { onWaiting }) },
     )
-  // Two lease TTLs are longer than it takes for a failover to begin.
+  // With default settings and no restart notice, a failover begins within two lease TTLs.
   const failoverMs = 2 * coordination.leaseTtlMs
   if (mayLackWrites)
     await requestFailover({ ...context, keys }, { nodeId: past.lastName, disk, waitMaxMs: failoverMs })
