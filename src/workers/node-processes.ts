@@ -91,7 +91,7 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
 
 /**
  * Spawns a node in its own process group, so that Ctrl-C reaches only the parent, which then stops its children in
- * order. The child stops when the IPC channel closes, so it never outlives the parent.
+ * order. The child stops when the IPC channel closes, so it ends soon after the parent.
  */
 function spawnNode(
   order: ToNodeProcess,

@@ -1,6 +1,6 @@
 /**
- * Runs a node as several processes. This primary process accepts connections and hosts the embedded coordination store;
- * the workers serve the clients.
+ * Runs a node as several processes. This primary process accepts connections on the ports that the workers do not share (see `isHandedOver`)
+ * and hosts the embedded coordination store; the workers serve the clients.
  */
 import type { ChildProcess } from 'node:child_process'
 import { randomBytes } from 'node:crypto'

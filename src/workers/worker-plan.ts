@@ -6,7 +6,7 @@ import type { NodeId } from '../core/ids.ts'
 /** Subdirectory of the node's data directory for the workers' data. The first worker uses the node's directory itself. */
 export const WORKERS_DIR = 'workers'
 
-/** Returns a worker's member id. The first worker uses the node's id. */
+/** Returns a worker's configured id; its member id may add a failover suffix. The first worker uses the node's id. */
 export function workerId(nodeId: NodeId, index: number): NodeId {
   return index === 0 ? nodeId : `${nodeId}.${workerName(index)}`
 }
