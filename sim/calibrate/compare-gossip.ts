@@ -38,7 +38,7 @@ const WINDOWS = [
 ] as const
 
 /**
- * Time to wait between windows: a busy process collects its garbage a few seconds later, which costs as much as several
+ * Time to wait after the warm-up: a busy process collects its garbage a few seconds later, which costs as much as several
  * seconds of changes.
  */
 const SETTLE_MS = 8000

@@ -1,5 +1,5 @@
 /**
- * Calculates the cost of durable queues on the busiest node. Each queue is on one node, so the busiest has
+ * Calculates the cost of durable queues on the busiest node. Each queue is assumed to have one partition, so the busiest has
  * `durableQueues / nodes` of them, rounded up. Publishers and consumers are spread evenly over all nodes.
  */
 import { limits } from '../../src/core/limits.ts'

@@ -1,6 +1,6 @@
 /**
- * Builds one node's local index at full size, with its sessions' subscription maps and its counting Bloom filter, from
- * production structures only.
+ * Builds one node's local index at full size, with its sessions' subscription maps and its counting Bloom filter. The
+ * index and the filter are production structures.
  *
  * Clients are stubs here. A separate constant covers the memory of a connected client apart from its subscriptions.
  */
@@ -28,7 +28,7 @@ import { clusterName } from './remote-build.ts'
 
 const PROGRESS_CLIENTS = 1 << 14
 
-/** A session as routing sees it, with the subscription map that a real session has. */
+/** A session as routing sees it. The `Map` stands in for a real session's `ShortMap` of subscriptions. */
 class Receiver implements LocalDelivery {
   readonly clientId: string
   readonly isConnected = true

@@ -23,7 +23,7 @@ import {
   type Structures,
 } from './node-load.ts'
 
-/** V8's maximum Map size. The index of exact filters is a single Map. */
+/** V8's maximum Map size. The exact filters of connected clients are in a single Map; those of offline sessions mostly are not. */
 export const MAP_ENTRIES_MAX = 2 ** 24
 /** Utilization above which a resource is rated `warn`. */
 const WARN_UTILIZATION = 0.7

@@ -25,19 +25,19 @@ export interface Outcome {
   readonly uncaughtErrors: readonly string[]
   /** Everything that had not settled when the run timed out; empty if the cluster became quiescent. */
   readonly unsettled: readonly string[]
-  /** Messages that nodes dropped at a documented limit, by counter name. */
+  /** Messages dropped at a documented limit, by counter name. Only the processes that run at the end are counted. */
   readonly dropped: Readonly<Record<string, number>>
-  /** Per node: retained topic → payload, as received by a new subscriber to `r/#` after the run. */
+  /** Per node: retained topic → payload, as received by a new subscriber to `r/#` after the run. Empty if it did not settle. */
   readonly retained: readonly ReadonlyMap<string, string>[]
-  /** Every session ownership change in the coordination store, in order. */
+  /** Every session ownership record written to the coordination store, in order. Deletions are omitted. */
   readonly ownerships: readonly OwnershipChange[]
   /** Times at which the coordination store was emptied or restored from a backup. */
   readonly storeReplacedMs: readonly number[]
-  /** Every process start, in order. */
+  /** Every start of a process or promoted replica, in order; see `World.starts`. */
   readonly starts: readonly ProcessStart[]
   /** Times at which a machine's node ended permanently. Later processes on that machine are a different node. */
   readonly permanentEnds: readonly ProcessStart[]
-  /** Largest amount by which one node's wall clock was ahead of the others. */
+  /** Largest single jump of a node's wall clock, in either direction. Overlapping jumps are not added up. */
   readonly clockAheadMs: number
   /** Largest error a node may have made in measuring its downtime. */
   readonly downtimeErrorMs: number
@@ -49,7 +49,7 @@ export interface Outcome {
   readonly faultPeriods: readonly Span[]
   /** Periods during which a process was stopped or suspended before resuming. */
   readonly pauses: readonly (Span & { readonly nodeId: string })[]
-  /** Times at which the store granted or renewed a node's lease. */
+  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
   readonly renewals: readonly { readonly nodeId: string; readonly atMs: number }[]
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: readonly { readonly nodeId: string; readonly atMs: number }[]

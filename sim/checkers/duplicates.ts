@@ -48,7 +48,7 @@ export const noNeedlessDuplicates: Checker = ({ history, starts, ownerships }) =
 
 /**
  * Returns the nodes that have owned the session since `sinceMs`, without the numeric suffix that a node gets after
- * losing its machine: process starts are recorded by machine name.
+ * a failover: process starts are recorded by machine name.
  */
 function ownersOf(changes: readonly OwnershipChange[] = [], sinceMs: number): readonly string[] {
   return changes

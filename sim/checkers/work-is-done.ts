@@ -12,7 +12,7 @@ export interface QueueOutcome {
   readonly routedMs: ReadonlyMap<string, number>
   /** The history of queue publishers and consumers. */
   readonly history: History
-  /** Times at which more than one node would have delivered from the same queue. */
+  /** Times at which more than one node would have delivered from the same queue partition. */
   readonly shared: readonly {
     readonly queue: string
     readonly nodes: readonly string[]
@@ -21,9 +21,9 @@ export interface QueueOutcome {
 }
 
 /**
- * Invariant 22: every acknowledged message is completed by a consumer of each matching queue or of its dead-letter
- * queue, or is dropped as unprocessable. Only one node delivers from a queue, and without failures no message is with
- * two consumers at once. `comesToRest` checks that the queues end empty.
+ * Invariant 22: every acknowledged message sent after a matching queue's `routedMs` is completed by a consumer of that queue or of its
+ * dead-letter queue, or is dropped as unprocessable; under faults, queues that can fill up are exempt. Only one node delivers from a
+ * partition, and without failures no message is with two consumers at once. `comesToRest` checks that the queues end empty.
  */
 export const workIsDone: Checker = ({ work, faultPeriods, ownerships }) => {
   if (work === undefined) return []

@@ -12,7 +12,7 @@ export interface ClientProfile {
   /** Session Expiry Interval; 0 ends the session with the connection. */
   readonly expirySeconds: number
   readonly willDelaySeconds: number | undefined
-  /** The node this client always connects to; undefined means any node. */
+  /** The node this client connects to, unless `SimClient.connect` names another; undefined means any node. */
   readonly home?: NodeId | undefined
   /**
    * Chooses the response to a QoS 1 message; responses are sent in order. Returning undefined stops all further

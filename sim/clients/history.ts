@@ -59,7 +59,7 @@ export interface PublishRecord {
     /** When the broker read the packet; absent if it never did. */
     readMs?: number
   }[]
-  /** When the publisher received a successful PUBACK or PUBCOMP. */
+  /** When the publisher received a successful PUBACK, or a PUBCOMP with any reason code. */
   acknowledgedMs: number | undefined
   acknowledgedOn: ConnectionRecord | undefined
 }

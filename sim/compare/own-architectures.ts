@@ -138,7 +138,7 @@ function throughEtcd(shared: SharedCosts): Partial<Record<PropertyName, Figure>>
 }
 
 const ETCD_BYTES_PER_SECOND = 10e6
-/** Size of the subscription change log that etcd holds per node, in addition to the node's snapshot. */
+/** Upper bound of the subscription change log that etcd holds per node (`limits.routeLogBytesMax`), in addition to the node's snapshot. */
 const LOG_BYTES = 1024 * 1024
 const PATTERN_BYTES = 40
 

@@ -1,6 +1,6 @@
 /**
  * Measures subscription propagation in virtual time. Clients subscribe at random times on complete production nodes,
- * and the nodes' own statistics record when the last node applied each change.
+ * and the nodes' own statistics record when the last node acknowledged each batch of changes.
  */
 import { PROPAGATION_BUCKETS_MS } from '../../gossip/interest-stats.ts'
 import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'

@@ -16,7 +16,7 @@ import {
 } from './run-names.ts'
 import { sweptFields, type Scenario } from './scenario.ts'
 
-/** Target for the P99 of subscription propagation. This and `MISSED_SHARE_MAX` are from docs/PERFORMANCE.md. */
+/** Target for the P99 of subscription propagation. docs/PERFORMANCE.md allows `MISSED_SHARE_MAX` of the messages to be missed this late. */
 const PROPAGATION_MS_MAX = 100
 const MISSED_SHARE_MAX = 0.0001
 

@@ -141,6 +141,6 @@ export interface PointResult {
   readonly repairs: number
   /** CPU utilization: the mean over all cores, and that of the busiest. */
   readonly cpu: { readonly mean: number; readonly most: number }
-  /** Time series of the number of node pairs in which one lacks the other's current interest. */
+  /** Time series of the number of node pairs in which one lacks the other's current interest; empty without a partition. */
   readonly divergence: readonly (readonly [seconds: number, pairs: number])[]
 }

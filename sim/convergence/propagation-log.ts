@@ -11,8 +11,8 @@ interface Change {
 }
 
 /**
- * Records when each change was applied on each node. An origin's changes are applied in order, so one cursor per pair
- * of nodes tracks the receiver's progress.
+ * Records when each change was applied on each node, taken as the time at which that node sends its `applied` frame. An origin's
+ * changes are applied in order, so one cursor per pair of nodes tracks the receiver's progress.
  */
 export class PropagationLog {
   readonly #origins: Map<

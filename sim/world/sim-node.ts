@@ -94,7 +94,7 @@ export class SimNode {
     return this.#process?.broker
   }
 
-  /** True if a process exists, running or paused. */
+  /** True if a process exists, running or paused. False while a starting process still determines its member name. */
   get isRunning(): boolean {
     return this.#process !== undefined
   }
@@ -127,7 +127,7 @@ export class SimNode {
     else this.#resolveNodeId(clock)
   }
 
-  /** Records the start of an incarnation under its member name and under the configured id, which clients use. */
+  /** Records a start under `name` and, if that has a failover suffix, also under the configured id, which clients use. */
   #noteStart(name: NodeId): void {
     const atMs = this.#world.clock.now()
     for (const nodeId of new Set([name, name.split('.')[0] ?? name]))
@@ -352,7 +352,7 @@ export class SimNode {
     this.#operate(({ broker }) => void broker.control.cancelDrain())
   }
 
-  /** Shuts the broker down as SIGTERM does, with `onStop` as `sessions.onStop`. The supervisor then restarts it. */
+  /** Shuts the broker down as SIGTERM does when a node is ready, with `onStop` as `sessions.onStop`. The supervisor then restarts it. */
   restart(onStop: 'drain' | 'keep' = 'drain'): void {
     this.#operate(async process => {
       if (process.isStopping) return
@@ -382,7 +382,7 @@ export class SimNode {
     clock?.jumpWallClock(byMs)
   }
 
-  /** Breaks the connection to the coordination store; the node reconnects. */
+  /** Breaks the connection to the coordination store; the node reconnects. Its promoted replicas are not affected. */
   breakStoreConnection(): void {
     const process = this.#process
     process?.clock.deliver(() => process.main.storeClient.reconnect())

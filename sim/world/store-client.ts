@@ -2,7 +2,7 @@
  * One process's client of the simulated coordination service, with realistic failures: delayed requests that execute
  * long after the caller timed out, lost responses, refused connections, and watches that resume after a gap.
  *
- * It keeps the `CoordinationStore` guarantees: a request reported as `unavailable` was never executed, and a watch
+ * It keeps the `CoordinationStore` guarantees: a transaction with the outcome `unavailable` had no effect, and a watch
  * misses nothing between two resets.
  */
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'

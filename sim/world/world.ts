@@ -2,8 +2,8 @@
  * A simulated cluster and its environment: one virtual clock, one network, one coordination service, and nodes that run
  * the production code.
  *
- * Invariant: the seed determines everything. Each purpose has its own random generator, so adding a fault or a client
- * does not change the draws of the others.
+ * Invariant: the seed determines everything. Each purpose has its own random generator, so extra draws for one purpose
+ * do not shift the sequence of another.
  */
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
 import type { NodeId } from '../../src/core/ids.ts'
@@ -41,7 +41,7 @@ export interface WorldOptions {
   readonly queues?: readonly QueueOptions[]
   /** True if nodes publish presence events, as with `mqtt.presenceEvents`. */
   readonly presenceEvents?: boolean
-  /** Maximum number of events; see `VirtualClock`. Default: unlimited. */
+  /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
   readonly eventsMax?: number
   /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
   readonly cluster?: string
@@ -60,7 +60,7 @@ export class World {
   readonly nodes: readonly SimNode[]
   /** Uncaught exceptions and unhandled rejections in production code. */
   readonly uncaughtErrors: string[] = []
-  /** Every start of a process or promoted replica, under both its member name and its configured id. */
+  /** Every start of a process, under its configured id, and of a promoted replica, under both its member name and its configured id. */
   readonly starts: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Times at which a member ended permanently, because its machine was lost or its replica was promoted. */
   readonly permanentEnds: { readonly nodeId: NodeId; readonly atMs: number }[] = []
@@ -75,14 +75,14 @@ export class World {
   readonly repairsMs: number[] = []
   /** Periods during which a process was stopped or suspended before resuming. */
   readonly pauses: { readonly nodeId: NodeId; readonly fromMs: number; readonly toMs: number }[] = []
-  /** Times at which the store granted or renewed a node's lease. */
+  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
   readonly renewals: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Called after `replaceStore` has replaced the content of the coordination store. */
   onStoreReplaced: () => void = () => undefined
   readonly storeContext: StoreClientContext
   /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
   onProcess: (broker: BrokerNode) => void = () => undefined
-  /** The connector implementations given to brokers that start after this is set. */
+  /** The connector implementations given to brokers that start after this is set, except promoted replicas. */
   connectors: ConnectorAdapters | undefined
   readonly mode: SubscriptionMode
   readonly copies: number
@@ -179,7 +179,7 @@ export class World {
     this.#backup = { entries, revision: state.revision }
   }
 
-  /** Empties the coordination store or restores its backup, and breaks every connection to it. */
+  /** Empties the coordination store or restores its backup, and breaks every node's connection to it, but not those of promoted replicas. */
   replaceStore(by: 'empty' | 'backup'): void {
     const { entries, revision } = (by === 'backup' ? this.#backup : undefined) ?? { entries: [], revision: 1 }
     this.service.replace(new KeyValueState(entries, revision))
