@@ -85,8 +85,8 @@ export interface BenchOutput {
 }
 
 /**
- * Runs the plan and writes the requested reports. Returns true if every Grapevine run was valid. A missed budget is
- * reported but does not fail the command.
+ * Runs the plan and writes the requested reports. Returns false if Grapevine did not start or a run failed. A missed
+ * budget, or a failed run in another broker's result row, is reported but does not fail the command.
  */
 export async function executeBench(
   plan: BenchPlan,

@@ -12,8 +12,8 @@ export interface PinnedCommand {
 }
 
 /**
- * Returns the V8 heap flags that bin/grapevine.js would use for this node count and pinning. Every Node broker gets
- * them, so that none is measured with V8's defaults.
+ * Returns the V8 heap flags that bin/grapevine.js would use for this node count and pinning, except the heap limit. Aedes
+ * and the `RequestWorker` processes get them, so that they are not measured with V8's defaults.
  */
 export function nodeHeapFlags(core: number | null, nodes = 1): string[] {
   const cores = core === null ? availableParallelism() : 1

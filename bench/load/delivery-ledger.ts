@@ -2,7 +2,7 @@
 export interface DeliveryTotals {
   delivered: number
   lost: number
-  /** Deliveries that were repeated or out of order. */
+  /** Deliveries that were repeated or, in a `SequenceLedger`, out of order. */
   duplicated: number
 }
 

@@ -34,9 +34,9 @@ export interface LoadTarget {
   pid: number
   /** The subscribers' broker, if it differs from the publishers'. */
   subscribers?: { port: number; pid: number }
-  /** Number of distinct user names; client i logs in as `bench-<i % users>`. If absent, clients are anonymous. */
+  /** Number of user names; in flows, device loads and connect storms, client i logs in as `bench-<i % users>`. Default: anonymous. */
   users?: number
-  /** The broker's worker count. If set, client ids are chosen so that equal indexes map to the same worker. */
+  /** The broker's worker count. If set, a flow's client ids are chosen so that equal indexes map to the same worker. */
   workers?: number
 }
 

@@ -9,9 +9,9 @@ export interface StartOptions {
   directory: string
   /** Aborting the signal stops the broker. */
   signal: AbortSignal
-  /** Whether to tune the broker's settings for throughput or for latency. */
+  /** Whether to tune the broker's settings for throughput or for latency. Only Mosquitto uses it. */
   tuneFor: 'throughput' | 'latency'
-  /** The fsync policy for session writes, if the broker has one. */
+  /** Grapevine's `storage.sync`. Other brokers ignore it. */
   storageSync?: StorageSync
   /** If set, a broker whose `hasTls` is true also opens a TLS listener with this certificate. */
   certificate?: Certificate | undefined

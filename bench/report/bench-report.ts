@@ -70,7 +70,7 @@ export interface ContestantResult {
   median: Record<string, number>
   /** For Grapevine: its value of the scenario's first metric divided by each peer's, keyed by the peer's label. */
   ratios: Record<string, number>
-  /** True if the load process was saturated and the broker was not, so the result understates the broker. */
+  /** True if the first metric is one to maximize and the load process was saturated while the broker was not, which understates the broker. */
   loadBound: boolean
 }
 

@@ -12,7 +12,7 @@ export interface Metric {
 }
 
 /**
- * A target from docs/PERFORMANCE.md for a scenario's first metric, or for `metric`. `times` is a minimum multiple of
+ * A performance target for a scenario's first metric, or for `metric`. `times` is a minimum multiple of
  * the peer's value and `at-most-peer` a maximum multiple; `at-least` and `at-most` are absolute.
  */
 export type Budget = { metric?: string } & (
@@ -69,7 +69,7 @@ export interface Scenario {
   against: 'brokers' | 'bare' | 'both' | 'etcd' | 'own'
   /** Overrides the label of the result row, which defaults to the name of the server that the bench started. */
   contestant?: string
-  /** Tunes the other brokers for latency. Default: for throughput. */
+  /** Tunes Mosquitto for latency; no other broker has such a setting here. Default: for throughput. */
   tuneFor?: 'latency'
   /** Grapevine is measured once for each of these fsync policies. */
   storageSyncs?: readonly StorageSync[]
