@@ -1,4 +1,4 @@
-// Runs before `npm start` and `npm test`, under the system's Node.js. Installs the dependencies if they do not match
+// Runs before `npm start`, `npm test` and `npm run coverage`, under the system's Node.js. Installs the dependencies if they do not match
 // package-lock.json.
 import { spawnSync } from 'child_process'
 import { dirname } from 'path'
