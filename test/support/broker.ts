@@ -11,7 +11,7 @@ import { silentLogger } from './silent-logger.ts'
 export interface TestBrokerOptions {
   /** User names and passwords for the authentication method SCRAM-SHA-256. */
   readonly scramUsers?: Readonly<Record<string, string>>
-  /** If false, clients must authenticate. */
+  /** If false, clients must authenticate. Default: true, unlike `auth.anonymous`. */
   readonly anonymous?: boolean
   /** Lines of `auth.passwordFile`; omit for no file. */
   readonly passwords?: readonly string[]

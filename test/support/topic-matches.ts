@@ -1,4 +1,4 @@
-/** Reference matcher following MQTT 5 section 4.7, for filters without `$share` and topics without `$`. */
+/** Reference matcher following MQTT 5 section 4.7, except that it ignores `$share` and lets a leading wildcard match `$` topics. */
 export function topicMatches(filter: string, topic: string): boolean {
   const levels = topic.split('/')
   const parts = filter.split('/')
