@@ -27,7 +27,7 @@ export interface FailoverContext {
   readonly keys: CoordinationKeys
   /** The id of this node, which hosts the replicas. */
   readonly nodeId: NodeId
-  readonly epoch: Pick<ClusterEpoch, 'current' | 'settle'>
+  readonly epoch: Pick<ClusterEpoch, 'current' | 'isCurrent'>
   readonly isMember: (nodeId: NodeId) => boolean
   /** True if the node's machine has joined under another member id, and so will not return under this one. */
   readonly isReplaced: (nodeId: NodeId) => boolean
@@ -101,7 +101,7 @@ export class Failover {
     const isAsked = silentMs >= standInAfterMs && silentMs < returnGraceMs
     const isThere = isAsked ? this.#context.isThere(copy) : Promise.resolve(false)
     // Check the epoch first: a restored store may list replicas that have since fallen out of sync.
-    await epoch.settle()
+    if (!(await epoch.isCurrent())) return false
     const [{ entry }, { entry: last }, { entry: notice }] = await Promise.all([
       store.get(keys.replicaRecord(nodeId)),
       store.get(keys.incarnation(nodeId)),

@@ -4,8 +4,8 @@
  *
  * Each node persists the epoch and the highest revision it has seen; a store that is behind them has been replaced. The
  * first node to notice raises the epoch, and the others see that through a watch. The listener re-registers and
- * reclaims. Invariant: `current` only increases, and only in `settle`. The listener is notified when the watch or a revision
- * regression reveals a replacement; `settle` itself adopts a new epoch without notifying it.
+ * reclaims. Invariant: `current` only increases, and only in `settle`. `settle` does not notify the listener, so only code that goes on
+ * to register and reclaim may call it; other code calls `isCurrent`.
  */
 import type {
   CoordinationEntry,
@@ -146,17 +146,26 @@ export class ClusterEpoch {
 
   /** Reads the epoch, creating or raising it if necessary. Throws COORDINATION_UNAVAILABLE. */
   async settle(): Promise<void> {
-    const { store, key } = this.#context
-    const success = [{ type: 'get' as const, key }]
-    const { results, revision } = resultOf(await store.transact({ compare: [], success, failure: [] }))
-    const [found] = results
-    const entry = found?.type === 'get' ? found.entry : undefined
+    const { entry, revision } = await this.#read()
     const stored = entry === undefined ? 0 : decodeEpoch(entry)
     const known = Math.max(this.#current, this.#remembered?.epoch ?? 0)
     const isBehind = stored < known || (stored === known && known > 0 && this.#isBehind(revision))
     if (stored > 0 && !isBehind)
       this.#adopt(stored, revision, 'another node detected that the coordination store was replaced')
     else await this.#raise(entry, Math.max(known, stored) + 1, stored === 0 ? 'emptied' : 'restored')
+  }
+
+  /**
+   * Reads the epoch and resolves to false if the store was replaced, in which case the listener has been notified.
+   * Throws COORDINATION_UNAVAILABLE.
+   */
+  async isCurrent(): Promise<boolean> {
+    const before = this.#current
+    const { entry } = await this.#read()
+    // The response may predate an epoch that was adopted meanwhile.
+    if (this.#current !== before) return false
+    if (!this.#isAnnounced) this.#observe(entry)
+    return !this.#isAnnounced
   }
 
   /** Watches for other nodes raising the epoch, and periodically persists the revision. Call after `settle`. */
@@ -190,6 +199,14 @@ export class ClusterEpoch {
     this.#saving?.cancel()
     this.#awaiting?.cancel()
     if (this.#current > 0 && !this.#hasRegressed) this.#save()
+  }
+
+  async #read(): Promise<{ readonly entry: CoordinationEntry | undefined; readonly revision: number }> {
+    const { store, key } = this.#context
+    const success = [{ type: 'get' as const, key }]
+    const { results, revision } = resultOf(await store.transact({ compare: [], success, failure: [] }))
+    const [found] = results
+    return { entry: found?.type === 'get' ? found.entry : undefined, revision }
   }
 
   #isBehind(revision: number): boolean {

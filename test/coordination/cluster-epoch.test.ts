@@ -54,6 +54,25 @@ describe('ClusterEpoch', () => {
     epoch.close()
   })
 
+  it('reclaims the sessions of a replica host whose failover check reads a raised epoch before its watch does', async () => {
+    const host = cluster.create('a', new SimDisk('d'))
+    const watch = host.store.watch.bind(host.store)
+    host.store.watch = (prefix, listener) =>
+      prefix.endsWith('/epoch') ? { close() {} } : watch(prefix, listener)
+    await cluster.settled(host.join())
+    const replica = { nodeId: 'down', name: 'replica', disk: 'disk' }
+    host.coordinator.standIn(
+      () => [replica],
+      () => assert.fail('promoted'),
+    )
+    const [key] = cluster.keys('/epoch') as [string]
+    const success = [{ type: 'put' as const, key, value: Buffer.from('2') }]
+    await cluster.settled(cluster.service.connect().transact({ compare: [], success, failure: [] }))
+    await cluster.advance(2 * LEASE_TTL_MS)
+    assert.deepEqual([host.coordinator.epoch.current, host.coordinator.epoch.claimed], [2, 2])
+    assert.equal((await cluster.settled(host.claim('x'))).status, 'claimed')
+  })
+
   it('starts at epoch 1 and keeps it across a node restart', async () => {
     const disk = new SimDisk('d')
     const first = cluster.create('a', disk)
