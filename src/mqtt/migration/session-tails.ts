@@ -122,11 +122,12 @@ export class SessionTails implements ArrivingTails {
   #end(session: Session, mark: TailMark, from: StagedOrigin, floors: readonly MessageId[]): void {
     const { history } = session
     history.tails = session.tails.filter(other => other !== mark)
-    releaseHeld(session)
     history.gaps?.shrink(from.nodeId, floors)
     if (history.gaps?.isEmpty === true) history.gaps = undefined
     if (mark.isLoose !== true) (history.floors ??= new DedupWatermarks()).raise(floors)
     this.#services.journal.putSession(session.record())
+    // Commit first: after a restart with the old `tails`, messages already sent would count as never sent.
+    this.#components.commits.whenCommitted(() => releaseHeld(session))
     if (session.tails.length > 0) return
     session.unload()
     this.#components.waits.settled(session)

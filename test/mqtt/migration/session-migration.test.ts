@@ -991,6 +991,34 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual([textsOf(again), second], [['once'], first])
     })
 
+    it('[MQTT-3.3.1-1] has a message that waited for the end of the tail resent with DUP if its new owner crashes right after sending it', async () => {
+      await subscriberAway()
+      const { tails } = b.broker.sessions
+      const take = tails.take.bind(tails)
+      tails.take = (clientId, from, frame) =>
+        frame.end === 'complete' ? 'later' : take(clientId, from, frame)
+      const client = b.dial('x')
+      await cluster.advance(300)
+      c.publish('t/1', 'once', 2)
+      await cluster.advance(20)
+      assert.deepEqual(textsOf(client), [])
+      let killed: Promise<void> | undefined
+      client.onReceived = ({ cmd }) => {
+        if (cmd === 'publish') killed = cluster.kill(b)
+      }
+      tails.take = take
+      while (killed === undefined) await cluster.advance(1)
+      await killed
+      assert.equal(b.broker.stats.tailsLate, 0)
+      b = await cluster.restart(b)
+      const again = acknowledging(b.dial('x'))
+      await cluster.advance(3000)
+      assert.deepEqual(
+        again.of('publish').map(({ messageId, dup }) => [messageId, dup]),
+        [[client.of('publish')[0]?.messageId, true]],
+      )
+    })
+
     it('receives a message delayed on the way to its first owner before a newer one, if its third owner restarts 1 to 12 ms into a second migration', async () => {
       for (let afterMs = 1; afterMs <= 12; afterMs++) {
         cluster = new MigrationCluster()
