@@ -33,7 +33,6 @@ import {
   frameKind,
   hasPackets,
   headOfPackets,
-  isForGroup,
   isPublish,
   stampPublish,
 } from '../wire/forward-codec.ts'
@@ -46,6 +45,7 @@ import { HeldForwards } from './held-forwards.ts'
 import { ACCEPT_BOUNDS, LatencyHistogram } from '../../src/core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
 import type { LocalRouter } from '../local-router.ts'
+import { isForQueue } from '../queue-offers.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import type { OutboxLimits, Undelivered } from './peer-queue.ts'
 import { PendingForwards } from './pending-forwards.ts'
@@ -250,12 +250,12 @@ export class PeerForwarder implements Forwarder {
         return
       }
       const frame = target === undefined ? this.#encode(publication) : encodePublish(publication, target)
-      this.#forward(nodeId, peer, publication, frame, acceptance, attempt)
+      this.#forward(nodeId, peer, publication, target, frame, acceptance, attempt)
       return
     }
     const traced = current.forward(nodeId, publication, target, acceptance)
     const before = this.stats.sent
-    this.#forward(nodeId, peer, publication, traced.frame, traced.acceptance, attempt)
+    this.#forward(nodeId, peer, publication, target, traced.frame, traced.acceptance, attempt)
     if (publication.qos === 0) traced.done(this.stats.sent > before)
   }
 
@@ -275,6 +275,7 @@ export class PeerForwarder implements Forwarder {
     nodeId: NodeId,
     peer: ForwardPeer,
     { qos, expiresAtMs, publisher }: Publication,
+    target: SharedTarget | undefined,
     frame: Uint8Array,
     acceptance: Acceptance | undefined,
     attempt: number,
@@ -289,7 +290,9 @@ export class PeerForwarder implements Forwarder {
       else this.stats.dropped++
       return
     }
-    peer.queue.add(frame, expiresAtMs, acceptance, attempt, isForGroup(frame) ? '' : publisher)
+    // Shared subscriptions are unordered, so their messages do not migrate with the publisher (PROTOCOL 5.5).
+    const isOrdered = target === undefined || isForQueue(target)
+    peer.queue.add(frame, expiresAtMs, acceptance, attempt, isOrdered ? publisher : '')
     this.#added(nodeId, peer, acceptance)
   }
 
@@ -435,11 +438,11 @@ export class PeerForwarder implements Forwarder {
   /** Passes an undelivered message to the listener for redispatch. Its acceptance then waits for the new node. */
   #redispatch(
     nodeId: NodeId,
-    { frame, expiresAtMs, acceptance, attempt }: Undelivered,
+    { frame, expiresAtMs, acceptance, attempt, publisher }: Undelivered,
     wasRefused: boolean,
   ): void {
     stampPublish(frame, 1, 0) // a frame that was never sent has no valid sequence
-    const decoded = decodePublish(frame, 0)
+    const decoded = decodePublish(frame, 0, publisher)
     // Without a target, the peer refused a message that was not for a shared subscription.
     if (decoded?.target !== undefined) {
       const publication = { ...decoded.publication, expiresAtMs }

@@ -50,7 +50,10 @@ export interface PeerQueueComponents {
 }
 
 /** A publication withdrawn from a queue for redispatch to another node. */
-export type Undelivered = Pick<OutgoingForward, 'frame' | 'expiresAtMs' | 'acceptance' | 'attempt'>
+export type Undelivered = Pick<
+  OutgoingForward,
+  'frame' | 'expiresAtMs' | 'acceptance' | 'attempt' | 'publisher'
+>
 
 interface Held {
   readonly frame: Uint8Array
@@ -203,11 +206,11 @@ export class PeerQueue {
     const entry = this.#outgoing.find(sequence)
     if (entry === undefined || entry.isRefused) return undefined
     entry.isRefused = true
-    const { frame, expiresAtMs, acceptance, attempt } = entry
+    const { frame, expiresAtMs, acceptance, attempt, publisher } = entry
     entry.acceptance = undefined
     // The outbox record is the only durable copy until another node has the message.
     if (entry.position > 0) entry.handover = new Handover()
-    return { frame, expiresAtMs, acceptance: entry.handover ?? acceptance, attempt }
+    return { frame, expiresAtMs, acceptance: entry.handover ?? acceptance, attempt, publisher }
   }
 
   /** Returns the unaccepted publication with this sequence, if any. */

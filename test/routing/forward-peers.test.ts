@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { idOf } from '../../routing/wire/forward-codec.ts'
 import { limits } from '../../src/core/limits.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -71,6 +72,25 @@ describe('ForwardPeers', () => {
     assert.deepEqual(returned, ['1', '2'])
     assert.equal(acceptance.outstanding, 0)
     assert.equal(a.forwarder.stats.abandoned, 1)
+  })
+
+  it('counts queue offers for an offline node as pending forwards of their publisher, but not shared-subscription messages', async () => {
+    const forward = (number: number, group: string, filter: string): void => {
+      const message = { ...publication(`${number}`, 1), id: { incarnation: 1, number } }
+      a.forwarder.forwardToGroup('b', message, { group, filter }, new CountedAcceptance(), 0)
+    }
+    a.transport.disconnect('b')
+    forward(1, '$queue/', '') // still in memory when the node goes offline
+    a.know()
+    forward(2, '$queue/', '')
+    forward(3, 'g', 't')
+    await clock.advance(1)
+    const reading = a.forwarder.pendingForwardsOf('p')
+    await clock.advance(1)
+    assert.deepEqual(
+      (await reading)?.map(({ frame }) => idOf(frame)?.number),
+      [1, 2],
+    )
   })
 
   it('does not redispatch a refused message a second time when the refusing node leaves [MQTT-4.8.2-5]', async () => {
