@@ -66,8 +66,10 @@ interface OwnedPartition {
   readonly dispatcher: QueueDispatcher
   /** The declaration that was last applied. */
   declaration: QueueDeclaration
-  /** True once every member routes to the partition. Stays false if that takes longer than `ROUTED_MS`. */
+  /** True once every member routes to the partition. */
   isRouted: boolean
+  /** True if the wait for `isRouted` has timed out. The next reconciliation repeats it. */
+  hasWaitTimedOut: boolean
   /** Number of times the filters were announced. Only the latest announcement may set `isRouted`. */
   announcementCount: number
 }
@@ -228,7 +230,14 @@ export class OwnedQueues {
       },
       () => this.#close(name),
     )
-    const open: OwnedPartition = { session, dispatcher, declaration, isRouted: false, announcementCount: 0 }
+    const open: OwnedPartition = {
+      session,
+      dispatcher,
+      declaration,
+      isRouted: false,
+      hasWaitTimedOut: false,
+      announcementCount: 0,
+    }
     this.#open.set(name, open)
     this.#subscribe(open)
     session.disconnectedAtMs = undefined
@@ -241,6 +250,7 @@ export class OwnedQueues {
 
   /** Applies updated options to an open partition. Its consumers stay attached; the dispatcher reads the declaration on each use. */
   #update(open: OwnedPartition, declaration: QueueDeclaration): void {
+    if (open.hasWaitTimedOut) this.#awaitRoutes(open, open.announcementCount)
     const { filters, revision } = open.declaration
     if (revision === declaration.revision) return
     open.declaration = declaration
@@ -267,10 +277,11 @@ export class OwnedQueues {
 
   /** Announces the partition's route after the commit, so that routed messages survive the loss of this node. */
   #announce(open: OwnedPartition): void {
-    const { sessions, services } = this.#ports
+    const { sessions } = this.#ports
     const { session, declaration } = open
     const { name } = declaration
     const number = ++open.announcementCount
+    open.hasWaitTimedOut = false
     sessions.commits.whenCommitted(() => {
       if (this.#open.get(name) !== open) return
       if (session.partitionRoute !== undefined)
@@ -278,9 +289,16 @@ export class OwnedQueues {
           filter: resizeMarkerTopic(queueOfPartition(name)),
           ...SUBSCRIPTION_OPTIONS,
         })
-      services.barrier.whenApplied('all', ROUTED_MS, isApplied => {
-        if (open.announcementCount === number) open.isRouted = isApplied
-      })
+      this.#awaitRoutes(open, number)
+    })
+  }
+
+  #awaitRoutes(open: OwnedPartition, announcement: number): void {
+    open.hasWaitTimedOut = false
+    this.#ports.services.barrier.whenApplied('all', ROUTED_MS, isApplied => {
+      if (open.announcementCount !== announcement) return
+      open.isRouted = isApplied
+      open.hasWaitTimedOut = !isApplied
     })
   }
 
