@@ -272,9 +272,10 @@ export class Coordinator implements SessionOwnership {
     if (this.#isJoined) this.#load.set(load)
   }
 
-  /** Publishes this node's health problems to the other members; an empty string means healthy. */
-  setHealth(health: string): void {
-    if (this.#isJoined) this.presence.describe({ health })
+  /** Publishes this node's health problems to the other members if they have changed; undefined means healthy. */
+  setHealth(health: string | undefined): void {
+    if (this.#isJoined && health !== this.#registration.description?.health)
+      this.presence.describe({ health })
   }
 
   /** Publishes the digest of this node's users and ACL to the other members. */

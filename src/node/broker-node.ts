@@ -388,6 +388,7 @@ export class BrokerNode implements NodeStatusSource {
     const { connectionCount: connections, held } = this.mqtt.sessions
     const sessions = held.clientCount
     this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
+    this.coordinator.setHealth(this.#ports.room.shortage)
   }
 
   #peers(): readonly Member[] {

@@ -70,7 +70,10 @@ export const memberSchema = z.object({
     .nullable()
     .describe('Connections and sessions as last reported by the member; null before its first report.'),
   suspended: z.boolean().describe('Whether the member is known to be unable to renew its lease.'),
-  health: z.string().nullable().describe('The problem that the member last reported; null if it is healthy.'),
+  health: z
+    .string()
+    .nullable()
+    .describe('The shortage of disk or memory that the member last reported; null if there is none.'),
   accessDiffers: z.boolean().describe('Whether its users or ACLs differ from those of the responding node.'),
   zone: z.string().optional().describe('Its node.zone, if set.'),
   copy: replicaSchema

@@ -40,7 +40,7 @@ export interface MemberDescription {
   /** Updated at most every 15 s, and only after a significant change. A change of load alone triggers no membership notification. */
   readonly load?: MemberLoad
   /** Description of a health problem, for operators; absent if the node is healthy. */
-  readonly health?: string
+  readonly health?: string | undefined
   /** Digest of the node's users and ACL; absent if not reported. */
   readonly access?: string
   /** For a worker, or a member with a failover suffix: the id of its node. Used for replica placement. */

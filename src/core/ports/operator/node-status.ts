@@ -63,7 +63,7 @@ export interface MemberStatus {
   readonly load: LoadStatus | null
   /** True if the member cannot renew its lease and acknowledges nothing. Known only for the queried node itself. */
   readonly suspended: boolean
-  /** The member's last reported health problem; null if it is healthy. */
+  /** The shortage of disk or memory that the member last reported; null if there is none. */
   readonly health: string | null
   /** True if the member's users or ACL differ from the queried node's. */
   readonly accessDiffers: boolean
