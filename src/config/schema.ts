@@ -161,7 +161,7 @@ export const configSchema = z.strictObject({
         .max(MS_MAX)
         .default(30_000)
         .describe(
-          'how long a suspended node holds back outgoing packets before it closes the affected connections',
+          'how long a node stays suspended before it closes the connections whose input it has had to pause',
         ),
     })
     .prefault({}),
