@@ -30,6 +30,8 @@ export interface AuthFile {
   readonly key: string
   /** A hash that the reader updates with the file's entries, so that nodes can compare their files. */
   readonly digest?: Hash | undefined
+  /** Called with each trimmed `#` comment. Comments are not part of `digest`. */
+  readonly onComment?: ((text: string) => void) | undefined
 }
 
 /** Reads a regular file of at most `bytesMax` bytes. The caller adds the path and configuration key to any error. */
@@ -66,7 +68,8 @@ export async function forEachAuthLine(
     const end = newline === -1 ? contents.length : newline
     const text = contents.slice(start, end).trim()
     start = end + 1
-    if (text !== '' && !text.startsWith('#')) {
+    if (text.startsWith('#')) file.onComment?.(text)
+    else if (text !== '') {
       if (text.length > LINE_LENGTH_MAX)
         throw lineError(file, number, `the line is longer than ${LINE_LENGTH_MAX} characters`)
       spend(ENTRY_HEAP_BYTES + LEVEL_HEAP_BYTES * text.split('/').length)

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { chmod, chown, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { decodeText } from '../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
@@ -7,8 +8,19 @@ import { LINE_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 export const SCRAM_SEPARATOR = ':SCRAM-SHA-256$'
 
 /**
+ * Parses the line of a SCRAM file that holds `ScramOptions.probeSecret`; undefined for any other line. The line is a
+ * comment, so that older releases accept the file.
+ */
+export function probeSecretOf(line: string): Uint8Array | undefined {
+  const hex = /^# unknown-user-secret: ([0-9a-f]{64})$/.exec(line.trim())?.[1]
+  return hex === undefined ? undefined : Buffer.from(hex, 'hex')
+}
+
+/**
  * Replaces or appends the user's line in a password or SCRAM file; an undefined `line` removes it. Other lines and
  * comments are kept. The file is replaced atomically, and a new one gets mode 0600. Returns whether the user existed.
+ *
+ * Writing a SCRAM verifier also adds a probe secret to a file that has none.
  */
 export async function changeUser(file: string, username: string, line: string | undefined): Promise<boolean> {
   try {
@@ -36,6 +48,8 @@ export async function changeUser(file: string, username: string, line: string | 
       index === -1 ? 0 : 1,
       ...(line === undefined ? [] : [line]),
     )
+    if (line?.includes(SCRAM_SEPARATOR) === true && lines.every(other => probeSecretOf(other) === undefined))
+      lines.push(`# unknown-user-secret: ${randomBytes(32).toString('hex')}`)
     await replaceFile(path, lines.map(text => `${text}\n`).join(''), before)
     return index !== -1
   } catch (error) {

@@ -4,8 +4,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadScramVerifiers } from '../../src/auth/scram/scram-verifier-file.ts'
 import { formatVerifier } from '../../src/auth/scram/scram-verifier.ts'
+import { changeUser } from '../../src/auth/user-file.ts'
+import { parseConfig } from '../../src/config/parse-config.ts'
 import { GrapevineError } from '../../src/core/errors.ts'
+import { loadAccess } from '../../src/node/wiring/load-access.ts'
+import { SystemClock } from '../../src/system/system-clock.ts'
+import { SystemRandom } from '../../src/system/system-random.ts'
 import { ScramClient } from '../support/scram-client.ts'
+import { silentLogger } from '../support/silent-logger.ts'
 import { challengeOf, methodFor, stepOf, verifierOf } from './scram-attempt.ts'
 
 describe('SCRAM verifier file', () => {
@@ -106,5 +112,25 @@ describe('SCRAM verifier file', () => {
       code: 'AUTH_FILE_INVALID',
       message: /regular file/,
     })
+  })
+
+  it("keeps an unknown user's salt across loads and edits, and does not derive it from the verifiers", async () => {
+    const ports = { clock: new SystemClock(), random: new SystemRandom(), logger: silentLogger }
+    const unknownSalt = async (): Promise<string | undefined> => {
+      const { methods } = await loadAccess(parseConfig({ auth: { scram: { file } } }), ports)
+      const method = methods?.[0] ?? assert.fail()
+      return challengeOf(method.begin('c'), 'n,,n=nobody,r=abc').toString().split(',')[1]
+    }
+    await writeFile(file, '')
+    await changeUser(file, 'alice', `alice:${text}`)
+    const salt = await unknownSalt()
+    assert.equal(await unknownSalt(), salt)
+    await changeUser(file, 'bob', `bob:${text}`)
+    await changeUser(file, 'alice', undefined)
+    assert.equal(await unknownSalt(), salt)
+
+    await writeFile(file, '')
+    await changeUser(file, 'alice', `alice:${text}`)
+    assert.notEqual(await unknownSalt(), salt)
   })
 })

@@ -18,8 +18,8 @@ export interface ScramOptions {
   readonly verifiers: ReadonlyMap<string, ScramVerifier>
   readonly random: Random
   /**
-   * A secret of at least 16 bytes from which unknown users' salts are derived. A salt that changes reveals that the user is unknown, and
-   * `loadAccess` draws a new secret on each node at every start and reload.
+   * A secret of at least 16 bytes from which unknown users' salts are derived. A salt that changes reveals that the user is unknown, so
+   * the secret should be the same on all nodes and across restarts. `grapevine passwd --scram` stores one in the file.
    */
   readonly probeSecret: Uint8Array
 }

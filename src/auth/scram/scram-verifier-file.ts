@@ -2,19 +2,24 @@ import type { Hash } from 'node:crypto'
 import { forEachAuthLine, lineError } from '../auth-file.ts'
 import { saslPrepared } from './saslprep.ts'
 import { parseVerifier, type ScramVerifier } from './scram-verifier.ts'
-import { SCRAM_SEPARATOR } from '../user-file.ts'
+import { probeSecretOf, SCRAM_SEPARATOR } from '../user-file.ts'
 
 /**
  * Reads `auth.scram.file`, with `<user name>:<verifier>` lines in PostgreSQL's format (see `formatVerifier`). The
- * result is keyed by `saslPrepared` user name.
+ * result is keyed by `saslPrepared` user name. `onProbeSecret` is called for each probe secret in the file.
  *
  * Rejects with AUTH_FILE_INVALID if the file is unreadable or has an invalid line, which it names without quoting it.
  */
 export async function loadScramVerifiers(
   path: string,
   digest?: Hash,
+  onProbeSecret?: (secret: Uint8Array) => void,
 ): Promise<ReadonlyMap<string, ScramVerifier>> {
-  const file = { path, what: 'the SCRAM verifiers', key: 'auth.scram.file', digest }
+  const onComment = (text: string): void => {
+    const secret = probeSecretOf(text)
+    if (secret !== undefined) onProbeSecret?.(secret)
+  }
+  const file = { path, what: 'the SCRAM verifiers', key: 'auth.scram.file', digest, onComment }
   const verifiers = new Map<string, ScramVerifier>()
   const lineOf = new Map<string, number>()
   await forEachAuthLine(file, (text, number) => {

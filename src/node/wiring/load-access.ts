@@ -50,8 +50,10 @@ export async function loadAccess(
   }
   if (hooks.authorize !== undefined) rules.push(new HookRules(hooks.authorize, logger))
   if (auth.scram.file !== undefined) {
-    const verifiers = await loadScramVerifiers(auth.scram.file, digest)
-    methods.push(new ScramSha256({ verifiers, random, probeSecret: random.bytes(32) }))
+    // Random if the file has no secret. One derived from the verifiers would let any client test password guesses offline.
+    let probeSecret = random.bytes(32)
+    const verifiers = await loadScramVerifiers(auth.scram.file, digest, secret => (probeSecret = secret))
+    methods.push(new ScramSha256({ verifiers, random, probeSecret }))
   }
   if (auth.passwordFile !== undefined)
     sources.passwordFile = new PasswordUsers(await loadPasswords(auth.passwordFile, digest), random)
