@@ -140,7 +140,7 @@ export class HeldSessions implements SessionHolder {
 
   /**
    * Removes the session from routing and the journal, and publishes a pending will. Ownership is not released. `why` is
-   * omitted if the session continues on another node.
+   * omitted if the session continues on another node. The end of a queue partition is not reported as a client event.
    */
   end(session: Session, why?: SessionEnded['why']): void {
     const orphaned = session.orphanedMessages()
@@ -148,7 +148,7 @@ export class HeldSessions implements SessionHolder {
     session.withdraw()
     this.#wills.sessionEnded(session.clientId)
     this.#orphans.add(session, orphaned)
-    if (why !== undefined)
+    if (why !== undefined && session.isClient)
       this.#services.events?.record({ kind: 'session-ended', clientId: session.clientId, why })
   }
 
