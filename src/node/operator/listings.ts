@@ -2,7 +2,7 @@
  * Paginated listings for the admin API.
  *
  * A listing is a live iterator that is kept between pages, so nothing is sorted or copied. A page takes a limited number of iterator
- * steps and may be short; one step of a retained listing with `+` can scan the whole index. Only the most recent unfinished listings are kept.
+ * steps and may be short. Only the most recent unfinished listings are kept.
  */
 import { limits } from '../../core/limits.ts'
 import type { Random } from '../../core/ports/random.ts'

@@ -14,10 +14,12 @@ import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Publication } from '../../core/publication.ts'
 import { payloadBytesOf, wholeOf } from '../../core/retained-entry.ts'
 import type { Timeline } from '../../core/timeline.ts'
+import { levelsMatch } from '../../core/topic.ts'
 import type { MqttOptions } from '../../mqtt/mqtt-services.ts'
 import type { OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 import { Listings } from './listings.ts'
+import { widenedForWalk } from './topic-sampler.ts'
 
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000
@@ -100,9 +102,13 @@ export class OperatorMessages implements MessageControl {
 
   *#matching({ filter, text }: RetainedQuery): Generator<RetainedMessage | undefined> {
     const part = text.toLowerCase()
-    const next = this.#context.retained.walk(filter)
-    for (let found = next(); found !== undefined; found = next())
-      yield found.topic.toLowerCase().includes(part) ? this.#describe(found) : undefined
+    const levels = filter.split('/')
+    const next = this.#context.retained.walk(widenedForWalk(filter))
+    for (let found = next(); found !== undefined; found = next()) {
+      const { topic } = found
+      const isMatch = topic.toLowerCase().includes(part) && levelsMatch(levels, topic.split('/'))
+      yield isMatch ? this.#describe(found) : undefined
+    }
   }
 
   #describe(message: Publication): RetainedMessage {

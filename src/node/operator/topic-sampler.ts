@@ -54,8 +54,7 @@ export class TopicSampler implements TopicSampling {
 
   retained(filter: string, limit: number): TopicSamples {
     const levels = filter.split('/')
-    // With `+`, one call of `next` could scan the whole index. Walking `prefix/#` and matching here keeps the work bounded.
-    const next = this.#components.retained.walk(filter.includes('+') ? `${literalPrefix(filter)}#` : filter)
+    const next = this.#components.retained.walk(widenedForWalk(filter))
     const topics: TopicSample[] = []
     let found = next()
     for (let left = limits.sampledPerSecondMax; found !== undefined && left > 0; left--, found = next()) {
@@ -161,6 +160,14 @@ class FilterSample {
     this.#branchSizes.set(branch, rank + 1)
     return rank
   }
+}
+
+/**
+ * Widens a filter with `+` to `prefix/#`, because with `+` one step of a walk could scan the whole retained index. The
+ * caller must match each topic against the original filter.
+ */
+export function widenedForWalk(filter: string): string {
+  return filter.includes('+') ? `${literalPrefix(filter)}#` : filter
 }
 
 /** Returns the part of a filter before its first wildcard. */
