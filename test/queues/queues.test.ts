@@ -76,6 +76,48 @@ describe('a durable queue', function () {
   const done = (client: RawClient, messageId = 0, reasonCode = 0): void =>
     client.send({ cmd: 'puback', messageId, reasonCode })
 
+  describe('whose consumer unsubscribes before its PUBACK', () => {
+    const options = { properties: { receiveMaximum: 1, sessionExpiryInterval: 60 }, clean: false }
+    const connect = async (clientId: string, node: number): Promise<RawClient> => {
+      const client = await RawClient.open(portOf(node), 5)
+      clients.push(client)
+      await client.connect({ clientId, ...options })
+      return client
+    }
+    const unsubscribed = async (node: number) => {
+      const name = await make()
+      await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'work', { qos: 1 })
+      const consumer = await connect(name, node)
+      await consumer.subscribe(`$queue/${name}`, { qos: 1 })
+      const { messageId } = await consumer.take('publish')
+      consumer.send({ cmd: 'unsubscribe', messageId: 5, unsubscriptions: [`$queue/${name}`] })
+      await consumer.take('unsuback')
+      await until(name, ({ consumers }) => consumers.length === 0)
+      return { name, consumer, messageId }
+    }
+
+    for (const node of [0, 1]) {
+      it(`[MQTT-3.3.4-9] stays within the Receive Maximum after a new SUBSCRIBE on node ${node}`, async () => {
+        const { name, consumer, messageId } = await unsubscribed(node)
+        await consumer.subscribe(`$queue/${name}`, { qos: 1 })
+        await (await come(0, 'publisher')).publishThrough(`${name}/x`, 'more', { qos: 1 })
+        await until(name, ({ consumers }) => consumers.length === 1)
+        assert.deepEqual(await consumer.drainPayloads(), [])
+        done(consumer, messageId)
+        await consumer.take('publish')
+        assert.equal((await statusOf(name)).done, 0)
+      })
+    }
+
+    it('frees the packet identifier when the connection ends', async () => {
+      const { name, consumer } = await unsubscribed(0)
+      await consumer.disconnect()
+      const resumed = await connect(name, 0)
+      await resumed.subscribe(`$queue/${name}`, { qos: 1 })
+      assert.equal((await resumed.take('publish')).payload.toString(), 'work')
+    })
+  })
+
   for (const node of [0, 1]) {
     it(`stores messages without a consumer and delivers them in order to a consumer on node ${node}`, async () => {
       const name = await make()

@@ -19,7 +19,7 @@ export interface ClientDelivery {
   readonly publication: Publication
   /** The id for acknowledging on a topic; undefined if PUBACK settles the message. */
   readonly messageId: string | undefined
-  /** True if the client responded on a topic before sending PUBACK. */
+  /** True if PUBACK only frees the packet identifier: the client has responded on a topic, or the subscription has ended. */
   readonly isSettled?: boolean
 }
 
@@ -107,12 +107,19 @@ export class SessionDeliveries implements QueueDeliveries {
     return true
   }
 
-  /** Forgets the subscription's messages when the connection or the subscription ends. */
+  /**
+   * Forgets the messages of a subscription that has ended. Those that await PUBACK keep their packet identifiers, because
+   * they still count towards the client's Receive Maximum.
+   */
   end(owner: DeliveryOwner): void {
     this.#waiting = this.#waiting.filter(sent => sent.owner !== owner)
     for (const [messageId, sent] of this.#awaitingTopicAck)
       if (sent.owner === owner) this.#awaitingTopicAck.delete(messageId)
     for (const [packetId, sent] of this.#awaitingPuback)
-      if (sent.owner === owner) this.#awaitingPuback.delete(packetId)
+      if (sent.owner === owner) this.#awaitingPuback.set(packetId, { ...sent, isSettled: true })
+  }
+
+  connectionEnded(): void {
+    this.#awaitingPuback.clear()
   }
 }

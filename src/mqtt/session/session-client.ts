@@ -38,6 +38,8 @@ export interface QueueDeliveries {
   answered(packetId: number, reasonCode: number): boolean
   /** Sends queue messages that wait for the in-flight window. Called after each acknowledgement. */
   sendWaiting(): void
+  /** Frees all packet identifiers. Queue messages are not retransmitted on the next connection. */
+  connectionEnded(): void
   /** The messages that await PUBACK, with their packet identifiers. */
   inflightMessages(): Iterable<readonly [packetId: number, message: { readonly publication: Publication }]>
 }

@@ -402,6 +402,7 @@ export class Session implements LocalDelivery {
   /** Called on disconnect. In-flight messages are requeued for the next connection. */
   detach(): void {
     this.client = undefined
+    this.queueDeliveries?.connectionEnded()
     this.#queue?.rewind()
     this.#services.slow.detached(this)
     this.unload()
