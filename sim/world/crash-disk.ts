@@ -12,10 +12,15 @@ import type { Store, StoreOpenings, StoreOperation, StorePage } from '../../src/
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 
-let openingCount = 0
+/** Returns a source of ids for store openings. Disks whose stores can meet in replication must share one. */
+export function openingIds(): () => string {
+  let count = 0
+  return () => String(++count).padStart(9, '0')
+}
 
 export class CrashDisk {
   readonly entries = new Map<string, Uint8Array>()
+  readonly nextOpening: () => string
   readonly #random: Random
   #store: CrashDiskStore | undefined
   /** Mean write latency, in ms. */
@@ -24,7 +29,8 @@ export class CrashDisk {
   /** The id (`openings.current`) of the store instance that last wrote to this disk. The next one reports it as `openings.previous`. */
   lastOpening: string | undefined
 
-  constructor(random: Random) {
+  constructor(random: Random, nextOpening = openingIds()) {
+    this.nextOpening = nextOpening
     this.#random = random
   }
 
@@ -91,7 +97,7 @@ export class CrashDiskStore implements Store {
   #trailer: ((upTo: number) => readonly StoreOperation[]) | undefined
 
   constructor(clock: Clock, disk: CrashDisk) {
-    this.openings = { previous: disk.lastOpening, current: String(++openingCount).padStart(9, '0') }
+    this.openings = { previous: disk.lastOpening, current: disk.nextOpening() }
     this.#clock = clock
     this.#disk = disk
     this.#reader = new MemoryStore({ clock, entries: disk.entries })

@@ -3,16 +3,18 @@ import type { Clock } from '../../src/core/ports/clock.ts'
 import type { ReplicaStores } from '../../src/core/ports/replication/replica-stores.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 import type { Store } from '../../src/core/ports/storage/store.ts'
-import { CrashDisk } from './crash-disk.ts'
+import { CrashDisk, openingIds } from './crash-disk.ts'
 
 /** A machine's replica disks, one per replicated node. Like the machine's own disk, they survive process restarts. */
 export class ReplicaDisks {
   readonly #random: Random
+  readonly #nextOpening: () => string
   readonly #disks = new Map<NodeId, CrashDisk>()
   #isFull = false
 
-  constructor(random: Random) {
+  constructor(random: Random, nextOpening = openingIds()) {
     this.#random = random
+    this.#nextOpening = nextOpening
   }
 
   /** Returns the `ReplicaStores` through which one process opens these disks. */
@@ -41,7 +43,7 @@ export class ReplicaDisks {
   }
 
   #open(nodeId: NodeId, clock: Clock): Store {
-    const disk = this.#disks.get(nodeId) ?? new CrashDisk(this.#random)
+    const disk = this.#disks.get(nodeId) ?? new CrashDisk(this.#random, this.#nextOpening)
     this.#disks.set(nodeId, disk)
     return disk.open(clock)
   }

@@ -72,8 +72,8 @@ export class SimNode {
   constructor(world: World, nodeId: NodeId) {
     this.#world = world
     this.nodeId = this.#name = this.#lastName = nodeId
-    this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`))
-    this.#replicaDisks = new ReplicaDisks(world.random(`copies at ${nodeId}`))
+    this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`), world.nextOpening)
+    this.#replicaDisks = new ReplicaDisks(world.random(`copies at ${nodeId}`), world.nextOpening)
   }
 
   /** The node's current member name. */
@@ -285,9 +285,13 @@ export class SimNode {
     this.recordPermanentEnd(this.#name)
     this.#lostMachines++
     this.#lastName = this.nodeId
-    this.#disk = new CrashDisk(this.#world.random(`disk ${this.#lostMachines} of ${this.nodeId}`))
+    this.#disk = new CrashDisk(
+      this.#world.random(`disk ${this.#lostMachines} of ${this.nodeId}`),
+      this.#world.nextOpening,
+    )
     this.#replicaDisks = new ReplicaDisks(
       this.#world.random(`copies ${this.#lostMachines} at ${this.nodeId}`),
+      this.#world.nextOpening,
     )
   }
 

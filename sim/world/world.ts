@@ -17,6 +17,7 @@ import { SeededRandom } from '../ports/seeded-random.ts'
 import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
 import { microtaskDrainer } from './ambient.ts'
+import { openingIds } from './crash-disk.ts'
 import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
@@ -79,6 +80,8 @@ export class World {
   readonly renewals: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Called after `replaceStore` has replaced the content of the coordination store. */
   onStoreReplaced: () => void = () => undefined
+  /** Opening ids reach replication frames and so the trace hash, which must not depend on other worlds. */
+  readonly nextOpening = openingIds()
   readonly storeContext: StoreClientContext
   /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
   onProcess: (broker: BrokerNode) => void = () => undefined

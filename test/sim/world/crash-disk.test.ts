@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { CrashDisk } from '../../../sim/world/crash-disk.ts'
+import { Stage } from '../support/queue-stage.ts'
 
 describe('CrashDisk', () => {
   const value = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -36,5 +37,15 @@ describe('CrashDisk', () => {
     store.append([{ type: 'del', key: 'k' }])
     await clock.advance(1000)
     assert.equal(disk.isDamaged, false)
+  })
+
+  it('does not make the trace of a replicated cluster depend on earlier runs in the thread', async () => {
+    const traceHash = async (): Promise<string> => {
+      const { world } = new Stage(2)
+      for (const node of world.nodes) node.boot()
+      await world.clock.advance(5000)
+      return world.trace.hash
+    }
+    assert.equal(await traceHash(), await traceHash())
   })
 })

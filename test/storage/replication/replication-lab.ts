@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import type { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { CrashDisk } from '../../../sim/world/crash-disk.ts'
+import { CrashDisk, openingIds } from '../../../sim/world/crash-disk.ts'
 import { ProcessClock } from '../../../sim/world/process-clock.ts'
 import type { ReplicaLedger, NamedReplica } from '../../../src/core/ports/replication/replica-ledger.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
@@ -18,6 +18,9 @@ import { LocalStoreReplication } from '../../../src/storage/replication/local-st
 import { allocate, bodyEnd, seal } from '../../../src/storage/record-seal.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
+
+/** Shared by all labs, because tests copy rows between them. */
+const nextOpening = openingIds()
 
 export const OWNER_KEYS = [
   ...[
@@ -88,8 +91,8 @@ export class ReplicationLab {
       ? { changesBytesMax: 60, backlogBytesMax: 300, entriesMax: 8 }
       : { changesBytesMax: 1e6, backlogBytesMax: 1e6, entriesMax: 100 }
     this.#options = { ...bounds, random, lagMs: 1000 }
-    this.ownerDisk = new CrashDisk(random)
-    this.followerDisk = new CrashDisk(random)
+    this.ownerDisk = new CrashDisk(random, nextOpening)
+    this.followerDisk = new CrashDisk(random, nextOpening)
   }
 
   static async begin(random: SeededRandom): Promise<ReplicationLab> {
@@ -294,7 +297,7 @@ export class ReplicationLab {
           : Promise.resolve(this.followerDisk.open(clock)),
       delete: () => Promise.resolve(),
     }
-    const store = new ReplicatedStore(new CrashDisk(this.#random).open(clock), clock)
+    const store = new ReplicatedStore(new CrashDisk(this.#random, nextOpening).open(clock), clock)
     const copying = new LocalStoreReplication(
       { store, places, transport, clock, logger },
       { ...this.#options, machineRun: String(this.#machineRun) },
