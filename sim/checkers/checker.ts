@@ -49,8 +49,12 @@ export interface Outcome {
   readonly faultPeriods: readonly Span[]
   /** Periods during which a process was stopped or suspended before resuming. */
   readonly pauses: readonly (Span & { readonly nodeId: string })[]
-  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
-  readonly renewals: readonly { readonly nodeId: string; readonly atMs: number }[]
+  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts (`isPromoted`). */
+  readonly renewals: readonly {
+    readonly nodeId: string
+    readonly atMs: number
+    readonly isPromoted?: boolean
+  }[]
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: readonly { readonly nodeId: string; readonly atMs: number }[]
   /** The final state of each node. */

@@ -9,10 +9,11 @@ const LEASE_MS = 10_000
  */
 export const fencesItself: Checker = ({ history, pauses, renewals }) => {
   const violations: Violation[] = []
+  const ownRenewals = renewals.filter(({ isPromoted }) => isPromoted !== true)
   for (const { nodeId, fromMs, toMs } of pauses) {
     if (toMs - fromMs < LEASE_MS) continue
     const renewedMs = Math.min(
-      ...renewals.filter(({ nodeId: at, atMs }) => at === nodeId && atMs >= toMs).map(({ atMs }) => atMs),
+      ...ownRenewals.filter(({ nodeId: at, atMs }) => at === nodeId && atMs >= toMs).map(({ atMs }) => atMs),
     )
     const first = history.acknowledgements.find(
       ({ connection, writtenMs }) =>

@@ -70,7 +70,10 @@ export class SimBroker {
     const store = new PacedStore(options.store)
     const journals = storeJournals(store, logger)
     const random = world.processRandom()
-    const storeClient = new StoreClient(world.storeContext, transport.nodeId, clock)
+    const onRenewed = (host: NodeId): void =>
+      void world.renewals.push({ nodeId: host, atMs: world.clock.now(), isPromoted: true })
+    const storeContext = standIn === undefined ? world.storeContext : { ...world.storeContext, onRenewed }
+    const storeClient = new StoreClient(storeContext, transport.nodeId, clock)
     const keys = new CoordinationKeys(world.cluster)
     const guard = new StoreGuard(storeClient, { clock, random, logger }, keys.sessions)
     const storeSize = new StoreSize(guard, { clock, random, logger })

@@ -76,8 +76,8 @@ export class World {
   readonly repairsMs: number[] = []
   /** Periods during which a process was stopped or suspended before resuming. */
   readonly pauses: { readonly nodeId: NodeId; readonly fromMs: number; readonly toMs: number }[] = []
-  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
-  readonly renewals: { readonly nodeId: NodeId; readonly atMs: number }[] = []
+  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts (`isPromoted`). */
+  readonly renewals: { readonly nodeId: NodeId; readonly atMs: number; readonly isPromoted?: boolean }[] = []
   /** Called after `replaceStore` has replaced the content of the coordination store. */
   onStoreReplaced: () => void = () => undefined
   /** Opening ids reach replication frames and so the trace hash, which must not depend on other worlds. */

@@ -612,6 +612,7 @@ describe('Invariant checkers of chaos runs', () => {
         pauses: [{ nodeId: 'node-0', fromMs: 1000, toMs }],
         renewals: [
           { nodeId: 'node-1', atMs: toMs },
+          { nodeId: 'node-0', atMs: toMs, isPromoted: true },
           { nodeId: 'node-0', atMs: toMs + 100 },
         ],
       }
