@@ -1,9 +1,13 @@
 /** Number of repetitions; the median is reported. */
 const RUNS = 9
 
-/** Returns this thread's CPU time in microseconds, which excludes other load on the machine. */
+/**
+ * Returns this thread's CPU time in microseconds, which excludes other load on the machine. Without `threadCpuUsage`, as
+ * in Node 22.18, it returns the CPU time of the whole process.
+ */
 export function cpuMicros(): number {
-  const { user, system } = process.threadCpuUsage()
+  const { user, system } =
+    typeof process.threadCpuUsage === 'function' ? process.threadCpuUsage() : process.cpuUsage()
   return user + system
 }
 
