@@ -110,7 +110,7 @@ export function forwardQueueMetrics(
     {
       name: 'routing_shared_refused_total',
       type: 'counter',
-      help: 'Shared-subscription messages returned to the sender because no member on this node could take them.',
+      help: 'Messages returned to the sender because no shared-subscription member on this node could take them, or a durable queue was full.',
       read: () => forwarder.receiverStats.refused,
     },
     {

@@ -328,7 +328,7 @@ export function nodeMetrics(broker: BrokerNode): Metric[] {
     ),
     counter(
       'gossip_repairs',
-      "Times a peer's interest was pulled because changes were lost or checksums differed.",
+      "Times a peer's interest was pulled because changes were lost, checksums differed or the peer rebuilt its Bloom filter.",
       () => interest.stats.repairs,
     ),
     counter(
