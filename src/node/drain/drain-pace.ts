@@ -2,7 +2,7 @@
  * Decides how many offline sessions a draining node offers at once, and to which member.
  *
  * Every member that takes sessions broadcasts route updates to all others. Consecutive sessions therefore go to the same member: one large
- * update costs the cluster far less than a small one from each. The window shrinks while the node has more urgent work.
+ * update costs the cluster far less than a small one from each. The window shrinks while the node has more urgent work or its targets are slow.
  */
 import type { NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -19,12 +19,19 @@ export class DrainPace {
   /** Number of consecutive sessions offered to one member. In each round, every member gets one such run. */
   #runLength = 0
   #offeredInRound = 0
+  #answers = 0
 
-  /** Halves the window if `isBusy` (event loop delay, or clients waiting for sessions), else grows it. Call periodically. */
+  /** Halves the window if `isBusy` (event loop delay, slow targets, or clients waiting for sessions), else grows it. Call periodically. */
   adjust(isBusy: boolean): void {
     this.window = isBusy
       ? Math.max(WINDOW_MIN, this.window >> 1)
-      : Math.min(limits.drainOffersInFlightMax, this.window + WINDOW_STEP)
+      : Math.min(limits.drainOffersInFlightMax, this.window + Math.min(WINDOW_STEP, this.#answers))
+    this.#answers = 0
+  }
+
+  /** Call when an offer has been answered. The window grows by at most the number of answers, so never faster than the targets work. */
+  noteAnswer(): void {
+    this.#answers++
   }
 
   /** Returns the member to offer the next session to. `targets` must not be empty. */

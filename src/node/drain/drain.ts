@@ -84,6 +84,10 @@ interface Retry {
 const TICK_MS = 100
 /** A tick that is later than this means that the event loop is overloaded. */
 const BUSY_DELAY_MS = 100
+/** If half of the outstanding offers are older than this, their targets or the coordination store are overloaded. */
+const SLOW_OFFER_MS = 750
+/** How long a `yield` drain stays slow after a client has asked for its session. Overloaded members send their requests in bursts. */
+const YIELD_MS = 1000
 /** Time for a disconnected client to reconnect to another node, which then fetches the session without an offer. */
 const RECONNECT_GRACE_MS = 3000
 const RETRY_MS_MIN = 1000
@@ -107,14 +111,15 @@ export class Drain {
   #cursor: Iterator<HeldSession, unknown> | undefined
   #pace = new DrainPace()
   #lastTickMs = 0
-  /** True if another member has requested, since the last tick, a session that this node was not offering. */
-  #wasRequested = false
+  /** Monotonic time at which another member last requested a session that this node was not offering. */
+  #requestedAtMs = -Infinity
   /** Monotonic time since which the drain has had no ready target, or has waited only for offline nodes. */
   #stalledSinceMs: number | undefined
   /** Sessions not yet handed over, as counted in the current scan and in the previous one. */
   #staying = 0
   #stayed = Infinity
-  readonly #offered = new Set<ClientId>()
+  /** Monotonic time at which each outstanding offer was made, oldest first. */
+  readonly #offered = new Map<ClientId, number>()
   /** Monotonic time before which each session is not offered, in ascending order. */
   readonly #notBeforeMs = new Map<ClientId, number>()
   readonly #retries = new Map<ClientId, Retry>()
@@ -196,7 +201,7 @@ export class Drain {
   /** Call when another member asks for a session. */
   noteRequest(clientId: ClientId): void {
     if (this.#offered.has(clientId)) return
-    this.#wasRequested = true
+    this.#requestedAtMs = this.#ports.clock.now()
     // A promoted replica answers requests before it serves and begins to drain.
     const isRecovering = this.#options?.offlineSessions === 'yield' || !this.#ports.member.isServing()
     if (isRecovering) this.#ports.shedding?.noteUrgentWork()
@@ -263,9 +268,10 @@ export class Drain {
   #adjustPace({ offlineSessions }: DrainOptions): void {
     const nowMs = this.#ports.clock.now()
     const isDelayed = nowMs - this.#lastTickMs > TICK_MS + BUSY_DELAY_MS
-    this.#pace.adjust(isDelayed || (offlineSessions === 'yield' && this.#wasRequested))
+    const isYielding = offlineSessions === 'yield' && nowMs - this.#requestedAtMs < YIELD_MS
+    const medianOfferMs = [...this.#offered.values()][this.#offered.size >> 1] ?? nowMs
+    this.#pace.adjust(isDelayed || isYielding || nowMs - medianOfferMs > SLOW_OFFER_MS)
     this.#lastTickMs = nowMs
-    this.#wasRequested = false
   }
 
   #endIfStalled({ isForced }: DrainOptions): void {
@@ -346,12 +352,13 @@ export class Drain {
   }
 
   async #offer(clientId: ClientId, target: NodeId): Promise<void> {
-    this.#offered.add(clientId)
+    this.#offered.set(clientId, this.#ports.clock.now())
     let isTaken = false
     try {
       isTaken = await this.#ports.ownership.offer(clientId, target)
     } finally {
       this.#offered.delete(clientId)
+      this.#pace.noteAnswer()
     }
     const { clock, clients, member, logger } = this.#ports
     if (this.#options === undefined) return

@@ -238,8 +238,22 @@ describe('Drain', () => {
     await node.clock.advance(3000)
     assert.ok(node.offers.length > 0 && node.offersUnderWayMax <= 8, `${node.offersUnderWayMax} at once`)
     requests.cancel()
-    await node.clock.advance(3000)
+    await node.clock.advance(4000)
     assert.equal(node.offersUnderWayMax, limits.drainOffersInFlightMax)
+  })
+
+  it('keeps few offers waiting at members that take only 20 sessions per second', async () => {
+    const node = new DrainHarness()
+    node.add(20_000)
+    const waiting: ((isTaken: boolean) => void)[] = []
+    node.answer = () => new Promise(resolve => waiting.push(resolve))
+    node.clock.repeat(50, () => waiting.shift()?.(true))
+    node.start()
+    await node.clock.advance(20_000)
+    node.offersUnderWayMax = 0
+    await node.clock.advance(20_000)
+    assert.ok(node.offers.length > 700, `${node.offers.length} offers`)
+    assert.ok(node.offersUnderWayMax < limits.drainOffersInFlightMax / 2, `${node.offersUnderWayMax} at once`)
   })
 
   it('offers a refused session to another member with backoff, and reports it', async () => {
