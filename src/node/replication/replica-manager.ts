@@ -31,7 +31,7 @@ const HOST_OFFLINE_MS = 60_000
 const FAILOVER_HEAD_START_MS = 2000
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
 const REQUIRED_HOST_STALL_MS = 15_000
-/** Another host must be preferred for this long before the replica moves, because a move resends the whole store. */
+/** Unless `isBetterHost` holds, a replica leaves a healthy host only after another has been preferred this long: a move resends the store. */
 const REBALANCE_AFTER_MS = 600_000
 const CHECK_INTERVAL_MS = 5000
 const RETIRE_RETRY_MS = 500
