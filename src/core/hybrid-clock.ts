@@ -3,7 +3,7 @@ import type { Clock } from './ports/clock.ts'
 /** Logical steps per millisecond. Leaves 42 bits of a safe integer for the milliseconds, enough until 2109. */
 const STEPS_PER_MS = 2048
 
-/** A remote timestamp further ahead of the local wall clock than this is rejected. */
+/** A remote timestamp further ahead of the local wall clock than this is rejected; a cluster link may defer its message instead. */
 export const STAMP_AHEAD_MS_MAX = 500
 
 /**

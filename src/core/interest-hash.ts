@@ -36,7 +36,7 @@ export function positionChecksum(position: number): number {
 export class TopicHasher {
   readonly #seedLow: number
   readonly #seedHigh: number
-  /** The two lanes of the last hash, as signed 32-bit integers. */
+  /** The low half of the last hash. Like `high`, a signed 32-bit integer. */
   low = 0
   high = 0
 

@@ -12,20 +12,17 @@ export const limits = {
   ordinaryConnectBytesMax: 4096,
   /** A connection that is not established this long after it opened is closed, unless its credentials are being checked. */
   connectTimeoutMs: 10_000,
-  /** Bytes read ahead from a throttled client: `…Max` normally, and `…Min` once all clients together have reached `…TotalMax`. */
+  /** Bytes read ahead from a throttled client; `readAheadBytesMin` applies instead once all clients hold `readAheadBytesTotalMax`. */
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,
   readAheadBytesTotalMax: 64 * 1024 * 1024,
-  /**
-   * Log lines per cause and logging interval (usually a minute) about ended connections and denied requests: in total,
-   * and for one client. The rest are summarized in one line.
-   */
+  /** Log lines per cause and interval (usually a minute) about ended connections and denied requests; one more line sums up the rest. */
   loggedLinesMax: 30,
   loggedLinesPerClientMax: 5,
-  /** Characters of a client id or username, and of the detail text, in a log line; the rest is truncated. */
+  /** Characters of a client id, user name or topic in a log line; the rest is truncated. */
   loggedNameLengthMax: 128,
   loggedDetailLengthMax: 512,
-  /** Concurrent password hashes (they share threads with disk I/O), and logins waiting for one; more are refused as busy. */
+  /** Concurrent password hashes, which share threads with disk I/O. Once `loginsWaitingMax` logins wait, more are refused as busy. */
   loginHashesMax: 2,
   loginsWaitingMax: 20_000,
   /** Client ids, users and addresses whose recent connect rate is tracked; up to twice as many are kept. */
@@ -37,23 +34,21 @@ export const limits = {
   /** Durable queues of a cluster. */
   queuesMax: 1000,
   queuePartitionsMax: 64,
-  /** Recent message ids that a queue remembers for deduplication, across restarts. */
+  /** Recent message ids that a queue remembers for deduplication, across restarts. Also bounds unconfirmed acknowledgements per queue. */
   queueIdsMax: 65_536,
-  /** Filters per queue, and levels per filter. */
+  /** Filters per durable queue, and topic mappings per bridge. */
   queueFiltersMax: 1000,
   queueFilterLevelsMax: 128,
-  /** Authorization results cached per client; the cache is cleared when full. Longer topics are never cached. */
+  /** Authorization results cached per client; the cache is cleared when full. Topics above `aclCacheTopicLengthMax` are never cached. */
   aclCacheEntriesMax: 128,
   aclCacheTopicLengthMax: 512,
   /** Filters per SUBSCRIBE, equal to the default limit per session; each excess filter gets 0x97. */
   filtersPerSubscribeMax: 10_000,
   /** Output buffered for one client; beyond it QoS 0 is dropped (counted) and QoS ≥ 1 stays in the session. */
   clientOutputBytesMax: 8 * 1024 * 1024,
-  /**
-   * Headroom above `queues.sessionBytesMax` and `sessionMessagesMax` in a connected client's session, for messages that were in flight when
-   * backpressure began. Beyond it messages are dropped (counted).
-   */
+  /** Headroom above `queues.sessionBytesMax` for a connected client's messages already in flight, until its backpressure times out. */
   sessionExcessBytesMax: 32 * 1024 * 1024,
+  /** Like `sessionExcessBytesMax`, above `queues.sessionMessagesMax`. Beyond either headroom, messages are dropped (counted). */
   sessionExcessMessagesMax: 65_536,
   /**
    * Messages, and KiB, of a session's queue that are held in memory or read at a time (eight times as many for a connector). The rest of a
@@ -64,12 +59,13 @@ export const limits = {
   fullSessionsNamedPerMinuteMax: 100,
   /** Listen backlog; short backlogs make connection storms wait a second for a SYN retry. */
   listenBacklog: 8192,
-  /** Topics in a routing cache, and subscribers or nodes across its entries. A full cache is cleared; `RemoteIndex` overwrites slots. */
+  /** Topics in a routing cache. A full cache is cleared, except that `RemoteIndex` overwrites single slots. */
   topicCacheEntriesMax: 8_192,
+  /** Subscribers or nodes across all entries of a routing cache. */
   topicCacheItemsMax: 1_000_000,
   /** Trie nodes visited to match a topic against remote wildcards; beyond it every node with a wildcard matches (counted). */
   wildcardVisitsMax: 2048,
-  /** Wildcard filters of one shape that a node announces verbatim; further ones are hashed into its Bloom filter. */
+  /** Wildcard filters of one shape announced verbatim; more go into the Bloom filter, except queue filters and beyond `wildcardShapesMax`. */
   verbatimWildcardsPerShapeMax: 64,
   /** Distinct filter shapes (filter-shape.ts) looked up by hash, at one probe each; further shapes use the trie. */
   wildcardShapesMax: 32,
@@ -86,7 +82,7 @@ export const limits = {
   peerFrameBytesMax: 17 * 1024 * 1024,
   /** Timeout for an admin request that one node relays to another. */
   memberRequestTimeoutMs: 8000,
-  /** Bytes queued for one peer on one channel; beyond it `PeerTransport.send` returns false. */
+  /** Bytes queued per peer and channel; beyond it `PeerTransport.send` returns false. Also the byte limit beside `forwardUnacceptedMax`. */
   peerQueueBytesMax: 32 * 1024 * 1024,
   /** QoS ≥ 1 publications that one peer has not yet accepted, while its outbox is not in use; beyond it their publishers are paused. */
   forwardUnacceptedMax: 65_536,
@@ -101,10 +97,7 @@ export const limits = {
   offlineNodesMax: 1024,
   /** Refused shared-subscription publications remembered per peer, so that a resend after a link loss is refused too. */
   refusalsMax: 1024,
-  /**
-   * Offers of one shared-subscription message to nodes with a ready group member; later attempts accept any member. The
-   * limit is the larger of `sharedOffersMin` and `sharedOffersPerNode` times the number of nodes.
-   */
+  /** Offers of a shared-subscription message to ready members before any member will do; `sharedOffersPerNode` × nodes if that is more. */
   sharedOffersMin: 64,
   sharedOffersPerNode: 3,
   /** Attempts after a shared-subscription message's offers have run out: this many, or one per node if more. Then it is dropped. */
@@ -115,14 +108,14 @@ export const limits = {
   sharedTallyPerMemberMax: 128,
   /** Messages per member below which the unevenness of a shared subscription is not reported. */
   sharedTallyPerMemberMin: 16,
-  /** Publications and bytes of a peer's outbox that are read into memory before the peer accepts them. */
+  /** Publications of a peer's outbox that are read into memory before the peer accepts them. */
   outboxWindowMessagesMax: 1024,
   outboxWindowBytesMax: 2 * 1024 * 1024,
   /** Resync changes that a replica applies atomically; a larger resync leaves it ineligible for failover meanwhile. */
   replicaChangesBytesMax: 64 * 1024 * 1024,
   /** Bytes of changes buffered for a lagging replica; beyond it the whole store is compared. */
   replicaBacklogBytesMax: 64 * 1024 * 1024,
-  /** Operations and bytes that the local store accepts between two commits. The rest of a burst waits. */
+  /** Operations that the local store accepts between two commits. The rest of a burst waits, but a batch is never split. */
   writeOperationsMax: 8192,
   writeBytesMax: 8 * 1024 * 1024,
   /** Once an atomic write (the fan-out of a QoS 2 message) exceeds this, copies for offline clients are dropped. */
@@ -140,18 +133,19 @@ export const limits = {
   retainedCacheBytesMax: 64 * 1024 * 1024,
   /** Size of the FIFO cache for retained messages whose payloads are on this node's disk; enough for 100,000 typical ones. */
   retainedReadBytesMax: 96 * 1024 * 1024,
-  /** Concurrent fetches of retained payloads from other nodes, and their bytes (one payload may exceed it); later ones wait. */
+  /** Concurrent fetches of retained payloads from other nodes; later ones wait. */
   retainedFetchesMax: 64,
+  /** Total payload size of the concurrent fetches; a larger payload is fetched alone. */
   retainedFetchBytesMax: 32 * 1024 * 1024,
   /** If a node has not answered a payload fetch within this time, another node is asked as well. */
   retainedFetchHedgeMs: 2000,
-  /** No new attempt to fetch a retained payload starts after this time; the message is then not delivered (counted). */
+  /** A failed fetch of a retained payload is not started over after this time; the message is then not delivered (counted). */
   retainedFetchMs: 5000,
   /** Large retained payloads are rebalanced this long after the last membership change, which outlasts a restart. */
   retainedSettleMs: 10_000,
   /** Unread bytes that one peer has requested in retained-message comparisons; beyond it its link is closed. */
   retainedRequestedBytesMax: 64 * 1024 * 1024,
-  /** Rate and burst of retained-message comparisons that one peer may request; beyond it its link is closed. */
+  /** Average rate of retained-message comparisons that one peer may request; beyond it and the burst allowance, its link is closed. */
   retainedPassesPerSecondMax: 20,
   retainedPassesBurstMax: 200,
   /** Size of a gossip message; larger interest changes are split or pulled by stream. */
@@ -161,13 +155,13 @@ export const limits = {
   gossipBufferedBytesMax: 8 * 1024 * 1024,
   /** Gossip messages of the whole cluster per second; beyond it deltas go by stream to each peer. */
   gossipMessagesPerSecondMax: 100,
-  /** Rate and burst of gossip messages from one member; beyond it its link is closed and its interest is repaired. */
+  /** Average rate of gossip messages from one member; beyond it and the burst allowance, its link is closed and its interest repaired. */
   gossipDeltasPerSecondMax: 200,
   gossipDeltasBurstMax: 2_000,
-  /** Rate and burst of interest bytes from one peer; beyond it its link is closed. */
+  /** Average rate of interest bytes from one peer; beyond it and the burst allowance, its link is closed. */
   interestBytesPerSecondMax: 32 * 1024 * 1024,
   interestBytesBurstMax: 256 * 1024 * 1024,
-  /** Rate and burst of repair requests from one peer; beyond it its link is closed. */
+  /** Average rate of repair requests from one peer; beyond it and the burst allowance, its link is closed. */
   interestPullsPerSecondMax: 1,
   interestPullsBurstMax: 20,
   /** Wildcard filters and shared subscriptions accepted from one peer; a peer with more is sent every message. */
@@ -183,13 +177,14 @@ export const limits = {
   coordinationValueBytesMax: 64 * 1024,
   /** Size of one interest record in the coordination store; a larger value is split into several records. */
   routeValueBytesMax: 32 * 1024,
-  /** Changes, and bytes, in one transaction that writes interest to the coordination store. */
+  /** Changes in one transaction that writes interest to the coordination store. */
   routeWriteChangesMax: 96,
   routeWriteBytesMax: 512 * 1024,
   /** Interest changes waiting to be written to the coordination store; beyond it a full snapshot replaces them. */
   routeQueueBytesMax: 8 * 1024 * 1024,
-  /** Size of the interest change log in the coordination store; beyond either limit a new snapshot is written. */
+  /** Size of the interest change log in the coordination store that forces a new snapshot; a smaller snapshot is rewritten sooner. */
   routeLogBytesMax: 1024 * 1024,
+  /** Entries in the interest change log; beyond it a new snapshot is written. */
   routeLogValuesMax: 512,
   /** Operations of one coordination transaction, nested ones included (etcd's own default). */
   coordinationTransactionOpsMax: 128,
@@ -197,40 +192,37 @@ export const limits = {
   coordinationHistoryEventsMax: 100_000,
   /** Session ownership claims in flight to the coordination store; later ones wait. */
   claimsInFlightMax: 1024,
-  /** Session ownership claims waiting to be sent; later ones are refused as unavailable. */
+  /** Ownership claims waiting to be sent; later ones are refused as unavailable. Also bounds queued record updates and unsettled claims. */
   claimsWaitingMax: 250_000,
   /** Queued ownership releases; a release beyond it leaves its record, which the next claim takes over. */
   releasesWaitingMax: 250_000,
   /** Size of a frame that requests a session from another node; a longer one closes the link. */
   sessionFrameBytesMax: 4096,
-  /** Rate and burst of session migration frames from one member; beyond it its link is closed. */
+  /** Average rate of session migration frames from one member; beyond it and the burst allowance, its link is closed. */
   sessionFramesPerSecondMax: 20_000,
   sessionFramesBurstMax: 200_000,
-  /** Rate and burst, in bytes, of unsolicited session migration frames from one member that carry messages. */
+  /** Like `sessionFramesPerSecondMax`, for the bytes of unsolicited session migration frames that carry messages. */
   sessionBytesPerSecondMax: 128 * 1024 * 1024,
   sessionBytesBurstMax: 2 * 1024 * 1024 * 1024,
   /** Session data per migration frame; the last message of a frame may take it beyond this. */
   transferFrameBytes: 48 * 1024,
-  /** Data per frame of the queue remainder (tail) that follows a migrated session; one frame is in flight at a time. */
+  /** Data per frame of a migrated session's remaining queue (tail); the last message may exceed it. One frame is in flight at a time. */
   tailFrameBytes: 96 * 1024,
-  /** Unsent messages, and bytes, that migrate before the client is served; the rest follows in the tail. No limit if a tail is pending. */
+  /** Unsent messages that migrate before the client is served; the rest follows in the tail. No limit if an earlier tail is pending. */
   snapshotMessagesMax: 256,
+  /** Like `snapshotMessagesMax`, in bytes. */
   snapshotBytesMax: 256 * 1024,
   /** Timeout for a migrating session to arrive. */
   transferMs: 20_000,
   /** Previous owners from which a migrated session still accepts queued messages; beyond it the oldest is dropped. */
   tailMarksMax: 8,
-  /**
-   * Ids kept per session, and per node, to deduplicate messages that arrive both directly and from an old owner. Beyond either limit
-   * duplicates are possible.
-   */
+  /** Ids kept per session to deduplicate messages that arrive both directly and from an old owner; beyond it duplicates are possible. */
   tailIdsMax: 65_536,
+  /** Like `tailIdsMax`, for all sessions of a node together. */
   tailIdsTotalMax: 1_000_000,
-  /**
-   * Pending forwards (its client's publications still in outboxes) that migrate with a session. Beyond either limit none migrate, and the
-   * client's next publications may overtake them (counted).
-   */
+  /** A client's publications in outboxes that migrate with its session. Beyond it none do, and later ones may overtake them (counted). */
   pendingForwardsMax: 10_000,
+  /** Like `pendingForwardsMax`, in bytes. */
   pendingForwardBytesMax: 8 * 1024 * 1024,
   /**
    * Deduplication watermarks of a migrated session, one per incarnation. Beyond it, those of incarnations that the old owner has
@@ -244,11 +236,9 @@ export const limits = {
    * reach it. The wire format counts them in one byte.
    */
   gapsMax: 255,
-  /**
-   * Shared-subscription messages of ended sessions that are redistributed to other group members: per event-loop turn,
-   * and per session before waiting for their acceptance.
-   */
+  /** Shared-subscription messages of ended sessions redistributed per event-loop turn; the last page may take a turn beyond this. */
   orphanedMessagesPerTurnMax: 256,
+  /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */
   orphanedPageMessagesMax: 64,
   /** Will ids that a session keeps for deduplication, as many as two of the leader's transactions hold. Older wills may be repeated. */
   recentWillIdsMax: 128,
@@ -260,37 +250,42 @@ export const limits = {
   rebalanceStepMax: 500,
   /** Sessions or retained messages scanned for one page of a listing; the page may then be short, and the next one continues. */
   listedPerPageMax: 20_000,
-  /** Subscribers, nodes and groups listed by `explain`, and filters and reasons for each; the rest is only counted. */
+  /** Entries in each list of subscribers, nodes or groups that `explain` returns; the rest is only counted. */
   explainedItemsMax: 100,
   explainedReasonsMax: 16,
-  /** Active traces on one node, wherever they started (more are refused); their duration; publications traced per node. */
+  /** Active traces on one node, wherever they started; more are refused. */
   tracesMax: 8,
   traceSecondsMax: 600,
+  /** Publications that one trace may follow per node. */
   traceCountMax: 1000,
-  /** Spans per trace, and events and clients per span; the excess is omitted, and omitted spans are counted. */
+  /** Spans kept per trace; the excess is omitted and counted. */
   traceSpansMax: 20_000,
+  /** Events per span; the excess is omitted. */
   traceEventsMax: 128,
+  /** Clients named in a span's `delivered` event; the rest is only counted. */
   traceClientsMax: 10,
   /** Size of a trace frame between nodes; a longer one closes the link, and a span that does not fit is omitted. */
   traceFrameBytesMax: 128 * 1024,
-  /** Topic sampling: filters per node (LRU); topics kept per filter; messages examined per filter and second. */
+  /** Filters that a node samples at one time for the topic tree; the least recently requested one is evicted. */
   sampledFiltersMax: 4,
+  /** Topics kept per sampled filter. The second half is reserved for branches of the topic tree that have few topics. */
   sampledTopicsMax: 1000,
+  /** Messages examined per sampled filter and second, and retained messages examined per request. */
   sampledPerSecondMax: 5000,
   /** Characters of a topic in the topic tree; longer topics are left out. */
   sampledTopicLengthMax: 1024,
-  /** Limits on what the admin API shows of a session: subscriptions, in-flight and queued messages, and payload bytes. */
+  /** Subscriptions of a session that the admin API shows. */
   shownSubscriptionsMax: 200,
+  /** In-flight messages of a session that the admin API shows, and as many queued ones. */
   shownMessagesMax: 50,
   shownPayloadBytesMax: 4096,
-  /** Events kept in the client history, per client and in total. */
   clientHistoryEventsPerClientMax: 20,
   clientHistoryEventsMax: 20_000,
-  /** Events queued for one webhook, and their approximate bytes; later ones are dropped (counted). */
+  /** Events queued for one webhook; beyond it, or beyond `webhookBytesMax`, later ones are dropped (counted). */
   webhookEventsMax: 10_000,
   webhookBytesMax: 16 * 1024 * 1024,
-  /** Size of one webhook request; a single larger event is sent alone. */
   webhookBatchEventsMax: 500,
+  /** Size of one webhook request, lowered for a while if the receiver finds one too large. A single larger event is sent alone. */
   webhookBatchBytesMax: 1024 * 1024,
   /** Unfinished listings of sessions, and of retained messages; beyond it the oldest is evicted. */
   listingsOpenMax: 64,

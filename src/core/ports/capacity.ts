@@ -18,5 +18,4 @@ export interface Resources {
   freeDiskBytes(): Promise<number | undefined>
 }
 
-/** A `Capacity` that is never full. */
 export const unlimitedCapacity: Capacity = { isFull: false, isExhausted: false, shortage: undefined }

@@ -66,7 +66,7 @@ export type CoordinationOutcome =
   | {
       readonly outcome: 'unknown' | 'unavailable'
       readonly reason: string
-      /** True if the store was reached and rejected the request (out of space, unknown lease, too many operations). */
+      /** True if the request was rejected (out of space, unknown lease, too many operations), as opposed to the store being unreachable. */
       readonly isRefusal?: boolean
       /** True if the store will reject every request until an operator intervenes (no permission, out of space). */
       readonly isStanding?: boolean
@@ -98,7 +98,7 @@ export interface CoordinationLease {
 }
 
 export interface CoordinationStoreStatus {
-  /** Bytes on disk including history, and the part of that in use. Equal if the store does not distinguish them. */
+  /** Bytes on disk, including history. Equals `sizeInUseBytes` if the store does not distinguish the two. */
   readonly sizeBytes: number
   readonly sizeInUseBytes: number
   /** Size at which the store rejects writes; undefined if it has no quota. */

@@ -1,8 +1,9 @@
 /** A renewal that the coordination store confirmed. */
 export interface LeaseRenewal {
   readonly leaseId: string
-  /** Clock readings taken no later than when the renewal was sent. */
+  /** `Clock.now`, read no later than when the renewal was sent. */
   readonly sentMs: number
+  /** Like `sentMs`, by the wall clock. */
   readonly sentWallMs: number
 }
 

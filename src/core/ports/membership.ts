@@ -25,7 +25,6 @@ export interface MemberDescription {
   readonly peerId: string
   readonly addresses: readonly string[]
   readonly state: MemberState
-  /** The node's Grapevine version. */
   readonly version: string
   /** The `host:port` that clients connect to. */
   readonly mqttAddress: string

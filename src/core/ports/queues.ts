@@ -13,13 +13,13 @@ export interface QueueDeclaration {
   readonly former?: readonly string[] | undefined
   /** The queue stores messages that match these filters, in addition to those published under `$queue/<name>/`. */
   readonly filters: readonly string[]
-  /** Size limit; the oldest messages are dropped beyond it. */
+  /** Size limit, divided among the partitions. Beyond it the oldest messages are dropped, but a direct publish may be refused instead. */
   readonly maxBytes: number
   /** Older messages expire. Undefined means no age limit. */
   readonly maxAgeMs?: number | undefined
   /** Maximum number of unacknowledged messages per consumer. */
   readonly inflightMax: number
-  /** Time a consumer has to acknowledge a message. */
+  /** Time a consumer has to acknowledge a message. Does not apply to stream readers or to a connector's sender. */
   readonly answerMs: number
   /** A message is dead-lettered after this many attempts. Requires `deadLetters`. */
   readonly attemptsMax: number
@@ -115,12 +115,14 @@ export interface QueueStatus extends Readonly<QueueCounters> {
   readonly nodeId: NodeId
   /** Time since the oldest message was enqueued; undefined if the queue is empty. */
   readonly oldestMs: number | undefined
-  /** Count and size of the unacknowledged messages. */
+  /** Number of unacknowledged messages; `bytes` is their size. */
   readonly messages: number
   readonly bytes: number
-  /** Messages in flight, awaiting a retry, and awaiting transfer to the dead-letter queue. */
+  /** Messages in flight to consumers. */
   readonly underWay: number
+  /** Messages awaiting a retry. */
   readonly again: number
+  /** Messages awaiting transfer to the dead-letter queue. */
   readonly parked: number
   readonly consumers: readonly {
     readonly clientId: string
@@ -286,7 +288,6 @@ export interface PartitionAttachment extends QueueAttachment {
 }
 
 export interface QueueConnector {
-  /** This node's id. */
   readonly nodeId: NodeId
   connect(name: string, consumer: QueueConsumer): QueueAttachment
   /** Completes a message that is no longer assigned to the consumer that processed it. */

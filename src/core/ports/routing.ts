@@ -55,9 +55,7 @@ export interface LocalDelivery {
 export interface SharedGroup {
   readonly group: string
   readonly filter: string
-  /** Number of members. */
   readonly size: number
-  /** Number of connected members. */
   readonly connected: number
   /**
    * Selects the member for the next message: round robin or, with a `ticket` (an integer ≥ 0), always the same member
@@ -76,7 +74,6 @@ export interface LocalGroup {
   readonly filter: string
   /** Number of local members, connected or not; at least 1. */
   readonly members: number
-  /** Number of connected members. */
   readonly connected: number
 }
 

@@ -39,11 +39,12 @@ export interface SwitchStatus {
   readonly from: SubscriptionMode
   readonly to: SubscriptionMode
   readonly phase: SwitchPhase
-  /** When the switch and its phase began, by the wall clocks of the nodes that started them. */
+  /** When the switch began, by the wall clock of the node that started it. */
   readonly startedAtMs: number
+  /** When the current phase began, by the wall clock of the node that started the phase. */
   readonly phaseAtMs: number
   readonly requestedBy: NodeId
-  /** The members that have completed the phase, and all members. */
+  /** The members that have completed the phase. */
   readonly done: readonly NodeId[]
   readonly members: readonly NodeId[]
 }

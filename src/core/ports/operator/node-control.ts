@@ -117,17 +117,20 @@ export interface DrainStatus {
   /** Start of the drain, wall clock ms; undefined when idle. */
   readonly sinceMs: number | undefined
   readonly ratePerSecond: number | undefined
-  /** Connections and sessions currently on this node. */
+  /** Clients currently connected to this node. */
   readonly connections: number
   readonly sessions: number
   /** Members that can take sessions. */
   readonly targets: readonly NodeId[]
-  /** Totals since the drain began: clients disconnected, sessions migrated, and offers refused (each is retried). */
+  /** Clients disconnected, and so asked to reconnect elsewhere, since the drain began. */
   readonly clientsAsked: number
+  /** Offline sessions migrated since the drain began. */
   readonly sessionsMoved: number
+  /** Migration offers refused since the drain began; each is retried. */
   readonly offersRefused: number
-  /** Messages that live members have yet to accept (orphaned shared-subscription ones too), and those stored for offline nodes. */
+  /** Messages that live members have yet to accept, including orphaned shared-subscription ones. */
   readonly messagesForMembers: number
+  /** Messages stored here for offline nodes. */
   readonly messagesForGone: number
   /** Human-readable description of what blocks the drain; undefined if nothing does. */
   readonly waitingFor: string | undefined
@@ -160,8 +163,9 @@ export interface LeaderDutyCounts {
   readonly bucketsRead: number
   /** Expired session records of dead nodes that were deleted. */
   readonly sessionsEnded: number
-  /** Wills published for clients of dead nodes, including repeats, and wills skipped as too large to store. */
+  /** Wills published for clients of dead nodes, including repeats. */
   readonly willsPublished: number
+  /** Wills of dead nodes' clients that were lost: too large to store, over the will budget, or unreadable. */
   readonly willsLeftOut: number
   /** Obsolete keys deleted. */
   readonly keysDeleted: number

@@ -144,7 +144,6 @@ export interface HistogramMetric extends MetricDescription {
 export interface HistogramReading {
   /** Non-cumulative count per bucket; one more entry than there are bounds. */
   readonly counts: readonly number[]
-  /** Sum of all observed values. */
   readonly sum: number
 }
 

@@ -64,7 +64,6 @@ export interface PeerRoute {
 
 export interface RecipientNode extends PeerRoute {
   readonly reasons: readonly RouteReason[]
-  /** Number of reasons omitted from `reasons`. */
   readonly reasonsLeftOut: number
 }
 

@@ -47,7 +47,6 @@ export interface TailMark {
 /** The old owner of a staged session. */
 export interface StagedOrigin {
   readonly nodeId: NodeId
-  /** That node's fencing token. */
   readonly token: FencingToken
 }
 
