@@ -27,9 +27,9 @@ export interface CoordinatorPorts {
 
 /** `leaseTtlMs` is the longest lease TTL in the cluster; it also sets how long this node waits for absent nodes. */
 export interface CoordinatorOptions extends NodeLeaseOptions {
-  /** How long a node may be silent before its replica here is promoted. Defaults to the lease TTL. */
+  /** Minimum silence before a replica hosted here is promoted, unless its node requests failover. Defaults to the lease TTL. */
   readonly standInAfterMs?: number | undefined
-  /** True if this node is replicated and is not a promoted replica. Its lease is then shortened to expire when failover is due. */
+  /** True if this node is replicated and is not a promoted replica. Its lease TTL is then capped at `standInAfterMs`. */
   readonly isCopied?: boolean | undefined
   readonly cluster: string
   readonly nodeId: NodeId
@@ -39,7 +39,7 @@ export interface CoordinatorOptions extends NodeLeaseOptions {
   readonly isRenamed?: boolean | undefined
   /** What happens to a dead node's session state when the client connects to another node. */
   readonly onOwnerLost: OwnerLostPolicy
-  /** Maximum bytes of wills this node keeps in the coordination store. Defaults to 64 MiB. */
+  /** Byte budget for this node's wills in the coordination store; beyond it only their headers are stored. Defaults to 64 MiB. */
   readonly keptWillBytesMax?: number | undefined
   /** Subscription mode to propose if the cluster has none yet. Defaults to gossip. */
   readonly initialMode?: SubscriptionMode | undefined

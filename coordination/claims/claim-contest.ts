@@ -81,7 +81,7 @@ const NOTHING_UNSETTLED: UnsettledWrites = new Map()
 const NO_GAIN: Gain = { resumableToken: undefined, isTransferred: false }
 
 const CONTEST_MS = 3000
-/** Timeout for the owner's response. Consent that arrives after the contest's deadline still leads to a swap. */
+/** Timeout for the owner's response; each snapshot frame restarts it. Consent after the contest's deadline still leads to a swap. */
 const CONSENT_MS = 4000
 const RACES_LOST_MAX = 8
 

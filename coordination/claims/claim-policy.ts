@@ -13,7 +13,7 @@ import type { IncarnationRef } from '../records/keys.ts'
 import { parseRecord } from '../records/member-record.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 
-/** `wait`: refuse the client until the owner returns or the session expires. `fresh`: abandon the state after the grace period. */
+/** `wait`: refuse until the owner returns or the session expires. `fresh`: drop the state after the grace period if no failover is pending. */
 export type OwnerLostPolicy = 'wait' | 'fresh'
 
 /** Death record of an incarnation, written by the leader or by the node itself when it left. */
@@ -24,7 +24,7 @@ export interface StoredDeath {
   readonly drained: boolean
 }
 
-/** Maximum dead incarnations tracked. The grace period of an evicted one starts again. */
+/** Maximum dead incarnations tracked. The grace period of an evicted one starts again, or counts from its death record if it has one. */
 const NOTICED_MAX = 1024
 
 export class ClaimPolicy {

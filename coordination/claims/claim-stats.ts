@@ -6,7 +6,7 @@ import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../src/core/latency-hist
 export interface ClaimStats {
   /** Latency from the first request to a remote owner until the session was claimed. */
   readonly takeovers: LatencyHistogram
-  /** Claims of sessions that this node did not already own. A claim counts again after each wait for a failover. */
+  /** Claims of sessions not owned here, except those refused up front (suspension, replaced store). Retries after a failover wait count. */
   claims: number
   claimed: number
   readonly refused: Record<ClaimRefusal, number>
@@ -14,16 +14,17 @@ export interface ClaimStats {
   racesLost: number
   /** Sessions taken from a dead owner with loss of state (`sessions.onOwnerLost: fresh`). */
   sessionsLost: number
-  /** Store transactions sent by `ClaimBatcher`. `batchedOperations` counts their operations, `fullBatches` those that hit a size limit. */
+  /** Store transactions sent by `ClaimBatcher`. */
   batches: number
   batchedOperations: number
+  /** Batches that reached the limit on operations or bytes. */
   fullBatches: number
-  /** Batches of unknown outcome. */
   unknownBatches: number
-  /** Keys put or deleted by successful batched operations and `claimAtOnce`; `bytesWritten` sums their keys and values. */
+  /** Keys put or deleted by successful batched operations and `claimAtOnce`. */
   writes: number
+  /** Total length of the keys and values counted in `writes`. */
   bytesWritten: number
-  /** Expiry or will updates dropped because too many were pending. */
+  /** Expiry or will updates dropped because too many were pending or the node was stopping. */
   rewritesDropped: number
   /** Bytes of wills that this node currently keeps in the coordination store. */
   keptWillBytes: number

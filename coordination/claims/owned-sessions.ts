@@ -19,7 +19,7 @@ export class OwnedSessions {
   readonly claiming = new Set<ClientId>()
   readonly #records = new Map<ClientId, OwnedRecord>()
 
-  /** `keptWillBytesMax` limits the bytes of wills that this node keeps in the coordination store. */
+  /** `keptWillBytesMax` is the byte budget for this node's wills in the coordination store; see `WillBudget`. */
   constructor(logger: Logger, keptWillBytesMax?: number) {
     this.wills = new WillBudget(keptWillBytesMax, logger, this.stats)
   }

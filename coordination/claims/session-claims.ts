@@ -47,7 +47,7 @@ interface ClaimsContext extends Pick<ContestContext, 'ask' | 'isStaged' | 'mayTa
   readonly presence: Pick<Presence, 'isActive' | 'generation'>
   readonly membership: Pick<Membership, 'isLive' | 'list'>
   readonly onOwnerLost: OwnerLostPolicy
-  /** How long to wait for a dead owner before its session state may be abandoned. */
+  /** How long to wait for a dead owner before its session state may be abandoned. Claims that need no state do not wait. */
   readonly ownerLostGraceMs: number
   /** True if the store was replaced so recently that owners may not have reclaimed their sessions. */
   readonly isSettling?: () => boolean

@@ -27,7 +27,7 @@ export interface Release {
 }
 
 const BATCH_MAX = 100
-/** Delay before sending, so that the delete can still be cancelled if the client reconnects immediately. */
+/** Delay before the first of a run of batches, so that a delete can be cancelled if the client reconnects. Synchronous deletes skip it. */
 const DELAY_MS = 50
 const CLOSE_MS = 2000
 

@@ -52,7 +52,7 @@ export interface EtcdCoordinationOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Deadline for every call. Default 3000. */
+  /** Deadline for each request, including its retries. Each page of a range read has its own; watch streams have none. Default 3000. */
   readonly timeoutMs?: number
   /** etcd's `--quota-backend-bytes`; 0 for no quota. Default: the value etcd reports (3.6 and later), else 2 GiB. */
   readonly quotaBytes?: number | undefined

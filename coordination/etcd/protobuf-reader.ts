@@ -1,4 +1,4 @@
-/** Protobuf wire types. */
+// Protobuf wire types.
 const VARINT = 0
 const FIXED64 = 1
 const DELIMITED = 2

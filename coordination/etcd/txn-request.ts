@@ -4,7 +4,7 @@ import type {
   CoordinationTransaction,
 } from '../../src/core/ports/coordination-store.ts'
 
-/** Field and enum numbers are those of etcd's `rpc.proto`. */
+// The field and enum numbers in these tables are those of etcd's `rpc.proto`.
 const RESULTS = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const
 const TARGETS = {
   createRevision: { target: 1, field: 5 },

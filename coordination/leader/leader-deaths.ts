@@ -53,7 +53,7 @@ interface DeathsContext {
   readonly failoverGraceMs?: number
 }
 
-/** A node that only lost its lease re-registers within this time if it can reach the store. */
+/** Wait after a death, in which a node that only lost its lease can re-register. Skipped if it was drained or a later incarnation is live. */
 export const RETURN_GRACE_MS = 3000
 /** Maximum entries in `#missed` and in `#ends`. Evicted incarnations are rediscovered from session records. */
 const MISSED_MAX = 1024

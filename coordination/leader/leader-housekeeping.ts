@@ -29,7 +29,7 @@ export interface HousekeepingStats {
   keysDeleted: number
 }
 
-/** Pause between transactions of `limits.coordinationTransactionOpsMax` deletes: 1,280 keys per second. */
+/** Pause after each transaction of `lost/` deletes, for at most 1,280 keys per second; also the interval for polling `mayTakeFrom`. */
 const PAUSE_MS = 100
 /** Number of times `mayTakeFrom` is polled before the cleanup is left until the next count of the sessions (`Census`). */
 const CHECK_ATTEMPTS = 5

@@ -41,7 +41,6 @@ export interface Census {
   readonly endedAtMs: number
   /** Session counts per owning incarnation, live or dead, keyed by `keys.dead(node, incarnation)`. */
   readonly sessions: ReadonlyMap<string, number>
-  /** Session counts per node. */
   readonly sessionsOfNode: ReadonlyMap<string, number>
 }
 
@@ -59,14 +58,13 @@ interface DeadSession {
 
 /** Interval between passes that run only to count the sessions (`Census`). */
 const CENSUS_INTERVAL_MS = 10 * 60_000
-/**
- * Pauses after each bucket. With 10 million records (2,441 of 250 B per bucket) they limit reads to 100,000 records or
- * 25 MB per second for 100 s after a death, and 16,000 records or 4 MB per second for the census.
- */
+/** Fixed part of the pause after each bucket, unless `RECOVERY_PAUSE_MS` applies. */
 const PAUSE_MS = 1
+/** Pause per record of a bucket with work due: at most 100,000 records (25 MB) per second, or 100 s for 10 million after a death. */
 const PAUSE_PER_RECORD_MS = 0.01
+/** Pause per record of a bucket that is read only for counting: about 16,000 records (4 MB) per second at most. */
 const CENSUS_PAUSE_PER_RECORD_MS = 0.06
-/** Pause after a bucket that is read only for counting, while a failover is pending: recovery needs the coordination store more. */
+/** Pause after a bucket read only for counting, while a scan is postponed for a failover: recovery needs the coordination store more. */
 const RECOVERY_PAUSE_MS = 50
 /** Pause after each transaction of up to VERDICTS_MAX verdicts: at most 3,000 expiries or wills per second. */
 const WRITE_PAUSE_MS = 20
@@ -76,7 +74,7 @@ const FAILOVER_RECHECK_MS = 5000
 
 /** Value of the `lost/` key of a session that the leader ended. */
 const ENDED = new TextEncoder().encode('{"by":"leader"}')
-/** How long the full scan after a death is postponed while the node's failover is pending. */
+/** Delay of the full scan after a death if the node's failover is pending at that time. Buckets with its clients' wills do not wait. */
 const RECOVERY_MS = 60_000
 
 export class LeaderSweep {

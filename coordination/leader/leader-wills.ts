@@ -52,7 +52,7 @@ export interface Verdict {
 export const VERDICTS_MAX = 60
 /** How long the leader waits for nodes to accept a will; after that the will is retried later. */
 const ACCEPTANCE_MS = 10_000
-/** Interval for checking `firing/`, normally empty, for wills left by earlier attempts. */
+/** Interval for checking `firing/` for wills left by earlier attempts. A new term or an error in `apply`'s first write checks at once. */
 const RECOVER_INTERVAL_MS = 30_000
 
 export class LeaderWills {

@@ -33,7 +33,7 @@ interface Candidate {
 /** A leadership term as observed by this node. */
 export interface Term {
   readonly leader: NodeId
-  /** Increases with every change of leader. */
+  /** Increases with every change of leader, unless the coordination store was restored or emptied. */
   readonly term: number
   /** Wall clock ms at which this node learned of the term. */
   readonly sinceMs: number
@@ -53,14 +53,14 @@ export interface LeadershipListener {
 export interface LeadershipStats {
   /** Terms seen by this node, including its own. */
   terms: number
-  /** Terms won by this node. */
   termsWon: number
-  /** Attempts to become leader; `campaignsFailed` counts those whose transaction did not complete. */
+  /** Attempts to become leader. */
   campaigns: number
+  /** Campaigns whose transaction did not complete. Losing to another node does not count. */
   campaignsFailed: number
 }
 
-/** Maximum retry delay for campaigning while there is no leader. */
+/** Maximum retry delay for campaigning, and for deleting the leader key after stepping down. */
 const RETRY_MS = 2000
 const PAST_TERMS_MAX = 16
 

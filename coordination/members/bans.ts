@@ -28,9 +28,9 @@ export class Bans implements BanControl {
   readonly #context: BansContext
   /** The cached bans by target name, such as `user/alice`. */
   readonly #bans = new Map<string, Ban>()
-  /** Parsed CIDR ranges of the network bans, under the same keys. */
+  /** Parsed CIDR ranges of the network bans, by target name. */
   readonly #networks = new Map<string, Network>()
-  /** The mod revision of each cached ban, under the same keys. */
+  /** The mod revision of each cached ban, by target name. */
   readonly #revisions = new Map<string, number>()
   readonly #watches: CoordinationWatch[] = []
 

@@ -3,8 +3,9 @@ import type { MemberLoad } from '../../src/core/ports/membership.ts'
 
 /** Minimum interval between load updates to the member key. */
 export const LOAD_REPORT_INTERVAL_MS = 15_000
-/** The load is written again only if a count has changed by at least this fraction and `NOTICEABLE_COUNT`, or to or from zero. */
+/** Fraction by which a count must change for the load to be written again, unless it changes to or from zero. */
 const NOTICEABLE_PART = 0.1
+/** Changes smaller than this are not written, whatever their fraction, unless they are to or from zero. */
 const NOTICEABLE_COUNT = 10
 
 /**

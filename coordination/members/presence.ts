@@ -51,9 +51,9 @@ interface PresenceContext {
 
 type Phase = 'outside' | 'active' | 'recovering' | 'failed' | 'left'
 
-/** Interval for checking whether to request peer leases: when under half of the store lease's usable time is left. */
+/** Interval for checking whether to request peer leases: when the store lease is lost or under half of its usable time is left. */
 const PEER_LEASE_CHECK_MS = 250
-/** How long a joining node retries an unresponsive coordination store. */
+/** How long each step of joining (allocating the incarnation, registering) retries an unresponsive coordination store. */
 const JOIN_TIMEOUT_MS = 10_000
 
 export class Presence {

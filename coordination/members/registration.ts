@@ -60,12 +60,12 @@ export class Registration {
   #incarnation: Incarnation = 0
   /** Mod revision of the incarnation key as last written by us. */
   #claimRevision = 0
-  /** First of this node's consecutive incarnations on this data directory. */
+  /** First of this node's consecutive incarnations on this data directory; 0 without a data directory. */
   #sameDirSince: Incarnation = 0
   /** Incarnations of this node up to and including this number left no state behind. */
   #overUpTo: Incarnation = 0
   #description: MemberDescription | undefined
-  /** Mod revision of the member key as last written by us, 0 when there is none. */
+  /** Mod revision of the member key as last written by us, even if the key has since expired; 0 before the first write. */
   #revision = 0
   #writtenDescription: MemberDescription | undefined
   #isWriting = false

@@ -38,14 +38,14 @@ interface RecordsContext {
 }
 
 export interface RouteRecordStats {
-  /** Transactions that wrote interest, and the bytes of keys and values they put. */
+  /** Transactions that wrote interest records, not counting the deletions by `clear`. */
   writes: number
   bytesWritten: number
   /** Writes refused because the store was full. */
   refused: number
 }
 
-/** Maximum deletions per transaction. */
+/** Maximum deletions per transaction of `clear`. */
 const DELETIONS_MAX = 96
 const HEAD = 'head'
 

@@ -30,7 +30,7 @@ interface DriverContext {
   readonly isStoreFull: () => boolean
 }
 
-/** Poll intervals with and without a switch in progress. */
+/** Poll interval while a switch is in progress. */
 const BUSY_MS = 50
 const IDLE_MS = 250
 

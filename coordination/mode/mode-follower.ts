@@ -43,12 +43,12 @@ interface FollowerContext {
   readonly leaseId: () => string | undefined
   /** Last known live members, including this node. */
   readonly members: () => readonly { readonly nodeId: NodeId; readonly incarnation: Incarnation }[]
-  /** The mode to propose if the cluster has none. */
+  /** The mode to propose if the cluster has none and this process has not followed one before. */
   readonly initialMode: SubscriptionMode
 }
 
 export interface ModeStats {
-  /** Switches that this node saw end, by outcome. */
+  /** Mode switches that this node saw complete. */
   switched: number
   aborted: number
 }

@@ -22,7 +22,7 @@ interface Witness {
   readonly end: Deadline
 }
 
-/** Retry interval for an unanswered request. */
+/** Retry interval for an unanswered or refused request. */
 const RETRY_MS = 1000
 
 export class PeerLeaseRequester {

@@ -63,11 +63,13 @@ export interface PeerLeasesListener {
 export interface PeerLeaseStats {
   /** Requests this node sent while it could not renew its store lease, including retries. */
   asked: number
-  /** Responses received: granted (`promised`) or `refused`. */
+  /** Responses received that granted this node a peer lease. */
   promised: number
+  /** Responses received that refused this node a peer lease. */
   refused: number
-  /** Responses sent: granted (`given`) or `denied`. */
+  /** Requests of other nodes that this node granted. */
   given: number
+  /** Requests of other nodes that this node refused. */
   denied: number
 }
 

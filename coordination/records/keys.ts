@@ -8,7 +8,6 @@ export const SESSION_BUCKETS = 4096
  * client id is always the last part of its key and may contain any character.
  */
 export class CoordinationKeys {
-  /** Prefix of all member keys. */
   readonly members: string
   /** Prefix of the incarnation keys, one for every node that has ever joined. */
   readonly incarnations: string

@@ -29,7 +29,7 @@ export class PartReader {
   readonly #nowMs: number
   readonly #bytes: Buffer
   #at = 0
-  /** Messages of one session often have the same topic and publisher, so the last strings are reused. */
+  // Messages of one session often have the same topic and publisher, so the last strings are reused.
   readonly #topic = { text: '', start: 0, end: 0 }
   readonly #publisher = { text: '', start: 0, end: 0 }
 

@@ -25,7 +25,7 @@ export interface OwnershipRecord {
   /** Session expiry interval in seconds, as last written; 0xFFFFFFFF means never. */
   readonly expiry: number
   readonly how: OwnershipOrigin
-  /** The previous owner, if it was another node. */
+  /** The other node that owned the session before. Kept if the session migrated here and is resumed here again; a reclaim drops it. */
   readonly from?: NodeId | undefined
   /** Wall clock ms of the last claim or reclaim, even one that did not change the owner. */
   readonly sinceMs: number

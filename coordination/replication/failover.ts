@@ -33,7 +33,7 @@ export interface FailoverContext {
   readonly isReplaced: (nodeId: NodeId) => boolean
   /** Silence required before failover, unless the node itself requested it; a node heard from more recently may be alive. */
   readonly standInAfterMs: number
-  /** Time allowed for a cleanly stopped or paused node to return before failover begins. */
+  /** Time allowed for a cleanly stopped or paused node to return before failover begins, unless the node itself requested failover. */
   readonly returnGraceMs: number
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   isActive(): boolean
@@ -41,7 +41,10 @@ export interface FailoverContext {
 }
 
 const FAILURE_CHECK_INTERVAL_MS = 100
-/** Failover delay for a node that migrated all its sessions. It is long, as a failover would block its restart until down nodes return. */
+/**
+ * Failover delay for a node that migrated all its sessions, unless its machine has joined under another id. It is long, as a failover would
+ * block its restart until down nodes return.
+ */
 const MIGRATED_RETURN_GRACE_MS = 600_000
 
 export class Failover {

@@ -11,7 +11,7 @@ interface ReplicaRecordWatcherContext {
   readonly nodeId: NodeId
 }
 
-/** How long session expiry and delayed wills are postponed while clients wait for a failover. */
+/** Longest time by which a pending failover postpones delayed wills and the expiry of persistent sessions. */
 export const FAILOVER_GRACE_MS = 60_000
 
 /** Read-only view of all nodes' replica records. Also persists the epoch and generation that last listed this disk. */

@@ -48,7 +48,7 @@ export class ClusterEpoch {
   #title: PrimaryDiskMark | undefined
   #growth = 0
   #replacedMs = -Infinity
-  /** True if, while this node was running, the store returned a lower revision than before. */
+  /** True from when the store returns a lower revision or an older epoch than before, until a new epoch is adopted. */
   #hasRegressed = false
   /** True while a replacement has been logged and its new epoch is not adopted yet. */
   #isAnnounced = false

@@ -3,7 +3,7 @@ import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
 
-/** Consecutive failures that open the breaker. */
+/** Consecutive failures that open a closed breaker. A half-open one reopens after a single failure. */
 const FAILURES_TO_OPEN = 5
 const FIRST_PAUSE_MS = 500
 const LONGEST_PAUSE_MS = 4000

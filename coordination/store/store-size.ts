@@ -5,11 +5,9 @@ import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 
 const INTERVAL_MS = 30_000
-/**
- * The store counts as full at these fractions of its quota: `IN_USE_MAX` for the bytes in use, and `FILE_MAX` for the
- * database file, which reuses free pages before it grows.
- */
+/** The store counts as full once the bytes in use reach this fraction of its quota. */
 export const IN_USE_MAX = 0.8
+/** The store counts as full once its database file, which reuses free pages before it grows, reaches this fraction of the quota. */
 const FILE_MAX = 0.95
 
 /**

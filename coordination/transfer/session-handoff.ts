@@ -65,7 +65,6 @@ export class SessionHandoff {
   }
   readonly #context: HandoffContext
   readonly #transfer: Pick<SessionTransfer, 'ask'>
-  /** Pending requests, by key. */
   readonly #requests = new Map<string, PendingRequest>()
   /** One watch per owner with pending requests, by key prefix. */
   readonly #watches = new Map<string, { readonly watch: CoordinationWatch; requests: number }>()

@@ -45,10 +45,10 @@ interface Migration {
 
 /** Freeze timeout. Freezing waits until members, which may be unreachable, have accepted the client's publications. */
 const FREEZE_MS = 3000
-/** How long the owner waits for `moved` after the last frame before it settles the outcome in the store. Longer than a claim takes. */
+/** Wait for `moved` after the last frame before the outcome is settled in the store; a lost link ends it early. Longer than a claim takes. */
 const OUTCOME_MS = 4000
 const RETRY_MS = 1000
-/** Frames sent per event loop turn. */
+/** Snapshot frames that one migration sends before it yields to the event loop. */
 const FRAMES_PER_TURN = 16
 
 export class TransferOwner {

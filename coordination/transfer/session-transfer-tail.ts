@@ -70,14 +70,15 @@ export class TransferTail implements WaitingTail {
   #floors: readonly MessageId[] = []
   /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
   #owing: readonly NodeId[] | undefined
-  /** The value of `#owing` last sent to the new owner, and the value it has confirmed. */
+  /** The value of `#owing` last sent to the new owner in a `caught-up` frame. */
   #owingSent: readonly NodeId[] | undefined
+  /** The value of `#owing` that the new owner has confirmed. */
   #owingConfirmed: readonly NodeId[] | undefined
   #isUnsharedKept = false
   /** True once the session record has confirmed `#to` as the owner, so that a `gone` answer from it is final. */
   #isOwnerKnown = false
   #timer: Timer | undefined
-  /** True while no frame is in flight. */
+  /** True while the tail is idle until its next poll, with no frame in flight. */
   #isPolling = false
   #pollMs = POLL_FIRST_MS
   #unanswered = 0

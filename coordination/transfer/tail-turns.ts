@@ -19,7 +19,7 @@ interface TurnQueue {
   readonly waiting: Set<WaitingTail>
 }
 
-/** Maximum concurrent tails per destination: while one tail's frame is sent, a second is read and a third stored. */
+/** Turns per destination: one frame is sent while a second is read and a third stored. Short or long-waiting tails send without a turn. */
 const ACTIVE_MAX = 3
 
 export class TailTurns {
