@@ -58,9 +58,9 @@ export interface MqttOptions {
   /** Limit on the messages in a client's queue; Infinity means none. It may be exceeded during backpressure (`SlowSubscribers`). */
   readonly queueMessagesMax: number
   readonly queueBytesMax: number
-  /** Limit, both in messages and in KiB, on a journaled session's waiting messages in memory. The rest are on disk. */
+  /** Messages, and KiB, that wait in memory for a journaled session before later ones stay on disk only; see `DeliveryQueue.window`. */
   readonly queueWindow: number
-  /** Which message a full session queue drops: the incoming one or the oldest waiting one. */
+  /** Which message a full session queue drops: the incoming one or the oldest waiting one. If none is waiting, it is the incoming one. */
   readonly queueDrop: 'newest' | 'oldest'
   readonly retainedMessagesMax: number
   readonly retainedBytesMax: number
@@ -68,7 +68,7 @@ export interface MqttOptions {
   readonly inflightMax: number
   /** Maximum number of subscriptions per session. */
   readonly subscriptionsMax: number
-  /** Limit on the levels from the first `+` onwards, summed over a session's filters. */
+  /** Limit on the levels from the first `+` onwards, summed over a session's filters other than queue filters. */
   readonly wildcardLevelsMax: number
   /** Interval between updates of `$SYS/broker/…`; 0 disables them. */
   readonly sysIntervalMs: number
@@ -76,7 +76,7 @@ export interface MqttOptions {
   readonly presenceEvents?: boolean | undefined
   /** If the node stays suspended for this long, connections whose input is paused are closed. */
   readonly suspendHoldMs: number
-  /** How far a subscription must propagate before SUBACK, unless the SUBSCRIBE overrides it. */
+  /** How far a subscription must propagate before SUBACK, unless the SUBSCRIBE overrides it. Queue subscriptions do not wait. */
   readonly subackBarrier: BarrierLevel
   /** Timeout of `quorum` and `all` barriers, after which SUBACK carries 0x80 and the subscription is rolled back. */
   readonly barrierTimeoutMs: number
@@ -106,7 +106,7 @@ export interface MqttStats {
   packetFaults: number
   /** Received packets of all types. */
   packetsReceived: number
-  /** Packets sent other than PUBLISH, DISCONNECT and a CONNACK that refuses the client. */
+  /** Packets sent other than PUBLISH, DISCONNECT and a refusing CONNACK, plus the subscription summaries published to cluster links. */
   answersSent: number
   publishesReceived: number
   publishesSent: number

@@ -20,7 +20,7 @@ import { describeReason } from './remote-error.ts'
 
 /** Backlog above which QoS 0 messages are dropped. Pausing reads instead would block the remote broker's PUBACKs. */
 const DROP_BYTES = 16 * 1024 * 1024
-/** Beyond this many waiting bytes, reading pauses. Only a remote broker without an in-flight limit can cause that. */
+/** Beyond this many waiting bytes, reading pauses. QoS 1 messages can get that far, as `DROP_BYTES` does not apply to them. */
 const PAUSE_BYTES = 64 * 1024 * 1024
 /** Estimated memory of a waiting message, in addition to its packet. */
 const OVERHEAD_BYTES = 500

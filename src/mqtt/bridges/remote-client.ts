@@ -42,7 +42,7 @@ export interface RemoteOptions {
   readonly inflightMax: number
   /** Maximum size of an outgoing packet. CONNACK may lower it. */
   readonly packetBytesMax?: number | undefined
-  /** The connection is closed if a response is outstanding and the remote broker sends nothing for this long. */
+  /** The connection is closed if a response is outstanding and the remote broker sends nothing for this long, unless reading is paused. */
   readonly timeoutMs: number
   readonly userProperties?: Record<string, string>
 }

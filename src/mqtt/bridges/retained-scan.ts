@@ -14,8 +14,9 @@ const STEP_INTERVAL_MS = 100
 /** Work budget per step. A topic or bucket costs 1; enqueuing a message adds `ENQUEUE_COST` and 1 per 100 bytes. */
 const STEP_COST_MAX = 10_000
 const ENQUEUE_COST = 20
-/** The scan pauses while the backlog exceeds this count or this share of `maxBytes`, to leave room for live traffic. */
+/** The scan pauses while the backlog has more messages than this, to leave room for live traffic. */
 const BACKLOG_MAX = 5000
+/** The scan also pauses while the backlog exceeds this fraction of the partition's share of `maxBytes`. */
 const BACKLOG_SHARE_MAX = 0.1
 
 interface ScanOptions {

@@ -94,7 +94,6 @@ export class AcknowledgementQueue {
   #first: AcknowledgementSlot | undefined
   #last: AcknowledgementSlot | undefined
   length = 0
-  /** Number of pending PUBACKs. */
   pubackCount = 0
   /** Number of slots whose message some destination has not yet accepted. */
   unsettledCount = 0

@@ -1,7 +1,7 @@
+/** Pool of output buffers. A connection holds one only while it has data to send, so idle clients use none. */
+
 /**
- * Pool of output buffers. A connection holds one only while it has data to send, so idle clients use none.
- *
- * There are three size classes, each with a bounded free list; larger buffers are allocated on demand and
+ * The size classes, each with a bounded free list; larger buffers are allocated on demand and
  * garbage-collected. The largest class leaves room for the packet that takes an output past `OUTPUT_CHUNK_BYTES`.
  */
 const SIZES_BYTES = [1024, 8 * 1024, 80 * 1024] as const

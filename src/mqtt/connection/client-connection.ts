@@ -86,8 +86,9 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   silenceMaxMs = 0
   hasCopied = false
   lastReceivedAtMs: number
-  /** The client id from CONNECT, or the assigned one. `claimedUsername` is the unverified user name from CONNECT. */
+  /** The client id from CONNECT, or the assigned one. */
   clientId: ClientId | undefined
+  /** The unverified user name from CONNECT; undefined if it looks like a token, which must not be logged. */
   claimedUsername: string | undefined
   session: Session | undefined
   will: Will | undefined

@@ -20,9 +20,9 @@ export class ConnectLimits {
   readonly #addressRates: RecentMap<RateLimit> | undefined
   readonly #userRates: RecentMap<RateLimit> | undefined
   readonly #flapping: FlappingClients | undefined
-  /** Number of open connections by address. */
+  /** Number of open network connections by address; tracked only if `addressConnectionsMax` is set. */
   readonly #addresses = new Map<string, number>()
-  /** Authenticated connections by user and client id. A client id has several while a takeover is pending. */
+  /** Connections by authenticated user and client id, if `userConnectionsMax` is set. A client id has several during a takeover. */
   readonly #users = new Map<string, Map<ClientId, Set<ClientConnection>>>()
 
   constructor(clock: Clock, given: ClientLimits | undefined) {

@@ -15,7 +15,7 @@ const outOfMemory: PacketFault = {
 
 export class ConnectMemory {
   #total = 0
-  /** Bytes counted for each client: the size of its largest packet so far. */
+  /** Bytes counted for each client that has exceeded `limits.ordinaryConnectBytesMax`: the size of its largest packet so far. */
   readonly #shares = new Map<object, number>()
 
   /** Accounts for `byteCount` received bytes of a client's packet. Returns a fault if the total limit is exceeded. */

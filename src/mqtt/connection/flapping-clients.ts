@@ -12,7 +12,7 @@ import { RateLimit } from '../../core/rate-limit.ts'
 import { RecentMap } from '../../core/collections/recent-map.ts'
 import type { ClientLimits } from '../mqtt-services.ts'
 
-/** A client whose connects are at least this far apart is assumed to back off. */
+/** After a connection that ended without DISCONNECT, a connect at least this long after the previous one is not counted as flapping. */
 const PAUSE_MS_MIN = 500
 
 interface Recent {

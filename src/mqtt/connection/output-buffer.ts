@@ -1,7 +1,7 @@
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import type { BufferPool } from './buffer-pool.ts'
 
-/** Output that reaches this size is flushed without waiting for the end of the tick. */
+/** Output that reaches this size is flushed before the end of the tick, unless it is `guarded` and the node may not acknowledge. */
 export const OUTPUT_CHUNK_BYTES = 64 * 1024
 
 /** A range of another buffer is sent uncopied only if it is at least 1/4 of that buffer, all of which a slow client keeps in memory. */

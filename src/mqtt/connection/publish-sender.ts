@@ -29,7 +29,6 @@ export interface PacketOutput {
   readonly username: string | undefined
   readonly isLimited: boolean
   readonly version: ProtocolVersion
-  /** The client's maximum packet size. */
   readonly packetBytesMax: number
   /** Reserves `byteCount` bytes at `outputLength` and returns the buffer. */
   reserve(byteCount: number): Buffer

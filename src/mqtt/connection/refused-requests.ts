@@ -12,7 +12,7 @@ type Requester = Pick<ClientConnection, 'clientId' | 'username' | 'remote'>
 const MINUTE_MS = 60_000
 const UNREADABLE = 'the ACL does not let the client read any matching topic'
 
-/** Log explanations by SUBACK reason code. Quota refusals are logged separately. */
+/** Log explanations by SUBACK reason code, for filters other than queue filters. Quota refusals are logged separately. */
 const subscriptionRefusals: Readonly<Partial<Record<number, string>>> = {
   [reason.notAuthorized]: UNREADABLE,
   [reason.topicFilterInvalid]: 'the filter is not valid, or has more levels than mqtt.topicLevelsMax',

@@ -17,7 +17,7 @@ import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import { userPropertiesNamed } from '../wire/properties.ts'
 
-/** Retain Handling (MQTT 5 section 3.8.3.1). */
+/** The Retain Handling value that requests retained messages only if the subscription is new (MQTT 5 section 3.8.3.1). */
 const SEND_IF_NEW = 1
 const DO_NOT_SEND = 2
 

@@ -26,16 +26,16 @@ import {
 /** Logged when a session may receive messages out of order. */
 export const TAIL_LATE =
   'migrated session may receive messages out of order: those of a previous owner are late'
-/** How long messages routed directly to this node wait for the session's previous owners to forward earlier ones. */
+/**
+ * How long messages routed directly to this node wait for the session's previous owners to forward earlier ones. The wait is renewed while
+ * a long queue is still arriving, and does not apply to a session that `waitsForTails`.
+ */
 const HOLD_MS = 2000
-/** How long an ordered queue waits for the pending forwards that an offline node may have for a previous owner. */
+/** How long an ordered queue without a connector waits for the pending forwards that an offline node may have for a previous owner. */
 const ORDERED_HOLD_MS = 10_000
 /** How long message ids above the deduplication watermarks are remembered after the last migration tail has ended. */
 const REMEMBER_MS = 60_000
-/**
- * Timeout of one wait for all nodes to apply a migrated session's routes, and the pause between waits. The old owner stays routed until one
- * succeeds.
- */
+/** Timeout of one wait for all nodes to apply a migrated session's routes. The old owner stays routed until a wait succeeds. */
 const BARRIER_MS = 5000
 const BARRIER_PAUSE_MS = 500
 

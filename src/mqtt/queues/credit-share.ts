@@ -34,7 +34,7 @@ export class CreditShare implements QueueConsumer {
   readonly #consumer: QueueConsumer
   readonly #clock: Pick<Clock, 'now'>
   readonly #events: ShareEvents
-  /** Delivery times of the unsettled messages, by position. */
+  /** Delivery times of the unsettled messages, by position, except those that `expireHeld` has removed. */
   readonly #held = new Map<number, number>()
   /** The credit that the partition may still be using until it confirms the last change. */
   #creditBefore = 0

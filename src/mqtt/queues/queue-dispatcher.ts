@@ -28,7 +28,7 @@ import { QueueReaders } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 import { QueueConsumers, type Consumer, type Item } from './queue-consumers.ts'
 
-/** Bounds of the retry delay, which doubles with each refusal. */
+/** Retry delay after a message's first refusal. It doubles with each further one, up to `RETRY_MS_MAX`. */
 const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 60_000
 const SWEEP_MS = 1000
@@ -64,7 +64,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   #retries: Item[] = []
   readonly #consumers: QueueConsumers
   #isWaking = false
-  /** The time at which the current delivery round began; `#mayDeliver` is likewise sampled once per round. */
+  /** The time at which the current delivery round began. */
   #nowMs = 0
   #mayDeliver = false
   readonly #sweepTimer: Timer

@@ -66,7 +66,7 @@ export class QueueSession extends Session {
   dropOldest: () => boolean = () => false
   /** Called when a message arrives or is finished. */
   onChanged: () => void = () => this.send()
-  /** Set while a connector runs on this partition. A message for which it returns false is not enqueued. */
+  /** Set while a connector runs here. A routed message for which it returns false is not enqueued, unless a queue transferred it. */
   wants: ((publication: Publication) => boolean) | undefined
   /** Ids that may arrive twice: those of restored messages, of dead letters, and of all messages after a resize. */
   readonly #recentIds = new RecentIds()

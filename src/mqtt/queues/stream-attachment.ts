@@ -42,7 +42,7 @@ export class StreamAttachment implements QueueAttachment {
   readonly #partitions = new Map<string, Partition>()
   readonly #sinceMs: number
   readonly #openedMs: number
-  /** The requested start, with `latest` resolved to the time of the subscription. */
+  /** The requested start, with `latest` or any future time resolved to the time of the subscription. */
   readonly #resolvedMs: number
   #unacknowledgedCount = 0
   #timer: Timer | undefined

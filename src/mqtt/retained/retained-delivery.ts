@@ -5,8 +5,9 @@ import { isAbsent, payloadBytesOf, wholeOf } from '../../core/retained-entry.ts'
 import type { RetainedMessages } from './retained-messages.ts'
 import type { Session } from '../session/session.ts'
 
-/** Number of payloads requested ahead of delivery: `REMOTE_PREFETCH` from other nodes, `DISK_PREFETCH` from disk. */
+/** Payloads held by other nodes are requested at most this many messages ahead of delivery. */
 const REMOTE_PREFETCH = 8
+/** Payloads on disk are requested at most this many messages ahead of delivery. */
 const DISK_PREFETCH = 1000
 /** A delivery of more messages than this does not evict cached payloads. */
 const CACHED_DELIVERY_MAX = 100_000

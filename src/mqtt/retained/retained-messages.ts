@@ -52,7 +52,7 @@ export class RetainedMessages implements RetainedReplica {
   readonly #origins = new RetainedOrigins()
   readonly #tombstones = new RetainedTombstones()
   #incarnation: Incarnation = 1
-  /** True if a peer's message was rejected because this node was full. */
+  /** True if a peer's message was rejected because this node was full. `isShort` resets it once there is room again. */
   #hasRejectedEntries = false
 
   constructor(

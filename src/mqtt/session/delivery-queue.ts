@@ -25,7 +25,7 @@ export interface QueuedMessage {
   publication: Publication | undefined
   /** True if the message may have been sent before, so that DUP is set [MQTT-3.3.1-1]. */
   duplicate: boolean
-  /** Journal sequence number of its write; 0 if it is not journaled or was read from disk. */
+  /** Journal sequence of its write; 0 if read from disk or not journaled, but a shared subscription's new QoS 2 message always gets one. */
   readonly storeSequence: number
 }
 
@@ -71,7 +71,8 @@ export class DeliveryQueue {
   #largestStoredBytes = 0
   #inflightBytes = 0
   /**
-   * How many messages, and how many KiB, wait in memory before later ones stay on disk only. Also the read batch size.
+   * How many messages, and how many KiB, wait in memory before later ones stay on disk only. Also the read batch size. Messages from shared
+   * subscriptions or awaiting retransmission stay in memory regardless, as may others during a migration.
    */
   readonly window: number
   /** Messages below this position must be in memory, whatever the window. */

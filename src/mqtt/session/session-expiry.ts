@@ -10,8 +10,9 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from './session.ts'
 
 const SCAN_INTERVAL_MS = 60_000
-/** Limits per slice of a pass. A slice takes about 10 ms if its sessions expire, and under 1 ms otherwise. */
+/** Maximum number of sessions checked per slice of a pass. Checking them takes under 1 ms. */
 const CHECKED_PER_SLICE = 5000
+/** Maximum number of sessions ended per slice of a pass. Ending them takes about 10 ms. */
 const EXPIRED_PER_SLICE = 100
 const SLICE_PAUSE_MS = 10
 /**

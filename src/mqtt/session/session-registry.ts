@@ -53,7 +53,6 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly #watch: ConnectionWatch
   /** While true, CONNECTs are refused, with a redirect if `serverReference` is set. */
   isDraining = false
-  /** Peak number of concurrent connections. */
   connectionCountMax = 0
   #isStopped = false
 

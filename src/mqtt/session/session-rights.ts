@@ -11,7 +11,7 @@ import type { QoS } from '../../core/qos.ts'
 export class SessionRights {
   /** The rights of a session whose identity is not known yet. They restrict nothing. */
   static readonly unidentified = new SessionRights(undefined, undefined, undefined)
-  /** Shared by all anonymous clients when no ACL is configured. */
+  /** Shared by the anonymous clients that are unrestricted and were granted no rules of their own. */
   static readonly #anonymous = new SessionRights('', undefined, undefined)
   /** The user that the client last authenticated as; empty if anonymous, undefined if unknown. */
   readonly #username: string | undefined

@@ -35,14 +35,13 @@ type SubscriptionServices = Pick<
 export class SessionSubscriptions {
   readonly #session: Subscriber
   readonly #services: SubscriptionServices
-  /** The subscriptions by filter as subscribed, including `$share/…`; undefined while they are packed. */
+  /** The subscriptions by filter as subscribed, including `$share/…`; undefined before first use and while they are packed. */
   #unpacked: ShortMap<LocalSubscription> | undefined
   /** The slot of the packed subscriptions in the routing index; -1 while they are not packed. */
   #slot = -1
   #packedCount = 0
-  /** Sum of `levelsBehindPlus` over all filters. */
+  /** Sum of `levelsBehindPlus` over all filters, except a client's queue filters. */
   #wildcardLevels = 0
-  /** Number of shared subscriptions. */
   #sharedCount = 0
   /** Number of subscriptions to durable queues, which are not in the routing index. */
   #queueFilterCount = 0

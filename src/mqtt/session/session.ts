@@ -78,7 +78,7 @@ export class Session implements LocalDelivery {
   #rights = SessionRights.unidentified
   /** The durable-queue messages that the client holds; undefined until it consumes from a queue. */
   queueDeliveries: QueueDeliveries | undefined
-  /** Messages below this position were queued under another user or ACL, and are authorized again before sending. */
+  /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
   #reauthorizeBelow = 0
   readonly #services: SessionServices
 
@@ -589,5 +589,5 @@ export class Session implements LocalDelivery {
 }
 
 const NO_TAILS: readonly TailMark[] = []
-/** Fraction of its limits to which a full session must drain before held publishers resume. */
+/** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
 const RESUME_FRACTION = 7 / 8

@@ -40,7 +40,6 @@ interface Backlog {
   timer: Timer | undefined
   sinceMs: number
   held: HeldPublisher[]
-  /** Number of messages dropped so far. */
   dropped: number
 }
 

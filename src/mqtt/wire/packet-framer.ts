@@ -23,7 +23,7 @@ const badLength: PacketFault = { reasonCode: reason.malformedPacket, detail: 're
 
 const HEADER_BYTES_MAX = 5
 
-/** Largest packet whose buffer is allocated in full up front. Accepted clients get the larger limit below. */
+/** Largest packet whose buffer is allocated in full up front, until the client's CONNECT has been accepted. */
 const PREALLOCATE_BYTES_MAX = 64 * 1024
 const PREALLOCATE_ACCEPTED_BYTES_MAX = 1024 * 1024
 
@@ -43,7 +43,7 @@ export class PacketFramer {
   /** Holds an incomplete packet, or everything received while paused. Filled up to `#keptBytes`. */
   #kept: Uint8Array | undefined
   #keptBytes = 0
-  // Results of #readHeader.
+  // Set by `#readHeader`, as is `#end`.
   #bodyStart = 0
   #end = 0
 

@@ -41,7 +41,7 @@ export class PublishEncoder {
   /** Holds `#topic` in UTF-8, in its first `#topicBytes` bytes. */
   #topicBuffer = Buffer.alloc(0)
   #topicBytes = 0
-  // Results of `measure`.
+  // Set by `measure`, as is `#propertyBytes`.
   #remaining = 0
   #propertyBytes = 0
 
