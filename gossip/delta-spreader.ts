@@ -28,7 +28,7 @@ export const CHURN_CHANGES_PER_SECOND = 300
  */
 const COUNTED_CHANGES_MAX = 200
 /**
- * Under churn, the batch interval is 1 ms per this many changes per second, capped by the two constants below.
+ * Under churn, `churnIntervalMs` proposes a batch interval of 1 ms per this many changes per second, within its caps.
  * `quietCluster` is high enough that a single client waiting for each SUBACK does not lengthen the interval.
  */
 const CHURN_RATE_PER_MS = { quietCluster: 20, busyCluster: 5 }
@@ -65,8 +65,9 @@ export function churnIntervalMs(
 
 export class DeltaSender {
   readonly #components: DeltaSpreaderComponents
-  /** Exponentially decaying counts: the cluster's deltas, and this node's changes. */
+  /** Exponentially decaying count of the deltas that this node sent or received. */
   #recentDeltas = 0
+  /** Exponentially decaying count of this node's changes, at most `COUNTED_CHANGES_MAX` per batch. */
   #recentChanges = 0
   #recentAsOfMs: number
 

@@ -53,7 +53,6 @@ export function gossipsubService(cluster: string): (components: GossipSubCompone
   })
 }
 
-/** Implements `Gossip` on a gossipsub service. */
 export class GossipsubGossip implements Gossip {
   readonly #service: GossipSub
   readonly #topic: string

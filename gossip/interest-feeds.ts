@@ -39,7 +39,7 @@ export interface FeedStats {
   recordedDeltas: number
   /** Records that were malformed. */
   recordsRejected: number
-  /** Completed comparisons of a member's interest between gossip and etcd, and those that found a difference. */
+  /** Completed comparisons of a member's interest between gossip and etcd, whatever their verdict. */
   comparisons: number
   mismatches: number
 }

@@ -6,24 +6,24 @@ export const PROPAGATION_BUCKETS_MS = [
 
 /** Cumulative counters of the interest exchange. */
 export interface InterestStats {
-  /** Deltas published by gossip, and deltas sent over a link. */
+  /** Deltas published by gossip. */
   deltasSent: number
+  /** Deltas sent over a link, counted once per peer. */
   deltasStreamed: number
   /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
   deltasReceived: number
   /** Individual changes applied from deltas. */
   changesApplied: number
-  /** Times a delta arrived while an earlier one was missing. */
+  /** Waits for a missing delta. Further deltas that arrive during a wait are not counted. */
   gaps: number
-  /** Repairs sent completely, their bytes, and repairs received and verified. Initial transfers are included. */
+  /** Repairs sent completely, including initial transfers. */
   repairsSent: number
   repairBytesSent: number
   repairsReceived: number
-  /** Bloom filter segments received in repairs. */
   segmentsReceived: number
-  /** Repairs caused by lost changes, a checksum mismatch or a peer's Bloom filter rebuild. Initial pulls are not counted. */
+  /** Repairs of a known interest, such as after lost changes, a checksum mismatch or a Bloom filter rebuild. Excludes initial pulls. */
   repairs: number
-  /** Peers' digests by comparison result; see the metric `gossip_digests_total`. */
+  /** Peers' digests that showed no difference and no overdue change; see the metric `gossip_digests_total`. */
   digestsAgreed: number
   digestsBehind: number
   digestsDiffered: number
@@ -36,10 +36,7 @@ export interface InterestStats {
   ignored: number
   barriersReached: number
   barriersTimedOut: number
-  /**
-   * Propagation time of this node's batches, from the first change to the last member's acknowledgement: non-cumulative
-   * counts per bucket of `PROPAGATION_BUCKETS_MS`, then the sum and the maximum in ms.
-   */
+  /** Batches per bucket of `PROPAGATION_BUCKETS_MS` (not cumulative), timed from the first change to the last member's acknowledgement. */
   readonly spreadCounts: number[]
   spreadSumMs: number
   spreadMaxMs: number

@@ -25,9 +25,9 @@ import type { Pattern } from './wire/pattern-codec.ts'
 import { checksumChange } from './pattern-table.ts'
 import type { Segment } from './wire/segment-codec.ts'
 
-/** Time to wait for a missing delta before requesting a repair. */
+/** Time to wait for a missing delta before requesting a repair, unless a digest or a buffer overflow triggers one sooner. */
 const GAP_WAIT_MS = 250
-/** A pull without progress for this long is sent again. */
+/** A pull without progress for this long may be sent again, normally when the next digest arrives. */
 const PULL_TIMEOUT_MS = 5_000
 /** Backoff limit: if digests keep contradicting repairs, only one in this many triggers a repair. */
 const REPAIR_BACKOFF_DIGESTS_MAX = 64
@@ -67,7 +67,7 @@ export class RemoteInterest {
   readonly #held = new HeldDeltas()
   #isKnown = false
   #sequence = 0
-  /** Generation of the peer's Bloom filter in the index, possibly incomplete during a repair; 0 if there is none. */
+  /** Generation of the peer's Bloom filter in the index, possibly incomplete during a repair; 0 if there is none or it failed its checksum. */
   #generation = 0
   #exactCount = 0
   #patternCount = 0
@@ -88,7 +88,7 @@ export class RemoteInterest {
   #isDisposed = false
   /** True while the index may still have routes that were kept from an earlier incarnation. */
   #hasInherited = true
-  /** Repairs caused by a checksum mismatch since a digest last agreed, and digests to skip before the next repair. */
+  /** Repairs caused by a checksum mismatch since a digest last agreed. */
   #ineffectiveRepairs = 0
   #digestsToSkip = 0
 

@@ -7,7 +7,7 @@ import type { InterestDelta } from './delta-codec.ts'
 import { decodeInterestFrame, encodeDigest } from './interest-frame-codec.ts'
 import type { InterestSummary } from './interest-frame-codec.ts'
 
-/** Record names for one incarnation's interest (WIRE.md, "Records"). */
+/** Name of the record that describes the snapshot of an incarnation's interest (WIRE.md, "Records"). */
 export const BASE_NAME = 'base'
 export const LOG_PREFIX = 'd/'
 export const SEGMENT_PREFIX = 's/'
