@@ -57,7 +57,7 @@ export class LocalRouter {
   readonly #seen = new SeenMessages()
   /** The `sharedKey` of each recent delivery to a group member, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
-  /** The nodes, including this one, to which QoS 2 shared-subscription messages were dispatched. */
+  /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
   readonly given: SharedDispatchLog
 
   constructor(

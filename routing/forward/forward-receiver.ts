@@ -46,9 +46,9 @@ export interface ReceiverStats {
   expired: number
   /** Shared-subscription publications that no local member could take, and publications refused by a full durable queue. */
   refused: number
-  /** Publications without a local match although the sender knows this node's interest: Bloom false positives, recent unsubscribes. */
+  /** Non-retained publications that matched nothing although the sender knows this node's interest: Bloom false positives, unsubscribes. */
   unmatched: number
-  /** Publications without a local match from a sender that does not know this node's interest yet. */
+  /** Non-retained publications that matched nothing, from a sender that does not know this node's interest yet. */
   unmatchedUnknown: number
 }
 

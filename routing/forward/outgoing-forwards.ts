@@ -15,7 +15,7 @@ export interface OutgoingForward {
   readonly expiresAtMs: number | undefined
   /** Monotonic time at which the publication was queued. */
   readonly atMs: number
-  /** Settled when the peer accepts. Undefined once the entry is in the outbox. */
+  /** Settled when the peer accepts. Undefined if nothing waits for that, as when the entry is in the outbox or was refused. */
   acceptance: Acceptance | undefined
   /** The entry may be sent only once the journal has committed `gate.sendAfter`. Undefined if it need not wait. */
   gate: Acceptance | undefined

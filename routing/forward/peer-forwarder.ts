@@ -92,7 +92,7 @@ export class PeerForwarder implements Forwarder {
   #onTrace: (from: NodeId, frame: Uint8Array) => boolean = () => true
   readonly #point: TracePoint
   #isStopped = false
-  // Caches the latest frame, since a publication usually goes to several peers in a row.
+  /** The publication whose encoding `#frame` caches, since a publication usually goes to several peers in a row. */
   #encoded: Publication | undefined
   #frame: Uint8Array = new Uint8Array(0)
 

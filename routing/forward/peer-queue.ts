@@ -24,7 +24,7 @@ import { OutgoingForwards, type OutgoingForward } from './outgoing-forwards.ts'
 export interface OutboxLimits {
   /** A peer that takes longer than this to accept a publication is lagging, and its queue moves to the outbox. */
   readonly acceptTimeoutMs: number
-  /** Capacity of one peer's outbox. */
+  /** Maximum messages in one peer's outbox. When the peer goes offline, its in-memory window is stored even beyond this limit. */
   readonly outboxMessagesMax: number
   readonly outboxBytesMax: number
 }

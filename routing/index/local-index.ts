@@ -36,8 +36,9 @@ export class TrieLocalIndex implements LocalIndex {
   #groupCount = 0
   #sharedCount = 0
   readonly #matched: FilterSubscriptions[] = []
-  /** `#parts`: queue partitions by `partitionRoute` and filter. `#partsAlone`: filters that only partitions use. */
+  /** Queue partitions by `partitionRoute` and filter. */
   readonly #parts = new Map<string, Map<string, Set<LocalDelivery>>>()
+  /** Filters that only queue partitions use. */
   readonly #partsAlone = new Set<string>()
 
   /** `secret`: 32 random bits, so that clients cannot choose filters whose hashes collide. */

@@ -64,8 +64,9 @@ export class HashedRemoteIndex implements RemoteIndex {
   readonly #tables: BloomTable<RemoteNode>[] = []
   readonly #patterns: RemotePatterns
   readonly #stamps: AnswerStamps = { exact: 0, others: 0 }
-  /** A direct-mapped cache by topic hash. `#lows` and `#highs` hold the hash last looked up in each slot. */
+  /** A direct-mapped cache of match results, by topic hash. */
   readonly #answers = new Array<Answer | undefined>(limits.topicCacheEntriesMax).fill(undefined)
+  /** For each slot of `#answers`, the low word of the topic hash last looked up there. */
   readonly #lows = new Int32Array(limits.topicCacheEntriesMax)
   readonly #highs = new Int32Array(limits.topicCacheEntriesMax)
   /** Reused for every match result that is not cached, to avoid an allocation. */

@@ -59,7 +59,7 @@ export interface SharedStats {
   forwarded: number
   /** Messages dispatched again because the chosen node refused them or went offline, or the member's session ended. */
   redispatched: number
-  /** Messages dropped because no member was left. */
+  /** Messages dropped because no member was left, or the limit on dispatch attempts was reached. */
   nobody: number
 }
 
@@ -93,7 +93,7 @@ export class SharedGroups {
   readonly #components: SharedGroupsComponents
   /** Dispatch state per shared subscription, keyed by the remote group object or, if there is none, the local one. */
   readonly #states = new WeakMap<object, GroupState>()
-  // Scratch space for the current choice: the candidates and their member counts.
+  /** Scratch space for the candidate nodes of the current choice. `#weights` has their member counts at the same indexes. */
   readonly #candidates: NodeId[] = []
   readonly #weights: number[] = []
 

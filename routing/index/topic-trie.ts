@@ -28,9 +28,10 @@ export class TopicTrie<V extends object> {
   #root = emptyNode<V>('')
   #size = 0
   readonly #table: ChildTable<TrieNode<V>>
-  // Scratch space for `match`: pending branches with their depths, and the offsets and hashes of the topic's levels.
+  /** Scratch space for `match`: the branches still to visit. */
   readonly #branches: TrieNode<V>[] = []
   readonly #branchLevels: number[] = []
+  /** Scratch space for `match`: the offset of each level in the topic. */
   readonly #starts: number[] = []
   readonly #hashes: number[] = []
 
@@ -39,7 +40,6 @@ export class TopicTrie<V extends object> {
     this.#table = new ChildTable(secret)
   }
 
-  /** Number of filters. */
   get size(): number {
     return this.#size
   }

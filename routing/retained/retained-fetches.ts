@@ -202,7 +202,7 @@ export class RetainedFetches {
   }
 }
 
-/** Delay before a retry after all candidates have failed. */
+/** Delay before asking all candidates again. A fetch is retried only if a subscriber is waiting and some candidate did not respond. */
 const RETRY_MS = 500
 /** Minimum time between "payload unavailable" warnings. `stats.undelivered` counts every occurrence. */
 const LOG_INTERVAL_MS = 10_000

@@ -14,8 +14,9 @@ import { TopicTable } from './topic-table.ts'
 const NONE = -1
 const LENGTH_MIN = 16
 
-/** Flags in `#kinds` for the payload's location. An entry of 0 means that the message is in `#whole`, or absent. */
+/** Flag in `#kinds`: the payload is in this node's journal. */
 const IN_JOURNAL = 4
+/** Flag in `#kinds`: only other nodes hold the payload. */
 const ELSEWHERE = 8
 const QOS = 3
 
@@ -23,7 +24,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   readonly #topics: TopicTable
   /** Messages stored as objects, by topic number. */
   readonly #whole = new Map<number, Publication>()
-  /** Payload location flag and QoS. This and the following metadata columns are indexed by topic number. */
+  /** Payload location flag and QoS by topic number; 0 if the message is in `#whole`, or absent. */
   #kinds = new Uint8Array(LENGTH_MIN)
   #payloadBytes = new Uint32Array(LENGTH_MIN)
   #times = new Float64Array(LENGTH_MIN)

@@ -34,7 +34,7 @@ export interface PlacementComponents {
 export interface PlacementOptions {
   readonly nodeId: NodeId
   readonly cluster: string
-  /** Payloads larger than this are stored only on their topic's two holders. */
+  /** Payloads larger than this belong on their topic's two holders only. Another node keeps a stored one until both confirm having it. */
   readonly inlineBytesMax: number
   readonly intervalMs: number
 }

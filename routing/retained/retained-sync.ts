@@ -42,8 +42,9 @@ export interface RetainedSyncStats {
 interface Peer {
   readonly incarnation: number
   readonly pump: FramePump
-  /** Rate limit on the anti-entropy passes that the peer requests. `asked` limits this node's requests to half that rate. */
+  /** Rate limit on the anti-entropy passes that the peer requests. */
   readonly passes: RateLimit
+  /** Rate limit on the anti-entropy passes that this node requests: half of what the peer allows. */
   readonly asked: RateLimit
   /** True while this node is sending the peer its versions in the buckets that differ. */
   isAnswering: boolean

@@ -1,9 +1,9 @@
-/** Stores the names of numbered tree nodes in one buffer. A name is one or more topic levels, joined by slashes. */
 const SLASH = 0x2f
 const DOLLAR = 0x24
 /** The buffer is compacted only if deleted names take more than this and more than the live names. */
 const GARBAGE_MIN = 64 * 1024
 
+/** Stores the names of numbered tree nodes in one buffer. A name is one or more topic levels, joined by slashes. */
 export class TopicNames {
   #starts: Uint32Array
   #lengths: Uint16Array

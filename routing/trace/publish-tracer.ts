@@ -28,7 +28,7 @@ import { decodeTrace, encodeTrace, type TraceMessage } from '../wire/trace-codec
 import type { TracePoint } from './trace-point.ts'
 import { TracedPublication } from './traced-publication.ts'
 
-/** How long to wait for remote spans after a trace ends, and how long it then stays readable. */
+/** How long to wait for remote spans after a trace reaches its time limit. */
 const GATHERING_MS = 1000
 const READABLE_MS = 60_000
 const TOPIC_SHOWN_MAX = 256

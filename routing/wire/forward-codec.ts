@@ -23,10 +23,10 @@ export const frameKind = {
   trace: 8,
   flush: 9,
   flushed: 10,
-  /** QoS 0 publications as verbatim MQTT 3.1.1 or MQTT 5 packets. */
+  /** QoS 0 publications as verbatim MQTT 3.1.1 packets. */
   packets: 11,
   packets5: 12,
-  /** `hold` pauses the publisher of a forwarded publication, and `go` resumes it. */
+  /** Pauses the publisher of a forwarded publication until a `go` frame resumes it. */
   hold: 13,
   go: 14,
   /** The client id of the publications that follow on the link. */
@@ -185,7 +185,6 @@ export function expires(frame: Uint8Array): boolean {
   return ((frame[1] as number) & EXPIRY) !== 0
 }
 
-/** QoS of a PUBLISH frame. */
 export function qosOf(frame: Uint8Array): number {
   return (frame[1] as number) & QOS_MASK
 }
