@@ -7,7 +7,7 @@ const NO_BYTES = new Uint8Array(0)
 const CHUNK_BYTES = 65_504
 /** Size up to which `pushPiece` extends a frame: large enough to amortize its header, small enough to be rarely split across reads. */
 const PIECES_BYTES_MAX = 16 * 1024
-/** Size of the first chunk. Each further chunk doubles, so a quiet stream uses little memory. */
+/** Minimum size of the first chunk, small so that a quiet stream uses little memory. Further chunks double, up to `CHUNK_BYTES`. */
 const FIRST_CHUNK_BYTES = 4_094
 
 /**

@@ -25,7 +25,7 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
   readonly #streams = new Map<number, LeanStream>()
   #nextId: number
   #isCorked = false
-  /** Parser state for the frame being read. */
+  /** Collects the header of the frame being read. */
   readonly #header = Buffer.alloc(HEADER_BYTES)
   #headerBytes = 0
   #stream: LeanStream | undefined

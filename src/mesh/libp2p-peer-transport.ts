@@ -28,8 +28,8 @@ export interface Libp2pPeerTransportOptions {
   readonly dialsEagerly?: boolean | undefined
 }
 
-/** A link is closed after five heartbeat intervals of silence, independently of the peer's lease. */
 const HEARTBEAT_MS = 1000
+/** A link is closed after this many heartbeat intervals of silence, independently of the peer's lease. */
 const SILENT_BEATS_MAX = 5
 
 type FrameListener = (from: PeerAddress, frame: Uint8Array) => void

@@ -14,13 +14,13 @@ import type { PeerRoute } from './peer-route.ts'
 
 /** Time allowed for a link to come up: twice the time needed when twenty nodes start in one process. */
 export const HANDSHAKE_TIMEOUT_MS = 10_000
-/** Minimum time that the node with the higher id waits for its peer to connect before it dials the peer itself. */
+/** Minimum time that the node with the higher id waits for its peer to connect before it dials the peer itself, unless `dialsEagerly`. */
 const DIAL_DELAY_MS = 3_000
 /** Replaces `DIAL_DELAY_MS` for a node whose own port is probably firewalled. */
 const EAGER_DIAL_DELAY_MS = 250
 /** A link that stayed up this long resets the backoff and the failure count when it ends. */
 const STABLE_LINK_MS = 2_000
-/** Backoff bounds for attempts to open a link. */
+/** Initial backoff between attempts to open a link. */
 const RETRY_FIRST_MS = 50
 const RETRY_MS_MAX = 2_000
 /** Number of consecutive failures at which a warning is logged. */

@@ -4,7 +4,7 @@ type Data = Parameters<MessageStream['send']>[0]
 
 /** The capacity of one Noise message. Larger batches gain nothing. */
 const BATCH_BYTES_MAX = 65_519
-/** Data of this size or more is sent without copying. */
+/** Data of this size or more is sent at once. It is copied only if it joins a batch that has already begun. */
 const LARGE_BYTES = 16 * 1024
 
 /**
