@@ -20,7 +20,7 @@ export interface LevelStoreOptions {
   /** A dedicated directory, created if missing. Only one process can open it at a time. */
   readonly dir: string
   readonly sync: SyncMode
-  /** Longest time written data waits for its fsync in mode `batch`, ms, > 0; unused in the others. */
+  /** In mode `batch`, ms (> 0) from a write until its fsync is due; a write in progress or a snapshot delays it. Unused in other modes. */
   readonly syncIntervalMs: number
   readonly clock: Clock
 }
@@ -48,7 +48,6 @@ const SYNC_KEY = '\0sync'
 /** About a millisecond of work for the reader of a snapshot. */
 const SNAPSHOT_PAGE_ROWS = 500
 
-/** Bytes an iterator reads ahead. */
 const READ_AHEAD_BYTES = 256 * 1024
 /** A `page` request for at least this many rows counts as part of a scan, and may use the page thread. */
 const SCAN_PAGE_ROWS = 2000

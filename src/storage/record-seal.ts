@@ -11,7 +11,7 @@ import { GrapevineError } from '../core/errors.ts'
 
 const VERSION = 6
 /**
- * Older versions are read but not written. Version 2 has no publication ids, version 3 no publisher in outbox messages,
+ * The oldest version that is still read. Version 2 has no publication ids, version 3 no publisher in outbox messages,
  * version 4 no retained messages without payload, and version 5 no shared subscription in queued messages.
  */
 const VERSION_READ_MIN = 2

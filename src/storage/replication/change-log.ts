@@ -36,7 +36,7 @@ interface Entry {
 const PREFIX = 'sequence/'
 /** Limit on the total length of all entries' keys, in characters. */
 const LENGTH_MAX = 4 * 1024 * 1024
-/** An entry's body is its index (8), its sequence (8), its run, and its keys. */
+/** Offset of an entry's body, which begins with its index (8 bytes). The sequence (8), the run and the keys follow. */
 const INDEX_AT = 2
 const SEQUENCE_AT = 10
 const RUN_AT = 18

@@ -22,11 +22,11 @@ export interface ReplicaSetContext {
 export interface ReplicaSetOptions {
   /** This node's incarnation. */
   readonly life: number
-  /** A replica that lags by more than this is no longer in sync. */
+  /** A replica that lags by more than this is no longer in sync. Commits then stop waiting for it, unless `isRequired`. */
   readonly lagMs: number
   /** True if commits require a replica. A lagging one is then waited for until another replaces it. */
   readonly isRequired?: boolean
-  /** Maximum size of the groups kept for a lagging replica. Beyond it, a full resync is needed. */
+  /** Maximum size of the groups kept for a lagging replica. Beyond it they are dropped, and a replica that misses any needs a full resync. */
   readonly backlogBytesMax: number
 }
 

@@ -12,7 +12,7 @@ import {
   type IndexRow,
 } from './replication-frames.ts'
 
-/** Metadata keys, which do not collide with any replicated key. */
+/** Key of the replica's `StoredState`. It does not collide with any replicated key. */
 const STATE_KEY = 'copy'
 const DISK_KEY = 'copy-disk'
 const NAME_BYTES = 8

@@ -15,7 +15,7 @@ export interface IndexRow {
 /** The state of a replica. `name` is empty while the replica is incomplete. */
 export interface ReplicaState {
   readonly name: string
-  /** The owner incarnation whose groups the replica has, up to `number`. */
+  /** The owner incarnation whose groups the replica has, up to `number`; 0 if the replica is incomplete or must be compared in full. */
   readonly life: number
   readonly number: number
 }
@@ -65,7 +65,7 @@ const types = [
   'resume',
 ] as const
 
-/** Target frame size. A frame exceeds it by at most one operation. */
+/** Target size of a `group` or `rows` frame, which exceeds it by at most one operation. */
 const FRAME_BYTES = 256 * 1024
 const HEAD_BYTES = 1 + 1 + 8
 const NO_VALUE = 0xffff_ffff
