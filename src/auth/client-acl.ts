@@ -33,7 +33,7 @@ interface AclRule {
   readonly levels: readonly string[]
   /** Set for an `eq` rule with wildcards, which applies to a SUBSCRIBE for exactly this filter. */
   readonly exactFilter: string | undefined
-  /** Conditions on a publish; undefined matches any value. */
+  /** The QoS levels at which the rule applies to a publish; undefined matches any level. */
   readonly qos: readonly number[] | undefined
   readonly retain: boolean | undefined
 }

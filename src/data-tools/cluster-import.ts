@@ -39,8 +39,9 @@ export interface ImportReport {
   readonly sessions: number
   readonly queues: number
   readonly bans: number
-  /** Number of sessions and queue partitions that other nodes own. `examples` describes the first few. */
+  /** Number of sessions and queue partitions that other nodes own. */
   readonly conflictingSessions: number
+  /** Descriptions of the first few conflicting sessions. */
   readonly examples: readonly string[]
   readonly conflictingQueues: readonly string[]
 }

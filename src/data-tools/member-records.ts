@@ -24,7 +24,7 @@ export interface MemberState {
   /** The member's last incarnation record; undefined if no node has ever joined under the id. */
   readonly last: ReturnType<typeof decodeIncarnation>
   readonly replicas: ReplicaRecord | undefined
-  /** The node that hosts a promoted replica of the member, or one eligible for failover; undefined if none. */
+  /** The node that hosts a promoted replica of the member, or one eligible for failover; undefined if none, or if the member is retired. */
   readonly replicaHost: NodeId | undefined
   /** The store's revision at the time of reading. */
   readonly revision: number

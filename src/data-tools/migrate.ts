@@ -27,7 +27,6 @@ import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 export interface MigrateOptions {
   /** If true, a session or queue that also exists in the cluster is discarded here instead of failing the migration. */
   readonly discardConflicts: boolean
-  /** Only check, and report what would be migrated. */
   readonly isDryRun: boolean
   readonly logger: Logger
   readonly progress: Progress

@@ -8,7 +8,6 @@ import { workerConfig } from '../workers/worker-plan.ts'
 
 /** The open, and so locked, local store of one worker. A node without workers has only worker 0. */
 export interface WorkerStore {
-  /** The worker's data directory. */
   readonly dir: string
   /** The node id in the data directory's marker file. */
   readonly nodeId: NodeId

@@ -3,11 +3,11 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 
 /**
- * Minimum heap growth between major collections, in percent and in bytes. By default V8 lets a busy heap grow to four
- * times its live size, and the process keeps that memory. V8's headroom for a small heap, about 10 MB, is less than the
- * young generation, which would cause several major collections per second under load.
+ * Minimum heap growth between major collections. By default V8 lets a busy heap grow to four times its live size, and
+ * the process keeps that memory.
  */
 const GROWTH_PERCENT_MIN = 20
+/** Growth allowed to a small heap, up to 100 %. V8's own headroom, about 10 MB, would cause several major collections per second. */
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
 
 /** V8's young generation. `empty` runs a minor collection. */

@@ -19,7 +19,7 @@ const SEQUENCE = 0x30
 /** The context-specific tag `[0]`, constructed. */
 const FIELD_0 = 0xa0
 
-/** Object identifiers are in hexadecimal DER. */
+/** An object identifier in hexadecimal DER, like the others in this file. */
 const ISSUING_DISTRIBUTION_POINT = '551d1c'
 const AUTHORITY_KEY_IDENTIFIER = '551d23'
 const RSA_PSS = '2a864886f70d01010a'
@@ -55,8 +55,9 @@ export function certificateId({ raw }: X509Certificate): CertificateId {
 
 export class RevocationList {
   readonly issuer: string
-  /** Start of the CRL's validity, in wall-clock ms. `nextUpdateMs` is its end, or Infinity if the CRL has none. */
+  /** Start of the CRL's validity, in wall-clock ms. */
   readonly thisUpdateMs: number
+  /** End of the CRL's validity, in wall-clock ms; Infinity if the CRL states none. */
   readonly nextUpdateMs: number
   readonly #serials = new Set<string>()
   readonly #parts: readonly Element[]

@@ -9,8 +9,8 @@ import { RevocationList } from './revocation-list.ts'
 import { Revocations } from './revocations.ts'
 
 const MIB = 1024 * 1024
-/** Size limits of PEM files. A CRL file of `CRL_BYTES_MAX` has about 150,000 entries. */
 const PEM_BYTES_MAX = 4 * MIB
+/** Size limit of a CRL file, enough for about 150,000 entries. */
 const CRL_BYTES_MAX = 8 * MIB
 
 export interface LoadedTls extends SecureContextOptions {

@@ -7,7 +7,7 @@ import { keepFinalInput } from './final-input.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 
-/** Close codes from RFC 6455 section 7.4.1. */
+/** A WebSocket close code (RFC 6455 section 7.4.1). */
 const NORMAL_CLOSURE = 1000
 const UNSUPPORTED_DATA = 1003
 /** Close codes that are not errors: normal, going away, no code, and no close frame (the TCP connection just ended). */

@@ -14,8 +14,9 @@ const SAMPLE_INTERVAL_MS = 50
 const DELAY_MS_MAX = 100
 /** Consecutive late samples before CONNECTs are delayed. A single stall, such as a garbage collection, causes only one. */
 const LATE_SAMPLES_FOR_CONNECTS = 5
-/** Delayed CONNECTs admitted per sample during an overload. `CONNECTS_AFTERWARDS` applies once it has ended. */
+/** Delayed CONNECTs admitted per sample during an overload. */
 const CONNECTS_WHILE_SHEDDING = 25
+/** Delayed CONNECTs admitted per sample once the overload has ended. */
 const CONNECTS_AFTERWARDS = 250
 const BACKGROUND_PAUSE_MS_MAX = 500
 /** Background work stays slowed for this long after urgent work. */

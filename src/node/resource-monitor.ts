@@ -16,13 +16,13 @@ import type { Resources, Capacity } from '../core/ports/capacity.ts'
 const INTERVAL_MS = 250
 /** Reads of `isFull` or `isExhausted` between two heap checks. With 64 KiB topics, that admits a few MB. */
 const QUERIES_PER_CHECK = 64
-/** Fractions of the heap limit, after subtracting `HEAP_RESERVE_BYTES` for the young generation and the collector. */
+/** The heap is full at this fraction of its limit, after subtracting `HEAP_RESERVE_BYTES` for the young generation and the collector. */
 const HEAP_FULL = 0.85
 const HEAP_RECOVERED = 0.75
 const HEAP_EXHAUSTED = 0.95
 /** At or above this fraction of the heap, `canLoadReplica` forces a garbage collection to measure the live size. */
 const HEAP_PROMOTION_CHECK = 0.8
-/** Heap growth since the last forced collection, as a fraction of the limit, that justifies another one. */
+/** While the heap is exhausted, growth by this fraction of the limit since the last forced collection justifies another one. */
 const HEAP_COLLECTIBLE = 0.02
 const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
 /** The disk stops counting as full when this multiple of `freeBytesMin` is free. */
@@ -42,7 +42,7 @@ export class ResourceMonitor implements Capacity {
   #queries = 0
   #isHeapFull = false
   #isExhausted = false
-  /** Fraction of the heap in use after the last forced collection. */
+  /** Fraction of the heap in use after the last forced collection; 0 while the heap is not exhausted. */
   #collectedShare = 0
   /** A promoted replica did not fit. The data it loaded is garbage and must not make the heap count as full. */
   #hasReplicaGarbage = false

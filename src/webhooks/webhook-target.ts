@@ -39,7 +39,7 @@ interface TargetPorts {
 /** `loss` is set if the event is a loss report. */
 type Entry = { readonly event: QueuedEvent; readonly loss?: Loss }
 
-/** Events that arrive within this time after the first one share its request. */
+/** An idle sender waits this long after the first event, so that later events can share its request. Shutdown ends the wait. */
 const BATCH_DELAY_MS = 200
 const RETRY_FIRST_MS = 1000
 const RETRY_MAX_MS = 60_000

@@ -1,5 +1,5 @@
 const LIMIT = /^--max[-_]old[-_]space[-_]size=(\d+)$/
-/** Smallest heap limit of a child process: enough for the modules and a few thousand sessions. */
+/** Smallest limit that `remainingHeapFlags` sets, unless this process's is lower: enough for the modules and a few thousand sessions. */
 const CHILD_HEAP_MIB_MIN = 128
 
 /**

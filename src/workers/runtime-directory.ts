@@ -10,7 +10,7 @@ const PATH_BYTES_MAX = 80
 
 export interface RuntimeDirectory {
   readonly path: string
-  /** The same directory under a path that is short enough for a socket address. Valid while this process runs. */
+  /** `path`, or on Linux a shorter alias if `path` is too long for a socket address. Valid while this process runs. */
   readonly shortPath: string
   remove(): Promise<void>
 }

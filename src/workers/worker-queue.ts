@@ -8,8 +8,9 @@ import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
 import { handleOf, type SocketHandle } from '../listeners/socket-handle.ts'
 
-/** Limits on the count and waiting time of connections queued for a worker that is not listening. Excess ones are closed. */
+/** Maximum number of connections queued for a worker that is not listening. Further ones are closed. */
 const WAITING_MAX = 10_000
+/** A queued connection is closed after waiting this long. */
 const WAITING_MS_MAX = 15_000
 
 export class WorkerQueue {

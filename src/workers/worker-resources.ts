@@ -3,8 +3,9 @@ import { GrapevineError } from '../core/errors.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import { RAISE_FILE_LIMIT_HINT } from '../listeners/open-files.ts'
 
-/** Descriptors per worker: a base for itself and a few clients, plus some for its links to each other worker. */
+/** Descriptors that a worker needs for itself and a few clients, excluding its links to other workers. */
 const OWN_FILES = 128
+/** Descriptors that a worker needs for its links to each other worker. */
 const FILES_PER_WORKER = 16
 
 /** Throws CONFIG_INVALID if memory or open files are insufficient. Warns if workers outnumber cores. */

@@ -92,7 +92,7 @@ const YIELD_MS = 1000
 const RECONNECT_GRACE_MS = 3000
 const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 30_000
-/** A drain counts as stalled after this long with no ready target, or with only offline nodes left to wait for. */
+/** A drain stalls after this long with no ready target or only offline nodes to wait for, unless it is forced and still has clients. */
 const STALLED_AFTER_MS = 3000
 /** Sessions scanned per event-loop turn, so that a large scan does not block other work. */
 const SCANNED_PER_TURN_MAX = 2000
@@ -115,8 +115,9 @@ export class Drain {
   #requestedAtMs = -Infinity
   /** Monotonic time since which the drain has had no ready target, or has waited only for offline nodes. */
   #stalledSinceMs: number | undefined
-  /** Sessions not yet handed over, as counted in the current scan and in the previous one. */
+  /** Sessions not yet handed over, as counted so far in the current scan. */
   #staying = 0
+  /** Sessions not yet handed over, as counted in the last complete scan; Infinity before the first. */
   #stayed = Infinity
   /** Monotonic time at which each outstanding offer was made, oldest first. */
   readonly #offered = new Map<ClientId, number>()

@@ -21,7 +21,6 @@ export interface RestartContext {
 }
 
 export interface RestartOptions {
-  /** Connected clients disconnected per second. */
   readonly ratePerSecond: number
   readonly timeoutMs: number
 }

@@ -17,7 +17,6 @@ interface BrokerView {
   readonly unlinked: readonly Member[]
   readonly interest: Pick<InterestExchange, 'missing' | 'unheard'>
   readonly retained: Pick<RetainedSync, 'isSynchronized' | 'clockComplaints'>
-  /** Number of other members. */
   readonly othersCount: number
   /** Why the coordination store rejects this node's requests; undefined if it does not. */
   readonly storeRefusal: string | undefined

@@ -18,7 +18,6 @@ type Items<Item> = Iterator<Item | undefined, unknown>
 
 interface Listing<Item> {
   readonly items: Items<Item>
-  /** Maximum number of items per page. */
   readonly limit: number
 }
 

@@ -11,7 +11,7 @@ export interface BalancerPorts {
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
   readonly queues: () => Iterable<QueueDeclaration>
-  /** Members that can own queues, including this one. */
+  /** Ready members that can own queues, including this one if it is ready. */
   readonly candidates: () => readonly NodeId[]
   /** False if the queue belongs to a connector and the member is not known to support connectors. */
   readonly canOwn: (member: NodeId, declaration: QueueDeclaration) => boolean

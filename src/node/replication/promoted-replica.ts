@@ -36,7 +36,6 @@ export const noReplicaStores: ReplicaStores = {
 
 /** Drain options for a promoted replica. The rate has no effect, because it has no connected clients. */
 const OPTIONS = { ratePerSecond: 1000, isForced: false, offlineSessions: 'yield' } as const
-/** Interval between progress log lines. */
 const PROGRESS_LOG_MS = 10_000
 const RETRY_MS = 500
 

@@ -25,9 +25,9 @@ interface ReplicaManagerPorts {
   readonly coordinator: Coordinator
 }
 
-/** An offline replica host is replaced after this long, or immediately if acknowledgements require a replica. */
+/** An offline replica host is replaced after this long: sooner if it is failed over, and at once if acknowledgements require a replica. */
 const HOST_OFFLINE_MS = 60_000
-/** A replica host that has been failed over is replaced only after this delay, since a resync would slow that failover. */
+/** Delay before a failed-over host is replaced, since a resync would slow that failover. None if acknowledgements require a replica. */
 const FAILOVER_HEAD_START_MS = 2000
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
 const REQUIRED_HOST_STALL_MS = 15_000
@@ -47,7 +47,7 @@ export class ReplicaManager {
   #members: readonly Member[] = []
   #host: NodeId | undefined
   #hostSeenMs = 0
-  /** The last time at which the current host was also the preferred one. */
+  /** The last time at which the current host was chosen, or no other host was preferred. */
   #hostPreferredMs = 0
   /** Wall clock time since which no replica has been in sync. */
   #behindSinceMs: number | undefined

@@ -17,7 +17,7 @@ interface DrainArguments extends AdminArguments {
 
 const RATE_MAX = 1_000_000
 const POLL_INTERVAL_MS = 250
-/** How long the command waits while no other node can take sessions, as when all nodes are stopped together. */
+/** How long the command waits while no other node can take sessions. A forced drain first gets time to disconnect all its clients. */
 const STALL_TIMEOUT_MS = 5000
 
 export const drainCommand: CommandModule<object, DrainArguments> = {

@@ -32,7 +32,7 @@ interface TraceReport {
 const SECONDS_MAX = 600
 const COUNT_MAX = 1000
 const POLL_INTERVAL_MS = 200
-/** A message's trace is considered complete after this long without a new span. */
+/** A message's trace is considered complete after this long without a new span, provided that its `publish` span has arrived. */
 const QUIET_MS = 600
 
 export const traceCommand: CommandModule<object, TraceArguments> = {
