@@ -57,9 +57,11 @@ async function collectFrom(worker: LinkWorker): Promise<LinkMeasurements> {
 }
 
 interface Load {
-  /** Messages or frames sent per second. `centreCpu` and `neighboursCpu` are CPU µs per second. */
+  /** Messages or frames sent per second. */
   readonly sentPerSecond: number
+  /** CPU µs per second. */
   readonly centreCpu: number
+  /** CPU µs per second. */
   readonly neighboursCpu: number
   readonly receivedBytesPerSecond: number
   readonly delaysMs: readonly number[]

@@ -7,14 +7,18 @@ export interface RemoteTask {
   readonly kind: 'remote'
   readonly seed: number
   readonly nodes: number
-  /** Distinct non-wildcard filters per remote node. `deviceWildcards` and the `…Subscriptions` counts are also per node. */
+  /** Distinct non-wildcard filters per remote node. */
   readonly exactFilters: number
+  /** Per remote node. */
   readonly deviceWildcards: number
   readonly deviceShapes: number
+  /** Per remote node. */
   readonly wildcardSubscriptions: number
+  /** Per remote node. */
   readonly sharedSubscriptions: number
-  /** Distinct wildcard filters that clients have in common, cluster-wide. `sharedGroups` is also cluster-wide. */
+  /** Distinct wildcard filters that clients have in common, cluster-wide. */
   readonly wildcardFilters: number
+  /** Cluster-wide. */
   readonly sharedGroups: number
 }
 
@@ -47,17 +51,21 @@ export interface RemoteResult {
   /** Each node's Bloom filter has 2^bits positions. */
   readonly bits: number
   readonly tableBytes: number
-  /** Distinct wildcard filters and shared subscriptions stored as text. `patternsOfNodes` counts each once per node. */
+  /** Distinct wildcard filters and shared subscriptions stored as text. */
   readonly patterns: number
+  /** `patterns`, with each counted once per node that has it. */
   readonly patternsOfNodes: number
   /** Number of remote nodes for which the index's checksum equals that of the node's own Bloom filter. */
   readonly digestsEqual: number
-  /** Number of test topics without subscribers. `wasted` counts the nodes that the index falsely matched for them. */
+  /** Number of test topics without subscribers. */
   readonly strays: number
+  /** Number of nodes that the index falsely matched, summed over the `strays` topics. */
   readonly wasted: number
-  /** Number of test topics that one node subscribes to. `named` counts matched nodes, `missed` false negatives. */
+  /** Number of test topics that one node subscribes to. */
   readonly hits: number
+  /** Number of nodes that the index matched, summed over the `hits` topics. */
   readonly named: number
+  /** False negatives among the `hits` topics. */
   readonly missed: number
   readonly measured: {
     readonly buildMs: number
@@ -73,8 +81,8 @@ export interface LocalResult {
   readonly kind: 'local'
   readonly clients: number
   readonly subscriptions: number
-  /** Distinct non-wildcard filters. `filters` also includes wildcards and groups. */
   readonly exactFilters: number
+  /** All distinct filters, including wildcards and groups. */
   readonly filters: number
   readonly bits: number
   /** Size of the counting Bloom filter. */

@@ -44,7 +44,6 @@ export interface CapacityRun {
 
 export interface CapacityOptions {
   readonly constants: Constants
-  /** Maximum memory that the run may use. */
   readonly memoryMaxBytes: number
   readonly onProgress: (share: number) => void
   readonly signal: AbortSignal

@@ -214,8 +214,9 @@ export interface NodeSubscriptions {
   readonly all: number
   readonly exact: number
   readonly exactFilters: number
-  /** Wildcard subscriptions that contain a client's own id. `deviceShapes` is their number per client. */
+  /** Wildcard subscriptions that contain a client's own id. */
   readonly device: number
+  /** Number of `device` subscriptions per client, rounded up. */
   readonly deviceShapes: number
   /** Distinct filters in the node's Bloom filter: those without wildcards, plus the wildcards that exceed `verbatimWildcardsPerShapeMax`. */
   readonly hashedFilters: number

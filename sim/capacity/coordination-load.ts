@@ -27,8 +27,9 @@ export interface CoordinationLoad {
   readonly claimsPerSecond: number
   /** Ownership records deleted for sessions that end with their connection. */
   readonly releasesPerSecond: number
-  /** Hourly growth of etcd's revision history. `historyBytes` is its peak size before compaction. */
+  /** Hourly growth of etcd's revision history. */
   readonly historyBytesPerHour: number
+  /** Peak size of etcd's revision history, before compaction. */
   readonly historyBytes: number
   readonly databaseBytes: number
   readonly memoryBytes: number

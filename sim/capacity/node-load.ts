@@ -28,8 +28,9 @@ export interface Structures {
   readonly bits: number
   readonly tableBytes: number
   readonly ownBloomBytes: number
-  /** Other nodes' distinct wildcards and groups stored as text. `patternsOfNodes` counts each once per node. */
+  /** Other nodes' distinct wildcards and groups stored as text. */
   readonly patterns: number
+  /** `patterns`, with each counted once per node that has it. */
   readonly patternsOfNodes: number
   /** False positive forwards per message, summed over all other nodes. */
   readonly wastedPerMessage: number

@@ -25,7 +25,6 @@ import {
 
 /** V8's maximum Map size. The exact filters of connected clients are in a single Map; those of offline sessions mostly are not. */
 export const MAP_ENTRIES_MAX = 2 ** 24
-/** Utilization above which a resource is rated `warn`. */
 const WARN_UTILIZATION = 0.7
 
 /** Units whose use is summed over a node's worker processes. */

@@ -24,7 +24,6 @@ export interface ChaosSummary {
   /** Number of seeds that ran to completion. */
   readonly seeds: number
   readonly seedsAsked: number
-  /** True if the command was stopped before all seeds ran. */
   readonly isInterrupted: boolean
   readonly failed: readonly SeedFailure[]
   readonly publishes: number

@@ -34,9 +34,7 @@ export interface ChaosOptions {
   readonly copies?: number | undefined
   /** Minimum in-sync replicas, counting the node itself (`sessions.copiesMin`). */
   readonly copiesMin?: number | undefined
-  /** True if the run also has a durable queue workload. */
   readonly hasQueues?: boolean | undefined
-  /** True if the run also has a connector workload. */
   readonly hasConnectors?: boolean | undefined
   /** Indices of the seed's faults to inject; undefined means all. */
   readonly keptFaults?: readonly number[] | undefined

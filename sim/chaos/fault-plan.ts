@@ -43,7 +43,7 @@ type OperatorAction = 'mode-set' | 'drain' | 'restart' | 'restart-in-place'
 
 export type FaultKind = Fault['kind']
 
-/** Each fault kind's relative weight and its minimum and maximum duration in ms. */
+/** Each fault kind's relative weight and its minimum and maximum duration in ms. A run uses only a random subset of the kinds. */
 const kinds: readonly (readonly [kind: FaultKind, weight: number, fromMs: number, toMs: number])[] = [
   ['kill', 10, 50, 20_000],
   ['kill-all', 1, 50, 3000],
@@ -73,7 +73,6 @@ const kinds: readonly (readonly [kind: FaultKind, weight: number, fromMs: number
   ['disk-rot', 2, 1000, 15_000],
 ]
 
-/** Fault kinds that are added in runs with an operator. */
 const operatorKinds: typeof kinds = [
   ['mode-set', 25, 200, 20_000],
   ['drain', 15, 500, 20_000],

@@ -10,8 +10,9 @@ import { SimClient } from '../clients/sim-client.ts'
 import type { World } from '../world/world.ts'
 
 const TOPICS = 4
-/** Message expiry intervals: clients are sometimes offline for longer than the first, but never as long as the second. */
+/** A message expiry interval shorter than some of the clients' offline periods. */
 const EXPIRY_SOON_SECONDS = 3
+/** A message expiry interval longer than any client is offline. */
 const EXPIRY_LATE_SECONDS = 600
 const LEAVE_AFTER_MIN_MS = 5000
 const LEAVE_AFTER_JITTER_MS = 20_000

@@ -19,7 +19,6 @@ export interface Outcome {
   readonly history: History
   /** The outcome for durable queues; absent if the run has none. */
   readonly work?: QueueOutcome | undefined
-  /** The outcome for connectors; absent if the run has none. */
   readonly connectors?: ConnectorOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]
@@ -57,7 +56,6 @@ export interface Outcome {
   }[]
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: readonly { readonly nodeId: string; readonly atMs: number }[]
-  /** The final state of each node. */
   readonly nodes: readonly FinalNodeState[]
   readonly endMs: number
 }

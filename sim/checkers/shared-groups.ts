@@ -66,7 +66,7 @@ export const sharedGroupsServe: Checker = outcome => {
   return violations
 }
 
-/** A broker may notice a member's disconnect this late, and dispatch to it in the meantime. */
+/** A broker may notice a member's disconnect this late, and still dispatch to it. Also the margin for faults and resynchronizations. */
 const DETECTION_DELAY_MS = 1000
 
 /** Reports a message delivered to two members although it was sent once and no member disconnected meanwhile. */

@@ -21,11 +21,9 @@ export interface ConnectionRecord {
   /** The CONNACK reason code; 0 means accepted. */
   reasonCode: number | undefined
   sessionPresent: boolean
-  /** When the client sent DISCONNECT. */
   disconnectSentMs: number | undefined
   /** When the broker read the DISCONNECT; undefined if it never did. */
   disconnectReadMs: number | undefined
-  /** True if the DISCONNECT also ends the session. */
   endsSession: boolean
   /** The reason code of a DISCONNECT sent by the broker. */
   disconnectReason: number | undefined

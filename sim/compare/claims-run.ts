@@ -17,7 +17,6 @@ export interface ClaimsTask {
   readonly nodes: number
   /** Poisson arrival rate for the whole cluster. */
   readonly claimsPerSecond: number
-  /** Total number of claims. */
   readonly claims: number
   readonly service: ServiceTime
 }

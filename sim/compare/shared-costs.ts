@@ -21,8 +21,9 @@ export interface SharedCosts {
   readonly plan: ComparePlan
   readonly constants: Constants
   readonly simulations: Simulations
-  /** Rates that a reconnect storm demands if sessions migrate. `neededAtHome` assumes that they stay on fixed nodes. */
+  /** Rates that a reconnect storm demands if sessions migrate. */
   readonly needed: Demand
+  /** Rates that a reconnect storm demands if sessions stay on fixed nodes. */
   readonly neededAtHome: Demand
   /** Distinct wildcard-free filters and per-device wildcards in the cluster, excluding other wildcards and shared subscriptions. */
   readonly filters: number
@@ -34,9 +35,11 @@ export interface SharedCosts {
   /** Bytes per filter in an index that stores whole filters, as the local index does. */
   readonly bytesPerFilter: Figure
   readonly plainIndex: Figure
-  /** Assumed total bytes of all session records. `subscriptionRecords` and `hybridRetained` (retained messages) are totals too. */
+  /** Assumed total bytes of all session records. */
   readonly sessionRecords: Figure
+  /** Total bytes of all subscription records. */
   readonly subscriptionRecords: Figure
+  /** Total bytes for retained messages. */
   readonly hybridRetained: Figure
   /** Assumed time for a gossip message to reach all nodes with hashicorp/memberlist. */
   readonly memberlistPropagationMs: Figure

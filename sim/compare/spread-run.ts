@@ -25,8 +25,9 @@ export interface SpreadResult {
   readonly recorded: number
   /** Number of change batches that all nodes acknowledged. */
   readonly spread: number
-  /** Upper bounds of the histogram buckets that contain P50 and P99; null for the last, unbounded bucket. */
+  /** Upper bound of the histogram bucket that contains P50; null for the last, unbounded bucket. */
   readonly p50Ms: number | null
+  /** Upper bound of the histogram bucket that contains P99; null for the last, unbounded bucket. */
   readonly p99Ms: number | null
   readonly meanMs: number
   readonly maxMs: number

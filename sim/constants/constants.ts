@@ -85,7 +85,6 @@ export interface Constants {
   readonly values: Readonly<Record<ConstantName, Constant>>
 }
 
-/** The constants shipped with this version. */
 export const shippedConstants: Constants = shipped as Constants
 
 /** Returns the shipped value of a constant that a calibration lacks, marked as assumed: it is from another machine. */

@@ -16,8 +16,9 @@ import {
 } from './run-names.ts'
 import { sweptFields, type Scenario } from './scenario.ts'
 
-/** Target for the P99 of subscription propagation. docs/PERFORMANCE.md allows `MISSED_SHARE_MAX` of the messages to be missed this late. */
+/** Target for the P99 of subscription propagation. */
 const PROPAGATION_MS_MAX = 100
+/** Fraction of the messages published `PROPAGATION_MS_MAX` after SUBACK that may be missed (docs/PERFORMANCE.md). */
 const MISSED_SHARE_MAX = 0.0001
 
 export function convergenceReport(convergence: Convergence): Report {

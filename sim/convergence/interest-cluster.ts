@@ -37,7 +37,6 @@ export class InterestCluster {
   readonly cores: readonly CpuCore[]
   readonly log: PropagationLog
   readonly frames: FrameCounts = { deltas: 0, applied: 0, digests: 0, repairs: 0, bytes: 0 }
-  /** Uncaught exceptions from production code. */
   readonly uncaughtErrors: unknown[] = []
   readonly #peers: PeerAddress[] = []
   /** CPU time of one slice of background work, charged per core because the nodes' timers fire together. */

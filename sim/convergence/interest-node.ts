@@ -32,7 +32,6 @@ export interface InterestNodeOptions {
   readonly nodeId: NodeId
   readonly batchIntervalMs: number
   readonly frames: FrameCosts
-  /** Called when a frame is sent. */
   readonly onSent: (from: InterestNode, to: NodeId, frame: InterestFrame | undefined, bytes: number) => void
   /** Called when the node sends a batch of subscription changes, by which time they have a sequence number. */
   readonly onAnnounced: (node: InterestNode) => void

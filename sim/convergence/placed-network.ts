@@ -10,13 +10,13 @@ export interface Placement {
   /** Latency between zones, in the order 0-1, 0-2, 1-2. */
   readonly between: readonly Distance[]
   readonly bytesPerMs: number
-  /** The description shown in reports. */
   readonly text: string
 }
 
 interface Distance {
-  /** Minimum latency. `jitterMs` is the mean of the exponentially distributed extra latency. */
+  /** Minimum latency. */
   readonly baseMs: number
+  /** Mean of the exponentially distributed extra latency. */
   readonly jitterMs: number
 }
 

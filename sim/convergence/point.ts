@@ -27,7 +27,7 @@ export interface PointSettings {
 }
 
 export interface Partition {
-  /** Start of the partition, in seconds after the workload begins. `to` is its end. */
+  /** Start of the partition, in seconds after the workload begins. */
   readonly from: number
   readonly to: number
   readonly cut: 'one-node' | 'half' | 'zone'
@@ -52,7 +52,6 @@ export interface PointCosts {
   readonly packetMs: number
 }
 
-/** The constants on which the results depend. */
 export const usedConstants = [
   'node.cpuUsPerWake',
   'node.cpuUsIdlePerSecond',
@@ -107,8 +106,9 @@ export interface PointResult {
   readonly changes: number
   /** Number of (change, node) pairs still not applied at the end of the run. */
   readonly neverApplied: number
-  /** Milliseconds from a change until all nodes had applied it. `perNode` has one sample per receiver. */
+  /** Milliseconds from a change until all nodes had applied it. */
   readonly everywhere: Percentiles
+  /** Milliseconds from a change until one node had applied it, with one sample per receiver. */
   readonly perNode: Percentiles
   /** Percentiles 1 to 100 of `everywhere`, in ms. */
   readonly curve: readonly number[]

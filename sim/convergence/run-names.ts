@@ -8,14 +8,13 @@ import { sweptFields, type Scenario } from './scenario.ts'
 export interface Convergence {
   readonly scenario: Scenario
   readonly constants: Constants
-  /** The settings of all requested runs. `results` covers only the finished ones. */
+  /** The settings of all requested runs, including unfinished ones. */
   readonly points: readonly PointSettings[]
   readonly results: readonly PointResult[]
 }
 
 export type SweptField = (typeof sweptFields)[number]
 
-/** The heading of each field and the formatter for its values. */
 export const fieldTexts: Record<SweptField, { heading: string; text: (value: string | number) => string }> = {
   profile: { heading: 'profile', text: value => `${value}` },
   nodes: { heading: 'nodes', text: value => `${value} nodes` },
@@ -26,7 +25,7 @@ export const fieldTexts: Record<SweptField, { heading: string; text: (value: str
   loss: { heading: 'loss %', text: value => `${Number(value) * 100} % loss` },
 }
 
-/** Maximum number of runs in one chart. */
+/** Maximum number of runs in one line chart. */
 export const CURVES_MAX = 8
 
 /** Returns the runs that produced results. */

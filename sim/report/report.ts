@@ -5,14 +5,12 @@
 
 export interface Report {
   readonly title: string
-  /** The scenario in one line. */
   readonly subtitle: string
   readonly sections: readonly Section[]
 }
 
 export interface Section {
   readonly heading: string
-  /** Text that explains the section's data and its conclusions. */
   readonly prose?: string
   readonly tables?: readonly Table[]
   /** Charts appear only in the HTML page, not in the terminal output. */

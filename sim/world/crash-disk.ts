@@ -23,7 +23,7 @@ export class CrashDisk {
   readonly nextOpening: () => string
   readonly #random: Random
   #store: CrashDiskStore | undefined
-  /** Mean write latency, in ms. */
+  /** Scale of the random write latency, in ms. The minimum is a quarter of this, and the mean is 1.25 times this. */
   writeMs = 1
   isFull = false
   /** The id (`openings.current`) of the store instance that last wrote to this disk. The next one reports it as `openings.previous`. */

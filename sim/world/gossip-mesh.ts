@@ -17,8 +17,9 @@ import type { NetworkConditions } from './network-conditions.ts'
 
 /** Fraction of transmissions dropped even on a lossless network. */
 const LOST_SHARE = 0.001
-/** Heartbeats for which a message is advertised. It stays available to requests for `HISTORY_CACHED`. */
+/** Heartbeats for which a message is advertised. */
 const HISTORY_ADVERTISED = 3
+/** Heartbeats for which a message stays available to requests. */
 const HISTORY_CACHED = 5
 /** Wire overhead of one message: its frame, topic and fields. */
 const ENVELOPE_BYTES = 60
@@ -32,7 +33,7 @@ export interface GossipMeshOptions {
   readonly heartbeatMs: number
   /** True if a publisher sends its own messages to every connected member, not only to its neighbours. */
   readonly isFlooding: boolean
-  /** Fraction of transmissions that the network drops. */
+  /** Fraction of transmissions that the network drops, in addition to `LOST_SHARE`. */
   readonly lossShare: number
   readonly sendMs: number
   readonly receiveMs: number
@@ -40,7 +41,6 @@ export interface GossipMeshOptions {
   readonly handleMs: number
   /** Returns a random latency for one transmission, in ms, added to the network delay and the CPU time. */
   readonly overheadMs: () => number
-  /** True if the two nodes are connected. */
   readonly isLinked: (a: NodeId, b: NodeId) => boolean
 }
 
@@ -52,8 +52,9 @@ export interface GossipMeshTraffic {
   copies: number
   /** Transmissions that reached a member that already had the message. */
   duplicates: number
-  /** Advertisements (IHAVE) sent. `asked` counts requests (IWANT). */
+  /** Advertisements (IHAVE) sent. */
   told: number
+  /** Requests (IWANT) sent. */
   asked: number
   bytes: number
 }

@@ -28,7 +28,6 @@ export interface SimBrokerOptions {
   readonly clock: ProcessClock
   readonly logger: Logger
   readonly store: Store
-  /** The id of the broker's disk. */
   readonly dataDirId: string
   readonly isRenamed?: boolean
   /** The configured node id. Set only if `nodeId` differs from it by a suffix added after a failover. */

@@ -45,7 +45,6 @@ interface SimProcess {
   /** Promoted replicas running in this process. */
   readonly standIns: Set<SimBroker>
   readonly sockets: Set<ClientSocket>
-  /** True once a graceful shutdown was requested. */
   isStopping: boolean
 }
 

@@ -40,7 +40,6 @@ export interface WorldOptions {
   readonly copiesMin?: number
   /** Durable queues that every node declares. Default: none. */
   readonly queues?: readonly QueueOptions[]
-  /** True if nodes publish presence events, as with `mqtt.presenceEvents`. */
   readonly presenceEvents?: boolean
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
   readonly eventsMax?: number
