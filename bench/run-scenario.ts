@@ -24,7 +24,6 @@ export interface ScenarioSettings {
   repeat: number
   cores: SingleRunOptions['cores']
   signal: AbortSignal
-  /** Receives a progress line for each run. */
   onProgress: (line: string) => void
 }
 

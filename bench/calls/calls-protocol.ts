@@ -16,6 +16,5 @@ export type CallsRequest =
 export interface CallsResponse {
   /** The measured values, keyed by the scenario's metric keys. */
   readonly figures: Record<string, number>
-  /** CPU time of the whole process. */
   readonly cpuSeconds: number
 }

@@ -5,8 +5,9 @@ import type { ConnectStormResult } from '../load/connect-storm.ts'
 import { startNode } from '../peers/grapevine.ts'
 import type { RunContext, Scenario } from '../scenarios/scenario.ts'
 
-/** `LOW` connects clients one at a time; `STORM` connects many at once, as after an outage. `window` is the CONNECTs in flight. */
+/** Connects clients one at a time: `window` is the number of CONNECTs in flight. */
 const LOW = { clients: 200, window: 1 }
+/** Connects many clients at once, as after an outage. */
 const STORM = { clients: 2000, window: 64 }
 /** Time for V8 to optimize the node's connect path, which takes tens of thousands of clients. */
 const WARM_UP_MS = 5000

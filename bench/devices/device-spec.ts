@@ -37,9 +37,11 @@ export interface DeviceResult {
   saturated: DevicePhase
   /** Delivery latency during the fixed-rate phase. */
   latency: LatencySummary
-  /** `lost`, `duplicated` and `reconnects` are totals over the whole run, including warm-up. */
+  /** Deliveries lost over the whole run, including warm-up. */
   lost: number
+  /** Over the whole run, including warm-up. */
   duplicated: number
+  /** Over the whole run, including warm-up. */
   reconnects: number
 }
 

@@ -24,7 +24,7 @@ const window = 1000
 const saturationMsMax = 10_000
 /** Tolerated lateness of the 1 ms send timer. Any further delay counts as latency, to avoid coordinated omission. */
 const timerSlackMs = 2
-/** Time without a delivery after which the outstanding ones count as lost. */
+/** At the end of a phase, the time without a delivery after which the outstanding ones count as lost. */
 const stallMs = { qos0: 2000, qos1: 15_000 }
 
 /** Drives device traffic through a broker, at a fixed rate and then at saturation. An instance runs only once. */

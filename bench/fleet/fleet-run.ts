@@ -19,7 +19,7 @@ export interface FleetResult {
   readonly event: 'fill' | FleetEvent
   /** Duration of the fill, or time from stopping the node until it is ready again. Absent for `death`. */
   readonly seconds?: number
-  /** Time from stopping the node until the first reconnecting client had its message; likewise for the last. */
+  /** Time from stopping the node until the first reconnecting client had its message. */
   readonly firstClientSeconds?: number | undefined
   readonly lastClientSeconds?: number | undefined
   /** Returning clients that were never served, or found their session or message missing. */

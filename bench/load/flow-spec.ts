@@ -61,13 +61,16 @@ export interface LoadTiming {
 export interface FlowResult {
   publishedPerSecond: number
   deliveredPerSecond: number
-  /** `published`, `delivered`, `lost` and `duplicated` are totals over the whole run, including warm-up. */
+  /** Messages published over the whole run, including warm-up. */
   published: number
+  /** Over the whole run, including warm-up. */
   delivered: number
+  /** Over the whole run, including warm-up. */
   lost: number
+  /** Over the whole run, including warm-up. */
   duplicated: number
   latency: LatencySummary
-  /** Cores that the broker used during the measured window. `loadCores` is the same for the load process. */
+  /** Cores that the broker used during the measured window. */
   brokerCores: number
   loadCores: number
   /** CPU use of the subscribers' broker, if it differs from the publishers'. */

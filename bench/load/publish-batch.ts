@@ -25,7 +25,6 @@ export interface PublishBatchOptions {
  */
 export class PublishBatch {
   readonly capacity: number
-  /** Bytes of one packet. */
   readonly packetBytes: number
   readonly #bytes: Buffer
   readonly #view: DataView

@@ -27,8 +27,9 @@ export interface WorkResult {
   appended: number
   lost: number
   duplicated: number
-  /** The broker's CPU µs per message while the queue fills, over all its threads. `cpuUsPerDone` is the same while it drains. */
+  /** The broker's CPU µs per message while the queue fills, over all its threads. */
   cpuUsPerAppended: number
+  /** The broker's CPU µs per message while the queue drains, over all its threads. */
   cpuUsPerDone: number
 }
 

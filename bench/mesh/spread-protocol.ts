@@ -1,11 +1,11 @@
 /** Histogram of the time a subscription change takes to reach all nodes, summed over the nodes since their start. */
 export interface SpreadCounts {
-  /** Upper bounds of the buckets, in ms. `counts` has one more entry, for the unbounded last bucket. */
+  /** Upper bounds of the buckets, in ms. */
   bounds: number[]
+  /** One entry per bound, plus one for the unbounded last bucket. */
   counts: number[]
   /** The longest propagation time. */
   maxMs: number
-  /** CPU time of the process. */
   cpuSeconds: number
 }
 

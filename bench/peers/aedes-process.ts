@@ -1,7 +1,8 @@
 import { createServer } from 'node:net'
 import { Aedes } from 'aedes'
 
-/** A plain Aedes broker with its in-memory persistence on 127.0.0.1; prints `ready` when it listens. */
+// A plain Aedes broker with its in-memory persistence on 127.0.0.1; prints `ready` when it listens.
+
 const aedes = await Aedes.createBroker()
 const server = createServer({ noDelay: true }, socket => {
   aedes.handle(socket)

@@ -1,10 +1,9 @@
 import { createServer, type Socket } from 'node:net'
 
-/**
- * A stub server that answers CONNECT and SUBSCRIBE with constants and then copies bytes from `bench-pub-N` to
- * `bench-sub-N` without parsing them. It shows the load generator's maximum rate and the memory of a bare socket. A
- * publisher is paused while its subscriber's socket is full.
- */
+// A stub server that answers CONNECT and SUBSCRIBE with constants and then copies bytes from `bench-pub-N` to
+// `bench-sub-N` without parsing them. It shows the load generator's maximum rate and the memory of a bare socket. A
+// publisher is paused while its subscriber's socket is full.
+
 const connackPacket = Buffer.from([0x20, 2, 0, 0])
 const subackPacket = Buffer.from([0x90, 3, 0, 1, 0])
 const subscribers = new Map<string, Socket>()

@@ -3,7 +3,6 @@ import { escapeHtml } from './escape-html.ts'
 export interface Bar {
   label: string
   value: number
-  /** The formatted value. */
   text: string
   /** Text shown below the bar; may be empty. */
   note: string

@@ -1,4 +1,3 @@
-/** The style sheet of the report: one column, light and dark. */
 export const htmlStyle = `
 :root{color-scheme:light dark;--bg:#fbfafc;--card:#fff;--ink:#221c2b;--soft:#6d6578;--line:#e4dfea;
 --subject:#6b3fa0;--peer-0:#c7782a;--peer-1:#2f7f86;--peer-2:#8a8f2a;--reference:#9a94a3;--good:#2d7d46;--bad:#b3372f}

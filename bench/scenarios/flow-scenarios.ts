@@ -3,7 +3,6 @@ import type { Scenario } from './scenario.ts'
 
 const perCore = { metric: 'perBrokerCore', kind: 'times', peer: 'mosquitto' } as const
 
-/** The scenarios that each consist of one message flow. */
 export const flowScenarios: readonly Scenario[] = [
   flowScenario({
     id: 'one-to-one',

@@ -7,7 +7,7 @@ const clients = 15_000
 /** Warm-up clients connect and leave first, so that one-off code and pools are not charged to the measured clients. */
 const warmupClients = 200
 
-/** Memory counts as stable when it changes by less than this between two samples. */
+/** Memory counts as stable when it changes by less than this between two samples. The first few samples never count. */
 const stableDeltaKiB = 256
 const sampleIntervalMs = 400
 const samplesMax = 25
