@@ -17,7 +17,7 @@ export interface TestBrokerOptions {
   readonly passwords?: readonly string[]
   /** Lines of `auth.aclFile`; omit for no file. */
   readonly acl?: readonly string[]
-  /** Additional keys for the `auth` configuration section; `mqtt` does the same for its section. */
+  /** Additional keys for the `auth` configuration section. */
   readonly auth?: NodeConfigInput['auth']
   readonly mqtt?: NodeConfigInput['mqtt']
   /** The value of `auth.refuseUnreadable`. */
