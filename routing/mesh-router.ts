@@ -310,7 +310,7 @@ export class MeshRouter implements PublishRouter {
     acceptance: Acceptance | undefined,
   ): void {
     const known = this.#shared.choose(group, publication)
-    // Also consider nodes whose subscriptions are not known yet: those with known members may have just refused.
+    // If no connected member is available, try a node whose subscriptions are not known yet: it may have one.
     const unknown =
       publication.qos === 0
         ? undefined

@@ -39,7 +39,7 @@ export function auditRequests(app: FastifyInstance, logger: Logger): void {
   })
 }
 
-/** True if the request matches a route that changes state. */
+/** True if the request matches a route that requires the operator role. */
 function isMutating({ method, routeOptions }: FastifyRequest): boolean {
   return routeOptions.url !== undefined && requiredRole(method, routeOptions) === 'operator'
 }

@@ -416,7 +416,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  it('has every directive, except those of bridges, listed in docs/FROM-MOSQUITTO.md', async () => {
+  it('knows no directive that docs/FROM-MOSQUITTO.md omits, except bridge directives', async () => {
     const page = await readFile(join(import.meta.dirname, '../../../docs/FROM-MOSQUITTO.md'), 'utf8')
     const missing = [...DIRECTIVES].filter(
       ([name, { kind }]) => kind !== 'bridge' && !new RegExp(`\`${name}[\` ]`).test(page),

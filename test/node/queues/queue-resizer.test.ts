@@ -30,7 +30,7 @@ describe('a node that joins while a queue is being resized', () => {
     assert.equal(growthWith([1], [0, 1]), 0)
   })
 
-  it('uses the new partitions if a previous incarnation did, since publishers may repeat those messages', () => {
+  it('uses the new partitions if a previous incarnation did, since publishers may resend messages that it routed there', () => {
     assert.equal(growthWith([1], [0, 1], 2), 2)
     assert.equal(growthWith([1], [0, 1], 1), 0)
   })
