@@ -93,14 +93,16 @@ export class QueueReader {
   /** Fills the window. `missing` is a position that the previous attempt did not find; a second miss is an error. */
   async #read(owner: Owner, queue: DeliveryQueue, missing?: number): Promise<void> {
     try {
-      while (queue.wantsMore) {
+      for (let isRetry = true; queue.wantsMore; isRetry = false) {
+        const { firstStored } = queue
         if (await this.#readPart(owner.clientId, queue)) {
           this.#firstRead(queue)
           continue
         }
-        if (!queue.wantsMore) break
-        const { firstStored } = queue
-        if (firstStored === missing) throw new Error(`the message at position ${missing} is missing`)
+        // It is no miss if messages were evicted or dropped during the read.
+        if (!queue.wantsMore || queue.firstStored !== firstStored) continue
+        if (isRetry && firstStored === missing)
+          throw new Error(`the message at position ${missing} is missing`)
         this.#commits.whenCommitted(() => void this.#read(owner, queue, firstStored))
         return
       }

@@ -39,4 +39,24 @@ describe('QueueReader', () => {
     await clock.advance(10)
     assert.equal(queue.storedCount, 0)
   })
+
+  it('loads a message that was found on a retry and is then evicted from memory during a later read', async () => {
+    const clock = new VirtualClock()
+    const queue = new DeliveryQueue({ messages: 0, bytes: 0 }, 4)
+    for (const position of [1, 2]) queue.addStored(position, 1)
+    let reads = 0
+    const readQueue = async (_clientId: string, position: number): Promise<readonly StoredQueueEntry[]> => {
+      // The first read precedes the commit. During the third, the client disconnects.
+      if (++reads === 3) queue.unload(0)
+      return reads === 1 ? [] : [message(position)]
+    }
+    const journal = { appended: 1, committed: 1, onCommitted: () => undefined, readQueue }
+    new QueueReader({ journal, clock, logger: silentLogger }).read({
+      clientId: 'c',
+      queue,
+      pump: () => undefined,
+    })
+    await clock.advance(10)
+    assert.deepEqual([queue.storedCount, queue.isReading], [0, false])
+  })
 })
