@@ -135,6 +135,12 @@ export class QueueRecords {
     if (this.#queues.size >= limits.queuesMax) return 'full'
     const found = await this.#read(name)
     if (found !== undefined && 'id' in found) return 'exists'
+    const known = this.#queues.get(name)
+    if (found === undefined && known !== undefined) {
+      // The store was emptied and is not repaired yet. A new declaration would delete the known queue's partitions.
+      await this.#write(name, known, 0)
+      return 'exists'
+    }
     const former = found === undefined ? {} : { former: found.former }
     const declaration = { ...options, id: newNonce(random), ...former }
     if (!(await this.#write(name, declaration, found?.atRevision ?? 0))) return 'exists'
