@@ -28,7 +28,7 @@ import { clusterName } from './remote-build.ts'
 
 const PROGRESS_CLIENTS = 1 << 14
 
-/** A session as routing sees it. The `Map` stands in for a real session's `ShortMap` of subscriptions. */
+/** A session as routing sees it. The `Map` replaces a real session's `ShortMap` of subscriptions. */
 class Receiver implements LocalDelivery {
   readonly clientId: string
   readonly isConnected = true
