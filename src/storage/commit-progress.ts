@@ -97,3 +97,28 @@ export class CommitProgress {
     this.#isClosed = true
   }
 }
+
+/** Base class of the stores: implements the members of `Store` that only read its `CommitProgress`. */
+export abstract class SequencedStore {
+  protected readonly progress = new CommitProgress()
+
+  get appended(): number {
+    return this.progress.appended
+  }
+
+  get committed(): number {
+    return this.progress.committed
+  }
+
+  onCommitted(listener: (upTo: number) => void): void {
+    this.progress.onCommitted(listener)
+  }
+
+  onFailed(listener: (error: Error) => void): void {
+    this.progress.onFailed(listener)
+  }
+
+  flush(): Promise<void> {
+    return this.progress.flush()
+  }
+}

@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import { errorMessage, GrapevineError } from '../core/errors.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { Store, StoreOpenings, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
-import { CommitProgress } from './commit-progress.ts'
+import { SequencedStore } from './commit-progress.ts'
 import { lastOpening, levelReadError, openLevel, readPage, type LevelDatabase } from './level-database.ts'
 import { LevelPageThread } from './level-page-thread.ts'
 
@@ -62,7 +62,7 @@ const SCAN_PAGE_ROWS = 2000
  * Known limit: LevelDB's fsync covers only the current log file. After a power loss in mode `batch` or `never`, the
  * previous log can be incomplete if its table file was not finished yet; `open` then reports STORE_CORRUPT.
  */
-export class LevelStore implements Store {
+export class LevelStore extends SequencedStore implements Store {
   /** Rows returned by `range` and `page`; shows whether a starting node makes progress. */
   rowsRead = 0
   readonly openings: StoreOpenings
@@ -72,7 +72,6 @@ export class LevelStore implements Store {
   readonly #mode: SyncMode
   readonly #syncIntervalMs: number
   readonly #clock: Clock
-  readonly #progress = new CommitProgress()
   #gathering: Group | undefined
   #trailer: ((upTo: number) => readonly StoreOperation[]) | undefined
   #isWriting = false
@@ -90,6 +89,7 @@ export class LevelStore implements Store {
     openings: StoreOpenings,
     { dir, sync, syncIntervalMs, clock }: LevelStoreOptions,
   ) {
+    super()
     this.openings = openings
     this.#database = database
     this.#pageThread = new LevelPageThread(database, clock)
@@ -111,24 +111,8 @@ export class LevelStore implements Store {
     this.#trailer = trailer
   }
 
-  get appended(): number {
-    return this.#progress.appended
-  }
-
-  get committed(): number {
-    return this.#progress.committed
-  }
-
-  onCommitted(listener: (upTo: number) => void): void {
-    this.#progress.onCommitted(listener)
-  }
-
-  onFailed(listener: (error: Error) => void): void {
-    this.#progress.onFailed(listener)
-  }
-
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.#progress.append(batch.length)
+    const sequence = this.progress.append(batch.length)
     const group = this.#gather()
     for (const operation of batch) gatherOperation(group.operations, operation)
     group.upTo = sequence
@@ -137,7 +121,7 @@ export class LevelStore implements Store {
 
   #gather(): Group {
     if (this.#gathering !== undefined) return this.#gathering
-    const group: Group = { operations: new Map(), upTo: this.#progress.appended }
+    const group: Group = { operations: new Map(), upTo: this.progress.appended }
     this.#gathering = group
     // Deferred, so that all batches appended in this event-loop turn form one write.
     if (!this.#isWriting) this.#clock.defer(() => void this.#writeGroups())
@@ -165,7 +149,7 @@ export class LevelStore implements Store {
         }
         if (!sync && this.#mode === 'batch') this.#startSyncTimer()
       }
-      if (group.upTo > this.#progress.committed) this.#progress.commit(group.upTo)
+      if (group.upTo > this.progress.committed) this.progress.commit(group.upTo)
     }
     this.#isWriting = false
   }
@@ -203,14 +187,14 @@ export class LevelStore implements Store {
 
   /** Forces a write with fsync: the pending group, or an empty one. */
   #sync(): Promise<void> {
-    this.#gathering ??= { operations: new Map(), upTo: this.#progress.appended }
+    this.#gathering ??= { operations: new Map(), upTo: this.progress.appended }
     return this.#writeGroups()
   }
 
   #fail(error: unknown): void {
     this.#cancelSync()
     this.#gathering = undefined
-    this.#progress.fail(
+    this.progress.fail(
       new GrapevineError(
         'STORE_FAILED',
         `writing to the store in ${this.#dir} failed (${errorMessage(error)}); the store accepts no further writes: ` +
@@ -221,7 +205,7 @@ export class LevelStore implements Store {
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     try {
       return await this.#database.get(key)
     } catch (error) {
@@ -230,7 +214,7 @@ export class LevelStore implements Store {
   }
 
   async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     try {
       return await this.#database.getMany([...keys])
     } catch (error) {
@@ -239,7 +223,7 @@ export class LevelStore implements Store {
   }
 
   async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     const iterator = this.#database.iterator({ gte: prefix, highWaterMarkBytes: READ_AHEAD_BYTES })
     try {
       for (;;) {
@@ -256,7 +240,7 @@ export class LevelStore implements Store {
   }
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     try {
       const page = await (max >= SCAN_PAGE_ROWS
         ? this.#pageThread.read([from, to, max], this.committed)
@@ -273,7 +257,7 @@ export class LevelStore implements Store {
    * consistent snapshot of several stores.
    */
   async snapshot(): Promise<StoreSnapshot> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     const pause = {}
     const resumeWrites = (): void => {
       if (this.#pauses.delete(pause)) void this.#writeGroups()
@@ -297,10 +281,6 @@ export class LevelStore implements Store {
     }
   }
 
-  flush(): Promise<void> {
-    return this.#progress.flush()
-  }
-
   /** Flushes and closes the store. Resolves even if the store has failed, since `onFailed` has already reported that. */
   close(): Promise<void> {
     this.#closed ??= this.#close()
@@ -308,13 +288,13 @@ export class LevelStore implements Store {
   }
 
   async #close(): Promise<void> {
-    this.#progress.close()
+    this.progress.close()
     if (this.#pauses.size > 0) {
       this.#pauses.clear()
       void this.#writeGroups()
     }
-    await this.#progress.flush().catch(() => undefined)
-    if (this.#syncTimer !== undefined && !this.#progress.hasFailed) {
+    await this.progress.flush().catch(() => undefined)
+    if (this.#syncTimer !== undefined && !this.progress.hasFailed) {
       this.#isSyncDue = true
       await this.#sync()
     }

@@ -1,6 +1,6 @@
 import type { Clock } from '../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
-import { CommitProgress } from './commit-progress.ts'
+import { SequencedStore } from './commit-progress.ts'
 
 interface MemoryStoreOptions {
   /** Appended batches are committed in a task passed to `clock.defer`. */
@@ -13,37 +13,21 @@ interface MemoryStoreOptions {
  * An in-memory `Store` that never fails. Batches appended in one turn are committed together in a later one. Callers
  * must not modify the values they read.
  */
-export class MemoryStore implements Store {
+export class MemoryStore extends SequencedStore implements Store {
   readonly #clock: Pick<Clock, 'defer'>
   readonly #entries: Map<string, Uint8Array>
-  readonly #progress = new CommitProgress()
   #pending: StoreOperation[] = []
   #isCommitDue = false
   #closed: Promise<void> | undefined
 
   constructor({ clock, entries = new Map() }: MemoryStoreOptions) {
+    super()
     this.#clock = clock
     this.#entries = entries
   }
 
-  get appended(): number {
-    return this.#progress.appended
-  }
-
-  get committed(): number {
-    return this.#progress.committed
-  }
-
-  onCommitted(listener: (upTo: number) => void): void {
-    this.#progress.onCommitted(listener)
-  }
-
-  onFailed(listener: (error: Error) => void): void {
-    this.#progress.onFailed(listener)
-  }
-
   append(batch: readonly StoreOperation[]): number {
-    const sequence = this.#progress.append(batch.length)
+    const sequence = this.progress.append(batch.length)
     for (const operation of batch) this.#pending.push(operation)
     if (!this.#isCommitDue) {
       this.#isCommitDue = true
@@ -60,11 +44,11 @@ export class MemoryStore implements Store {
       if (operation.type === 'put') this.#entries.set(operation.key, operation.value)
       else this.#entries.delete(operation.key)
     }
-    this.#progress.commit(this.#progress.appended)
+    this.progress.commit(this.progress.appended)
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     return this.#entries.get(key)
   }
 
@@ -73,16 +57,16 @@ export class MemoryStore implements Store {
   }
 
   async *range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     const found = [...this.#entries].filter(([key]) => key.startsWith(prefix))
     for (const entry of found.sort(([a], [b]) => compareUtf8(a, b))) {
-      this.#progress.assertOpen()
+      this.progress.assertOpen()
       yield entry
     }
   }
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
-    this.#progress.assertOpen()
+    this.progress.assertOpen()
     const prefix = commonPrefix(from, to)
     const found: [string, Uint8Array][] = []
     for (const entry of this.#entries) {
@@ -92,13 +76,9 @@ export class MemoryStore implements Store {
     return found.sort(([a], [b]) => compareUtf8(a, b)).slice(0, max)
   }
 
-  flush(): Promise<void> {
-    return this.#progress.flush()
-  }
-
   close(): Promise<void> {
-    this.#progress.close()
-    this.#closed ??= this.#progress.flush()
+    this.progress.close()
+    this.#closed ??= this.progress.flush()
     return this.#closed
   }
 }

@@ -1,6 +1,6 @@
 import { limits } from '../core/limits.ts'
 import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
-import { CommitProgress } from './commit-progress.ts'
+import { SequencedStore } from './commit-progress.ts'
 
 type Batch = readonly StoreOperation[]
 
@@ -16,10 +16,9 @@ export interface WriteBudget {
  *
  * Every write must go through it, so that its sequences match the underlying store's.
  */
-export class PacedStore implements Store {
+export class PacedStore extends SequencedStore implements Store {
   readonly #store: Store
   readonly #budget: WriteBudget
-  readonly #progress = new CommitProgress()
   /** Batches that wait for the underlying store. Entries before `#head` have been passed on. */
   #backlog: (Batch | (() => Batch) | undefined)[] = []
   #head = 0
@@ -32,27 +31,20 @@ export class PacedStore implements Store {
     store: Store,
     budget: WriteBudget = { operations: limits.writeOperationsMax, bytes: limits.writeBytesMax },
   ) {
+    super()
     this.#store = store
     this.#budget = budget
-    this.#progress.continueFrom(store)
+    this.progress.continueFrom(store)
     store.onFailed(error => {
       this.#backlog = []
       this.#head = 0
-      this.#progress.fail(error)
+      this.progress.fail(error)
     })
     store.onCommitted(upTo => {
       this.#operations = this.#bytes = 0
       this.#passBacklog(() => this.#hasBudget)
-      this.#progress.commit(upTo)
+      this.progress.commit(upTo)
     })
-  }
-
-  get appended(): number {
-    return this.#progress.appended
-  }
-
-  get committed(): number {
-    return this.#progress.committed
   }
 
   get isBacklogged(): boolean {
@@ -64,7 +56,7 @@ export class PacedStore implements Store {
   }
 
   append(batch: Batch): number {
-    const sequence = this.#progress.append(batch.length)
+    const sequence = this.progress.append(batch.length)
     if (this.isBacklogged) this.#backlog.push(batch)
     else if (this.#pass(batch) !== sequence) throw new Error('a write bypassed the paced store')
     return sequence
@@ -72,7 +64,7 @@ export class PacedStore implements Store {
 
   appendLazily(makeBatch: () => Batch): number {
     if (!this.isBacklogged) return this.append(makeBatch())
-    const sequence = this.#progress.append(1)
+    const sequence = this.progress.append(1)
     this.#backlog.push(makeBatch)
     return sequence
   }
@@ -94,14 +86,6 @@ export class PacedStore implements Store {
     this.#head = 0
   }
 
-  onCommitted(listener: (upTo: number) => void): void {
-    this.#progress.onCommitted(listener)
-  }
-
-  onFailed(listener: (error: Error) => void): void {
-    this.#progress.onFailed(listener)
-  }
-
   get(key: string): Promise<Uint8Array | undefined> {
     return this.#store.get(key)
   }
@@ -118,12 +102,8 @@ export class PacedStore implements Store {
     return this.#store.page(from, to, max)
   }
 
-  flush(): Promise<void> {
-    return this.#progress.flush()
-  }
-
   close(): Promise<void> {
-    this.#progress.close()
+    this.progress.close()
     this.#passBacklog(() => true)
     this.#closed ??= this.#store.close()
     return this.#closed

@@ -1,6 +1,6 @@
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
-import { CommitProgress } from '../commit-progress.ts'
+import { SequencedStore } from '../commit-progress.ts'
 import { ChangeLog, type ChangeLogOptions } from './change-log.ts'
 import { isReplicated } from './replicated-keys.ts'
 
@@ -26,10 +26,9 @@ export interface ReplicationTarget {
  * Every write must go through it, so that its sequences match the underlying store's. Replicas get the last operation
  * on each key, including deletes of new keys, because a resync may have sent such a key in the meantime.
  */
-export class ReplicatedStore implements Store {
+export class ReplicatedStore extends SequencedStore implements Store {
   readonly #store: Store
   readonly #clock: Pick<Clock, 'defer'>
-  readonly #progress = new CommitProgress()
   #changeLog: ChangeLog | undefined
   #target: ReplicationTarget | undefined
   #gathering: Map<string, StoreOperation> | undefined
@@ -39,10 +38,11 @@ export class ReplicatedStore implements Store {
 
   /** `store` must not have been appended to yet. */
   constructor(store: Store, clock: Pick<Clock, 'defer'>) {
+    super()
     this.#store = store
     this.#clock = clock
     store.onCommitted(() => this.settle())
-    store.onFailed(error => this.#progress.fail(error))
+    store.onFailed(error => this.progress.fail(error))
   }
 
   /** Call before the first write. Without a change log, every start compares all rows with the replica. */
@@ -72,7 +72,7 @@ export class ReplicatedStore implements Store {
     const { committed } = this.#store
     const passed = this.#gathering === undefined ? committed : this.#passed
     const upTo = Math.min(committed, passed, this.#target?.confirmed ?? committed)
-    if (upTo > this.#progress.committed && !this.#progress.hasFailed) this.#progress.commit(upTo)
+    if (upTo > this.progress.committed && !this.progress.hasFailed) this.progress.commit(upTo)
   }
 
   /** Passes the gathered changes to the target as one group. */
@@ -80,7 +80,7 @@ export class ReplicatedStore implements Store {
     const operations = this.#gathering
     this.#gathering = undefined
     if (operations === undefined) return
-    this.#target?.take({ number: this.#progress.appended, operations: [...operations.values()] })
+    this.#target?.take({ number: this.progress.appended, operations: [...operations.values()] })
   }
 
   /** The underlying local store, whose reads do not wait for replicas. */
@@ -88,27 +88,11 @@ export class ReplicatedStore implements Store {
     return this.#store
   }
 
-  get appended(): number {
-    return this.#progress.appended
-  }
-
-  get committed(): number {
-    return this.#progress.committed
-  }
-
-  onCommitted(listener: (upTo: number) => void): void {
-    this.#progress.onCommitted(listener)
-  }
-
-  onFailed(listener: (error: Error) => void): void {
-    this.#progress.onFailed(listener)
-  }
-
   append(batch: readonly StoreOperation[]): number {
-    const before = this.#progress.appended
+    const before = this.progress.appended
     for (const { key } of batch) if (isReplicated(key)) this.#changeLog?.note(key)
     const sequence = this.#store.append(batch)
-    if (this.#progress.append(batch.length) !== sequence)
+    if (this.progress.append(batch.length) !== sequence)
       throw new Error('a write bypassed the replicated store')
     if (this.#target !== undefined) this.#gather(batch, before)
     return sequence
@@ -128,13 +112,13 @@ export class ReplicatedStore implements Store {
 
   async get(key: string): Promise<Uint8Array | undefined> {
     const value = await this.#store.get(key)
-    if (isReplicated(key)) await this.#progress.reach(this.#store.committed)
+    if (isReplicated(key)) await this.progress.reach(this.#store.committed)
     return value
   }
 
   async getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     const values = await this.#store.getMany(keys)
-    if (keys.some(isReplicated)) await this.#progress.reach(this.#store.committed)
+    if (keys.some(isReplicated)) await this.progress.reach(this.#store.committed)
     return values
   }
 
@@ -142,7 +126,7 @@ export class ReplicatedStore implements Store {
     let isCommitted = !isReplicated(prefix)
     for await (const entry of this.#store.range(prefix)) {
       // The range is a snapshot taken before the first entry, so waiting once is enough.
-      if (!isCommitted) await this.#progress.reach(this.#store.committed)
+      if (!isCommitted) await this.progress.reach(this.#store.committed)
       isCommitted = true
       yield entry
     }
@@ -150,17 +134,13 @@ export class ReplicatedStore implements Store {
 
   async page(from: string, to: string, max: number): Promise<StorePage> {
     const entries = await this.#store.page(from, to, max)
-    if (isReplicated(from)) await this.#progress.reach(this.#store.committed)
+    if (isReplicated(from)) await this.progress.reach(this.#store.committed)
     return entries
-  }
-
-  flush(): Promise<void> {
-    return this.#progress.flush()
   }
 
   /** Closes without waiting for replicas; unconfirmed batches may be on the local disk only. */
   close(): Promise<void> {
-    this.#progress.close()
+    this.progress.close()
     this.#closed ??= this.#store.close()
     return this.#closed
   }
