@@ -36,8 +36,7 @@ export async function openLevel(dir: string): Promise<LevelDatabase> {
     await database.open()
     return database
   } catch (error) {
-    // abstract-level wraps LevelDB's error.
-    const reason = error instanceof Error && error.cause !== undefined ? error.cause : error
+    const reason = unwrap(error)
     const code = systemErrorCode(reason)
     if (code === 'LEVEL_LOCKED') throw locked(dir, error)
     if (code === 'LEVEL_CORRUPTION') throw corrupt(dir, errorMessage(reason), error)
@@ -92,8 +91,13 @@ export async function readPage(
 
 /** Maps a read error to STORE_CORRUPT if LevelDB reports corruption; returns other errors unchanged. */
 export function levelReadError(dir: string, error: unknown): unknown {
-  const reason = error instanceof Error && error.cause !== undefined ? error.cause : error
+  const reason = unwrap(error)
   return systemErrorCode(reason) === 'LEVEL_CORRUPTION' ? corrupt(dir, errorMessage(reason), error) : error
+}
+
+/** Returns LevelDB's own error, which abstract-level may have wrapped. */
+function unwrap(error: unknown): unknown {
+  return error instanceof Error && error.cause !== undefined ? error.cause : error
 }
 
 /**

@@ -35,13 +35,13 @@ const kinds = {
 } as const
 type Kind = keyof typeof kinds
 
-/** Every record begins with version and kind; the body follows. */
-const BODY = 2
+/** Offset of the body in every record, after the version and the kind. */
+export const BODY_AT = 2
 const CHECKSUM_BYTES = 4
 
 /** Allocates a record. The caller fills in the body from byte 2 on, then calls `seal`. */
 export function allocate(kind: Kind, bodyBytes: number): Buffer {
-  const bytes = Buffer.allocUnsafe(BODY + bodyBytes + CHECKSUM_BYTES)
+  const bytes = Buffer.allocUnsafe(BODY_AT + bodyBytes + CHECKSUM_BYTES)
   bytes[0] = VERSION
   bytes[1] = kinds[kind]
   return bytes
@@ -63,7 +63,7 @@ export function unseal(key: string, record: Uint8Array, kind: Kind, bodyBytesMin
     ? record
     : Buffer.from(record.buffer, record.byteOffset, record.byteLength)
   const end = bodyEnd(bytes)
-  if (end < BODY || bytes.readUInt32BE(end) !== checksumOf(key, bytes, end)) {
+  if (end < BODY_AT || bytes.readUInt32BE(end) !== checksumOf(key, bytes, end)) {
     throw corrupt(key, 'its checksum is wrong')
   }
   const version = bytes.readUInt8(0)
@@ -74,7 +74,7 @@ export function unseal(key: string, record: Uint8Array, kind: Kind, bodyBytesMin
         `this version supports up to ${VERSION}); start the newer version again, or move the data directory away to start empty`,
     )
   }
-  if (version < VERSION_READ_MIN || !isKind(bytes, kind) || end - BODY < bodyBytesMin) {
+  if (version < VERSION_READ_MIN || !isKind(bytes, kind) || end - BODY_AT < bodyBytesMin) {
     throw corrupt(key, `it is not the record of a ${kind}`)
   }
   return bytes
@@ -83,7 +83,7 @@ export function unseal(key: string, record: Uint8Array, kind: Kind, bodyBytesMin
 /** True if the record is sealed and undamaged, whatever its kind and version. */
 export function hasValidChecksum(key: string, record: Uint8Array): boolean {
   const end = bodyEnd(record)
-  if (end < BODY) return false
+  if (end < BODY_AT) return false
   const stored = new DataView(record.buffer, record.byteOffset).getUint32(end)
   return stored === checksumOf(key, record, end)
 }

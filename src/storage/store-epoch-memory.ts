@@ -2,10 +2,9 @@ import { errorMessage } from '../core/errors.ts'
 import type { EpochMark, EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import type { Store } from '../core/ports/storage/store.ts'
-import { allocate, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
+import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 const KEY = 'coordination/epoch'
-const BODY_FROM = 2
 /** First byte of a record from an older release, which wrote plain JSON without the checksummed envelope. */
 const UNSEALED = '{'.charCodeAt(0)
 
@@ -40,7 +39,8 @@ export class StoreEpochMemory implements EpochMemory {
       throw corrupt(KEY, 'it is not a valid coordination epoch record')
     }
     return {
-      ...{ epoch, revision },
+      epoch,
+      revision,
       ...(claimedEpoch === undefined ? {} : { claimedEpoch }),
       ...(owners === undefined ? {} : { owners }),
       ...(title === undefined ? {} : { title }),
@@ -51,7 +51,7 @@ export class StoreEpochMemory implements EpochMemory {
   save(mark: EpochMark): void {
     const body = new TextEncoder().encode(JSON.stringify(mark))
     const bytes = allocate('coordination mark', body.length)
-    bytes.set(body, BODY_FROM)
+    bytes.set(body, BODY_AT)
     try {
       this.#store.append([{ type: 'put', key: KEY, value: seal(KEY, bytes) }])
     } catch (error) {
@@ -79,7 +79,7 @@ function isOwnerClaims(value: unknown): boolean {
 
 function bodyOf(value: Uint8Array): Uint8Array {
   const bytes = unseal(KEY, value, 'coordination mark', 0)
-  return bytes.subarray(BODY_FROM, bodyEnd(bytes))
+  return bytes.subarray(BODY_AT, bodyEnd(bytes))
 }
 
 function parse(json: Uint8Array): Partial<EpochMark> {

@@ -1,7 +1,8 @@
 import type { NodeId } from '../core/ids.ts'
 import type { OutboxJournal, OutboxRecord } from '../core/ports/storage/outbox-journal.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import { allocate, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
+import { writeText } from './publication-codec.ts'
+import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 /*
  * outbox/<node>/<position>: body: expires at (8, double; 0 = never), publisher (its length (2), then UTF-8; since version 4),
@@ -16,7 +17,6 @@ const PAGE_POSITIONS = 1000
 const PAGE_DIGITS = POSITION_DIGITS - 3
 const EXPIRY_BYTES = 8
 const LENGTH_BYTES = 2
-const BODY_AT = 2
 const FIRST_WITH_PUBLISHER = 4
 
 /** Stores the outboxes (messages spooled for other nodes) in the local store, one row per publication and peer. */
@@ -31,10 +31,8 @@ export class StoreOutboxJournal implements OutboxJournal {
     const key = keyOf(nodeId, position)
     const publisherBytes = Buffer.byteLength(publisher)
     const bytes = allocate('outbox message', EXPIRY_BYTES + LENGTH_BYTES + publisherBytes + frame.length)
-    let at = bytes.writeDoubleBE(expiresAtMs ?? 0, BODY_AT)
-    at = bytes.writeUInt16BE(publisherBytes, at)
-    at += bytes.write(publisher, at)
-    bytes.set(frame, at)
+    const publisherAt = bytes.writeDoubleBE(expiresAtMs ?? 0, BODY_AT)
+    bytes.set(frame, writeText(bytes, publisherAt, publisher))
     return this.#writer.putNew(key, seal(key, bytes))
   }
 

@@ -1,10 +1,9 @@
 import type { TimelineMark, TimelineMemory } from '../core/ports/storage/timeline-memory.ts'
 import type { JournalWriter } from './journal-writer.ts'
-import { allocate, bodyEnd, seal, unseal } from './record-seal.ts'
+import { allocate, BODY_AT, bodyEnd, seal, unseal } from './record-seal.ts'
 
 /** Key of the timeline record. The name comes from earlier releases and is kept for compatibility. */
 const KEY = 'retained-alive'
-const BODY_FROM = 2
 const TIME_BYTES = 8
 
 /**
@@ -22,15 +21,15 @@ export class StoreTimelineMemory implements TimelineMemory {
     const value = await this.#writer.get(KEY)
     if (value === undefined) return undefined
     const bytes = unseal(KEY, value, 'time', TIME_BYTES)
-    const wallMs = bytes.readDoubleBE(BODY_FROM)
-    const lineFrom = BODY_FROM + TIME_BYTES
+    const wallMs = bytes.readDoubleBE(BODY_AT)
+    const lineFrom = BODY_AT + TIME_BYTES
     return { wallMs, atMs: bodyEnd(bytes) > lineFrom ? bytes.readDoubleBE(lineFrom) : wallMs }
   }
 
   save({ atMs, wallMs }: TimelineMark): void {
     const bytes = allocate('time', 2 * TIME_BYTES)
-    bytes.writeDoubleBE(wallMs, BODY_FROM)
-    bytes.writeDoubleBE(atMs, BODY_FROM + TIME_BYTES)
+    bytes.writeDoubleBE(wallMs, BODY_AT)
+    bytes.writeDoubleBE(atMs, BODY_AT + TIME_BYTES)
     this.#writer.put(KEY, seal(KEY, bytes))
   }
 }
