@@ -7,8 +7,8 @@ export class GuardedReplicaStores implements ReplicaStores {
   readonly #stores: ReplicaStores
   readonly #emptied = new Map<NodeId, Promise<void>>()
 
-  constructor(places: ReplicaStores) {
-    this.#stores = places
+  constructor(stores: ReplicaStores) {
+    this.#stores = stores
   }
 
   list(): Promise<readonly NodeId[]> {

@@ -115,7 +115,7 @@ export class Replica {
 
   /** Handles a frame from owner incarnation `life`. Returns false if the frame is unexpected in the current state. */
   take(life: Incarnation, frame: ReplicationFrame): boolean {
-    const comparison = this.#resync
+    const resync = this.#resync
     switch (frame.type) {
       case 'ask':
         this.#answer().catch(() => undefined) // A failed flush is reported through `onFailed`.
@@ -129,28 +129,28 @@ export class Replica {
         this.#link?.reply(encodeNeed(this.#recent.keysAbove(frame.number)))
         return true
       case 'group':
-        if (comparison === undefined && (this.#state.name === '' || life !== this.#state.life)) return false
+        if (resync === undefined && (this.#state.name === '' || life !== this.#state.life)) return false
         this.#parts.push(...frame.operations)
         if (!frame.hasMore) this.#takeGroup(frame.number, this.#parts.splice(0))
         return true
       case 'index':
-        if (comparison === undefined) return false
-        void this.#match(comparison, frame.rows, !frame.hasMore)
+        if (resync === undefined) return false
+        void this.#match(resync, frame.rows, !frame.hasMore)
         return true
       case 'rows':
-        if (comparison === undefined) return false
-        comparison.fill(frame.operations)
-        this.#spillIfLarge(comparison)
+        if (resync === undefined) return false
+        resync.fill(frame.operations)
+        this.#spillIfLarge(resync)
         return true
       case 'level': {
-        if (comparison === undefined) return false
+        if (resync === undefined) return false
         this.#resync = undefined
         const name = this.#state.name === '' ? newName(this.#options) : this.#state.name
         // Later groups may have overtaken this frame.
-        const number = Math.max(frame.number, comparison.lastGroup)
-        this.#write({ name, life, number, run: frame.run }, comparison.changes())
+        const number = Math.max(frame.number, resync.lastGroup)
+        this.#write({ name, life, number, run: frame.run }, resync.changes())
         this.#recent = new RecentGroups(number)
-        comparison.close()
+        resync.close()
         if (this.#isResuming) this.#link?.onResumed?.()
         return true
       }
@@ -185,23 +185,23 @@ export class Replica {
     if (this.#link === link) link?.reply(encodeState(state, origin))
   }
 
-  async #match(comparison: ReplicaResync, rows: readonly IndexRow[], isLast: boolean): Promise<void> {
+  async #match(resync: ReplicaResync, rows: readonly IndexRow[], isLast: boolean): Promise<void> {
     const link = this.#link
     try {
-      const needed = await comparison.match(rows, isLast)
-      if (this.#resync !== comparison) return
-      this.#spillIfLarge(comparison)
+      const needed = await resync.match(rows, isLast)
+      if (this.#resync !== resync) return
+      this.#spillIfLarge(resync)
       link?.reply(encodeNeed(needed))
     } catch (error) {
-      if (this.#resync === comparison) link?.fail(errorMessage(error))
+      if (this.#resync === resync) link?.fail(errorMessage(error))
     }
   }
 
   /** Writes the pending resync changes if they exceed the limit, which makes the replica incomplete. */
-  #spillIfLarge(comparison: ReplicaResync): void {
-    if (comparison.bytes < this.#options.changesBytesMax) return
+  #spillIfLarge(resync: ReplicaResync): void {
+    if (resync.bytes < this.#options.changesBytesMax) return
     this.#state = INCOMPLETE
-    this.store.append([{ type: 'del', key: STATE_KEY }, ...comparison.changes()])
+    this.store.append([{ type: 'del', key: STATE_KEY }, ...resync.changes()])
   }
 
   #write(state: StoredState, operations: readonly StoreOperation[]): void {
