@@ -23,7 +23,7 @@ const CLOCK_JUMP_MS_MIN = 1000
 
 export class Timeline {
   readonly #clock: Clock
-  #offsetMs: number
+  #offsetMs = 0
   #suspendedMs: number
   #downtimeMs = 0
   #memory: TimelineMemory | undefined
@@ -36,7 +36,6 @@ export class Timeline {
   constructor(clock: Clock) {
     this.#clock = clock
     this.#suspendedMs = clock.suspendedMs()
-    this.#offsetMs = 0
     this.#moveTo(clock.wallNow())
   }
 

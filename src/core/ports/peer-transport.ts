@@ -43,16 +43,7 @@ export const peerFeatures = {
 } as const
 
 /** All features that this version supports. */
-export const ownFeatures: number =
-  peerFeatures.hold |
-  peerFeatures.queues |
-  peerFeatures.routed |
-  peerFeatures.copies |
-  peerFeatures.partitions |
-  peerFeatures.publisher |
-  peerFeatures.redrive |
-  peerFeatures.restartNotice |
-  peerFeatures.connectors
+export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)
 
 export interface PeerListener {
   /** Called when all channels are open in both directions. `features` holds the peer's `peerFeatures` bits. */

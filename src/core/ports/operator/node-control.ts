@@ -1,4 +1,4 @@
-import type { ClientId, Incarnation, NodeId } from '../../ids.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../../ids.ts'
 import type { QoS } from '../../qos.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../subscription-mode.ts'
 import type { CoordinationStoreStatus } from '../coordination-store.ts'
@@ -77,8 +77,8 @@ export interface SessionOwner {
   readonly isLive: boolean
   /** The owner's admin URL; undefined if no incarnation of the node is a member. */
   readonly adminUrl: string | undefined
-  /** Fencing token; increases with every change of owner. */
-  readonly token: { readonly epoch: number; readonly revision: number }
+  /** Increases with every change of owner. */
+  readonly token: FencingToken
   /** How the owner acquired the session: `new`, `reconnect`, `moved`, `clean`, `owner-lost`, `reclaimed`. */
   readonly how: string
   /** The previous owner, if it was another node. */

@@ -1,5 +1,5 @@
 import type { Incarnation, NodeId } from '../../ids.ts'
-import type { MemberState } from '../membership.ts'
+import type { MemberLoad, MemberState } from '../membership.ts'
 
 /** One check of `/ready`. `detail` describes the current state and, on failure, what is missing. */
 export interface ReadinessCheck {
@@ -38,10 +38,7 @@ export interface ClusterEvent {
 }
 
 /** A member's last reported load. */
-export interface LoadStatus {
-  readonly connections: number
-  readonly sessions: number
-}
+export type LoadStatus = Pick<MemberLoad, 'connections' | 'sessions'>
 
 export interface MemberStatus {
   readonly nodeId: NodeId
