@@ -1,14 +1,11 @@
 import type { ClaimStats } from '../../../coordination/claims/claim-stats.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import { metricBuilders } from './metric-builders.ts'
+
+const { counter } = metricBuilders('claims_')
 
 /** Metrics of session claims and their load on the coordination store. */
 export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
-  const counter = (name: string, help: string, read: () => number): Metric => ({
-    name: `claims_${name}_total`,
-    type: 'counter',
-    help,
-    read,
-  })
   const refused = Object.keys(stats.refused) as (keyof ClaimStats['refused'])[]
   return [
     counter('started', 'Session claims that required a call to the coordination store.', () => stats.claims),

@@ -2,6 +2,9 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { SwitchPhase } from '../../core/ports/subscription-mode.ts'
+import { metricBuilders } from './metric-builders.ts'
+
+const { counter, gauge } = metricBuilders('mode_')
 
 const PHASES: Record<SwitchPhase, number> = { 'write-both': 1, compare: 2, 'cut-over': 3, 'stop-old': 4 }
 
@@ -10,18 +13,6 @@ export function modeMetrics(
   { mode, routes }: Pick<Coordinator, 'mode' | 'routes'>,
   { feeds }: Pick<InterestExchange, 'feeds'>,
 ): Metric[] {
-  const counter = (name: string, help: string, read: () => number): Metric => ({
-    name: `mode_${name}_total`,
-    type: 'counter',
-    help,
-    read,
-  })
-  const gauge = (name: string, help: string, read: () => number): Metric => ({
-    name: `mode_${name}`,
-    type: 'gauge',
-    help,
-    read,
-  })
   return [
     gauge(
       'is_etcd',

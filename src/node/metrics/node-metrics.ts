@@ -6,33 +6,18 @@ import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import { claimMetrics } from './claim-metrics.ts'
 import { forwardQueueMetrics } from './forward-queue-metrics.ts'
+import { metricBuilders } from './metric-builders.ts'
 import { modeMetrics } from './mode-metrics.ts'
 import { peerLeaseMetrics } from './peer-lease-metrics.ts'
 import { queueMetrics } from './queue-metrics.ts'
 import { retainedMetrics } from './retained-metrics.ts'
 import { routingMetrics } from './routing-metrics.ts'
 
-function counter(name: string, help: string, read: () => number): Metric {
-  return { name: `${name}_total`, type: 'counter', help, read }
-}
-
-function gauge(name: string, help: string, read: () => number): Metric {
-  return { name, type: 'gauge', help, read }
-}
+const { counter, gauge } = metricBuilders()
 
 /** Returns the MQTT, routing and coordination metrics. Adapters add theirs through `BrokerPorts.portMetrics`. */
 export function nodeMetrics(broker: BrokerNode): Metric[] {
-  const {
-    mqtt,
-    localIndex,
-    remoteIndex,
-    coordinator,
-    interest,
-    forwarder,
-    localRouter,
-    sharedGroups,
-    offlineNodes: away,
-  } = broker
+  const { mqtt, localIndex, remoteIndex, coordinator, interest, forwarder, localRouter } = broker
   const { stats, sessions, ended } = mqtt
   return [
     gauge('mqtt_connections', 'Open client connections.', () => sessions.connectionCount),
@@ -362,7 +347,7 @@ export function nodeMetrics(broker: BrokerNode): Metric[] {
       'Duplicate publications discarded because the same message had arrived by another path.',
       () => localRouter.stats.duplicateIds,
     ),
-    ...forwardQueueMetrics(forwarder, sharedGroups, away),
+    ...forwardQueueMetrics(forwarder, broker.sharedGroups, broker.offlineNodes),
     ...retainedMetrics(broker),
     ...routingMetrics(broker),
   ]

@@ -1,19 +1,21 @@
 import type { MemberReplica } from '../../core/ports/membership.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { StoreReplication } from '../../core/ports/replication/store-replication.ts'
+import { metricBuilders } from './metric-builders.ts'
+
+const { gauge } = metricBuilders()
 
 /** Metrics of this node's own replica (PROTOCOL 16). */
 export function ownReplicaMetrics(copy: () => MemberReplica | undefined): Metric[] {
   return [
-    {
-      name: 'store_copy_in_sync',
-      type: 'gauge',
-      help: '1 while the replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.copies: 1`.',
-      read: () => {
+    gauge(
+      'store_copy_in_sync',
+      '1 while the replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.copies: 1`.',
+      () => {
         const found = copy()
         return found !== undefined && found.behindSinceMs === undefined ? 1 : 0
       },
-    },
+    ),
   ]
 }
 
@@ -23,23 +25,20 @@ export function hostedReplicaMetrics(
   standIns: { readonly nodes: readonly unknown[]; readonly sessionCount: number },
 ): Metric[] {
   return [
-    {
-      name: 'store_copies_kept',
-      type: 'gauge',
-      help: 'Complete replicas of other nodes that this node hosts.',
-      read: () => copying.held().length,
-    },
-    {
-      name: 'stand_ins',
-      type: 'gauge',
-      help: 'Failovers in progress: promoted replicas that this node runs.',
-      read: () => standIns.nodes.length,
-    },
-    {
-      name: 'stand_in_sessions',
-      type: 'gauge',
-      help: 'Sessions of promoted replicas that have not migrated yet.',
-      read: () => standIns.sessionCount,
-    },
+    gauge(
+      'store_copies_kept',
+      'Complete replicas of other nodes that this node hosts.',
+      () => copying.held().length,
+    ),
+    gauge(
+      'stand_ins',
+      'Failovers in progress: promoted replicas that this node runs.',
+      () => standIns.nodes.length,
+    ),
+    gauge(
+      'stand_in_sessions',
+      'Sessions of promoted replicas that have not migrated yet.',
+      () => standIns.sessionCount,
+    ),
   ]
 }

@@ -1,13 +1,8 @@
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 import type { BrokerNode } from '../broker-node.ts'
+import { metricBuilders } from './metric-builders.ts'
 
-function gauge(name: string, help: string, read: () => number): Metric {
-  return { name: `retained_${name}`, type: 'gauge', help, read }
-}
-
-function counter(name: string, help: string, read: () => number): Metric {
-  return { name: `retained_${name}_total`, type: 'counter', help, read }
-}
+const { counter, gauge } = metricBuilders('retained_')
 
 /** Metrics of retained messages, payload fetches and anti-entropy. */
 export function retainedMetrics({

@@ -3,23 +3,14 @@ import type { StoreGuard } from '../../../coordination/store/store-guard.ts'
 import type { StoreSize } from '../../../coordination/store/store-size.ts'
 import { storeCalls, storeFailures } from '../../../coordination/store/store-stats.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import { metricBuilders } from './metric-builders.ts'
+
+const { counter, gauge } = metricBuilders('coordination_store_')
 
 const BREAKER_STATES = { closed: 0, 'half-open': 1, open: 2 } as const
 
 /** Metrics of this node's calls to the coordination store, and of that store's size. */
 export function storeMetrics({ stats, breaker, refusal }: StoreGuard, size: StoreSize): Metric[] {
-  const counter = (name: string, help: string, read: () => number): Metric => ({
-    name: `coordination_store_${name}_total`,
-    type: 'counter',
-    help,
-    read,
-  })
-  const gauge = (name: string, help: string, read: () => number): Metric => ({
-    name: `coordination_store_${name}`,
-    type: 'gauge',
-    help,
-    read,
-  })
   return [
     ...storeCalls.map((call): Metric => ({
       name: 'coordination_store_call_seconds',
