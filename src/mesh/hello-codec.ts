@@ -88,7 +88,5 @@ export function isReady(frame: Uint8Array): boolean {
 }
 
 export function toHex(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) text += byte.toString(16).padStart(2, '0')
-  return text
+  return Buffer.from(bytes).toString('hex')
 }

@@ -116,17 +116,14 @@ export class Libp2pPeerTransport implements PeerTransport {
     }
     this.#components.host.admit(members)
     this.#refused.clear()
+    const { host, siblings, clock, random, logger } = this.#components
+    const { cluster, dialsEagerly = false } = this.#options
+    const context = { stats: this.stats, clock, random, logger, cluster, dialsEagerly, self: this.#self }
     for (const member of members) {
       if (this.#connectors.has(member.nodeId)) continue
-      const { host, siblings, clock, random, logger } = this.#components
-      const { stats } = this
-      const { cluster, dialsEagerly = false } = this.#options
       const route = siblings?.reaches(member) === true ? siblings : host
-      const context = { stats, route, clock, random, logger, cluster, dialsEagerly, self: this.#self }
-      this.#connectors.set(
-        member.nodeId,
-        new PeerConnector(member, { ...context, listener: this.#linkListener }),
-      )
+      const connector = new PeerConnector(member, { ...context, route, listener: this.#linkListener })
+      this.#connectors.set(member.nodeId, connector)
     }
   }
 

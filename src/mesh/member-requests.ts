@@ -10,7 +10,7 @@ import { limits } from '../core/limits.ts'
 import type { MemberRequests } from '../core/ports/member-requests.ts'
 import type { PeerAddress } from '../core/ports/peer-transport.ts'
 import { streamCarrier } from './channel-carrier.ts'
-import { ChannelStream } from './channel-stream.ts'
+import { ChannelStream, nullListener } from './channel-stream.ts'
 import type { MeshHost } from './mesh-host.ts'
 
 const PROTOCOL = '/grapevine/question/1'
@@ -53,6 +53,7 @@ export class MeshRequests implements MemberRequests {
 
   #onStream(stream: Stream): void {
     const channel = new ChannelStream(streamCarrier(stream), {
+      ...nullListener,
       onFrame: question => {
         const answer = this.#answer
         if (answer === undefined) return channel.close('this node is not serving requests yet')
@@ -65,8 +66,6 @@ export class MeshRequests implements MemberRequests {
           (error: unknown) => channel.close(errorMessage(error)),
         )
       },
-      onDrain: () => undefined,
-      onClose: () => undefined,
     })
   }
 }
@@ -74,16 +73,15 @@ export class MeshRequests implements MemberRequests {
 function exchange(stream: Stream, question: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
   return new Promise((resolve, reject) => {
     const channel = new ChannelStream(streamCarrier(stream), {
+      ...nullListener,
       onFrame: answer => {
         resolve(answer)
         channel.close('answered')
       },
-      onDrain: () => undefined,
       onClose: reason => reject(new Error(reason)),
     })
     signal.addEventListener('abort', () => channel.close('the request timed out'))
-    channel.writer.push(question)
-    channel.writer.flush()
+    channel.sendNow(question)
   })
 }
 

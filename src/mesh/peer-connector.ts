@@ -87,8 +87,6 @@ export class PeerConnector {
     this.#linkListener = {
       ...context.listener,
       onUp: link => this.#onUp(link),
-      onFrame: (link, channel, frame) => context.listener.onFrame(link, channel, frame),
-      onDrain: (link, channel) => context.listener.onDrain(link, channel),
       onDown: (link, reason, wasUp) => this.#onDown(link, reason, wasUp),
     }
     if (this.#isOpener) this.#open()

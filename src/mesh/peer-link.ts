@@ -30,8 +30,6 @@ const HEARTBEAT = new Uint8Array(0)
 /** Heartbeats use the channel with the least traffic. */
 const HEARTBEAT_CHANNEL = 'session'
 
-type Phase = 'hello' | 'ready' | 'open'
-
 /**
  * One link to a peer: a bidirectional stream per channel, all opened by the same end. The opener sends a hello on every
  * stream, and the other end replies once it has all of them. After the last reply the opener sends ready on every
@@ -74,12 +72,13 @@ export class PeerLink {
     this.#streams.set(channel, stream)
     if (channel === 'forward') this.#forward = stream
     const { isOpener, hello } = this.#options
-    let phase: Phase = isOpener ? 'hello' : 'ready'
+    let awaitsHandshake = true
     stream.setListener({
       onFrame: frame => {
-        if (phase === 'open') this.#onFrame(channel, frame)
-        else if (phase === 'hello') phase = this.#onHello(frame)
-        else phase = this.#onReady(frame)
+        if (!awaitsHandshake) return this.#onFrame(channel, frame)
+        if (isOpener) this.#onHello(frame)
+        else this.#onReady(frame)
+        awaitsHandshake = false
       },
       onDrain: () => this.#options.listener.onDrain(this, channel),
       onClose: reason => this.close(reason),
@@ -141,32 +140,28 @@ export class PeerLink {
     else this.close('the peer sent a frame before the link was up')
   }
 
-  #onHello(frame: Uint8Array): Phase {
+  #onHello(frame: Uint8Array): void {
     const hello = decodeHello(frame)
     const fault = hello === undefined ? 'the peer’s first frame is not a hello' : this.#options.verify(hello)
     this.features = hello?.features ?? 0
-    if (fault !== undefined) {
-      this.close(fault)
-    } else if (++this.#helloCount < this.#streamsNeeded) {
-      return 'open'
-    } else if (this.#streams.size === peerChannels.length && this.#hasOptionalChannel()) {
+    if (fault !== undefined) return this.close(fault)
+    if (++this.#helloCount < this.#streamsNeeded) return
+    if (this.#streams.size === peerChannels.length && this.#hasOptionalChannel()) {
       this.#streamsNeeded++
       this.#options.openOptional?.()
     } else {
       this.#broadcast(encodeReady())
       this.#goUp()
     }
-    return 'open'
   }
 
   #hasOptionalChannel(): boolean {
     return this.#options.openOptional !== undefined && (this.features & peerFeatures.copies) !== 0
   }
 
-  #onReady(frame: Uint8Array): Phase {
+  #onReady(frame: Uint8Array): void {
     if (!isReady(frame)) this.close('the peer sent a frame before its ready frame')
     else if (this.#state === 'handshaking') this.#goUp()
-    return 'open'
   }
 
   #goUp(): void {
