@@ -25,15 +25,9 @@ const FORMAT = 1
 
 /** Returns the parsed marker file, `grapevine.json`, or undefined if there is none. Throws DATA_DIR_FOREIGN or DATA_DIR_UNWRITABLE. */
 export async function readMarker(dir: string): Promise<Record<string, unknown> | undefined> {
-  let text: string
-  try {
-    text = await readFile(join(dir, MARKER_FILE), 'utf8')
-  } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return undefined
-    throw unusable(dir, error)
-  }
+  const text = await unlessMissing(dir, readFile(join(dir, MARKER_FILE), 'utf8'))
   // An empty marker is left behind if the disk was full during its first write; treat it as missing.
-  if (text === '') return undefined
+  if (text === undefined || text === '') return undefined
   let content: unknown
   try {
     content = JSON.parse(text)
@@ -59,11 +53,7 @@ export async function readMarker(dir: string): Promise<Record<string, unknown> |
  * Creates the directory, or checks that it is this node's. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN.
  */
 export async function claimDataDir(dir: string, identity: DataDirIdentity): Promise<void> {
-  try {
-    await mkdir(dir, { recursive: true })
-  } catch (error) {
-    throw unusable(dir, error)
-  }
+  await createDir(dir)
   const marker = await readMarker(dir)
   if (marker === undefined) {
     if ((await contentsOf(dir)).length > 0) {
@@ -106,10 +96,7 @@ export function assertMarkerMatches(
 
 /** Lists the directory's entries, except for the marker file and `lost+found`. Throws DATA_DIR_UNWRITABLE. */
 export async function contentsOf(dir: string): Promise<string[]> {
-  const names = await readdir(dir).catch((error: unknown) => {
-    if (systemErrorCode(error) === 'ENOENT') return []
-    throw unusable(dir, error)
-  })
+  const names = (await unlessMissing(dir, readdir(dir))) ?? []
   return names.filter(name => !name.startsWith(MARKER_FILE) && name !== LOST_AND_FOUND)
 }
 
@@ -171,12 +158,8 @@ export function webhookLossFile(dir: string): {
 }
 
 async function readNote(dir: string, name: string): Promise<string | undefined> {
-  try {
-    return (await readFile(join(dir, name), 'utf8')).trim() || undefined
-  } catch (error) {
-    if (systemErrorCode(error) === 'ENOENT') return undefined
-    throw unusable(dir, error)
-  }
+  const text = await unlessMissing(dir, readFile(join(dir, name), 'utf8'))
+  return text?.trim() || undefined
 }
 
 /** Writes the file `name` atomically and with fsync, or deletes it if `text` is undefined. */
@@ -197,11 +180,7 @@ async function writeNote(dir: string, name: string, text: string | undefined): P
 
 /** Writes the marker file, `grapevine.json`, atomically and with fsync. Throws DATA_DIR_UNWRITABLE. */
 export async function writeMarker(dir: string, content: Readonly<Record<string, unknown>>): Promise<void> {
-  try {
-    await mkdir(dir, { recursive: true })
-  } catch (error) {
-    throw unusable(dir, error)
-  }
+  await createDir(dir)
   await writeNote(dir, MARKER_FILE, JSON.stringify({ format: FORMAT, ...content }, null, 2))
 }
 
@@ -214,10 +193,7 @@ export function removeMarker(dir: string): Promise<void> {
  * Deletes a directory that has a marker file. A missing or empty one is ignored; any other is refused with DATA_DIR_FOREIGN.
  */
 export async function removeMarkedDir(dir: string): Promise<void> {
-  const entries = await readdir(dir).catch((error: unknown) => {
-    if (systemErrorCode(error) === 'ENOENT') return undefined
-    throw unusable(dir, error)
-  })
+  const entries = await unlessMissing(dir, readdir(dir))
   if (entries === undefined || entries.length === 0) return
   if ((await readMarker(dir)) === undefined) {
     throw new GrapevineError(
@@ -226,6 +202,20 @@ export async function removeMarkedDir(dir: string): Promise<void> {
     )
   }
   await rm(dir, { recursive: true })
+}
+
+function createDir(dir: string): Promise<unknown> {
+  return mkdir(dir, { recursive: true }).catch((error: unknown) => {
+    throw unusable(dir, error)
+  })
+}
+
+/** Resolves with undefined if `read` finds no such file or directory. Any other failure becomes DATA_DIR_UNWRITABLE. */
+function unlessMissing<T>(dir: string, read: Promise<T>): Promise<T | undefined> {
+  return read.catch((error: unknown) => {
+    if (systemErrorCode(error) === 'ENOENT') return undefined
+    throw unusable(dir, error)
+  })
 }
 
 function unusable(dir: string, error: unknown): GrapevineError {
