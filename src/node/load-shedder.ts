@@ -38,13 +38,7 @@ export class LoadShedder implements LoadShedding {
   #admitting: Client | undefined
   #connectsDelayed = 0
 
-  constructor({
-    clock,
-    logger,
-  }: {
-    readonly clock: Pick<Clock, 'now' | 'schedule'>
-    readonly logger: Logger
-  }) {
+  constructor({ clock, logger }: { clock: Pick<Clock, 'now' | 'schedule'>; logger: Logger }) {
     this.#clock = clock
     this.#logger = logger
     this.#scheduleSample()

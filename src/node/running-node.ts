@@ -27,18 +27,13 @@ export class RunningNode implements GrapevineNode {
   constructor(
     broker: BrokerNode,
     { files, messaging, events }: { files: FileReload; messaging: Messaging; events: NodeEventSource },
-    {
-      nodeId,
-      mqttAddress,
-      listeners,
-      adminUrl,
-    }: Pick<GrapevineNode, 'nodeId' | 'mqttAddress' | 'listeners' | 'adminUrl'>,
+    addresses: Pick<GrapevineNode, 'nodeId' | 'mqttAddress' | 'listeners' | 'adminUrl'>,
     closeAll: () => Promise<void>,
   ) {
-    this.nodeId = nodeId
-    this.mqttAddress = mqttAddress
-    this.listeners = listeners
-    this.adminUrl = adminUrl
+    this.nodeId = addresses.nodeId
+    this.mqttAddress = addresses.mqttAddress
+    this.listeners = addresses.listeners
+    this.adminUrl = addresses.adminUrl
     this.#broker = broker
     this.#files = files
     this.#messaging = messaging

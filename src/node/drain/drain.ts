@@ -230,14 +230,14 @@ export class Drain {
     const { clients, backlog, member } = this.#ports
     if (this.#options === undefined || this.#isDrained) return undefined
     if (targets.length === 0) return 'another member to become ready and take the sessions'
-    const gone = member.promotedNodes()
-    if (clients.sessionCount === 0 && gone.length > 0)
-      return `the failover of ${gone.join(', ')} to complete on this node`
-    if (clients.sessionCount === 0 && clients.expectsSessions) return 'sessions that may still arrive'
-    const { messagesForMembers } = backlog()
-    if (clients.sessionCount === 0 && messagesForMembers === 0)
-      return 'members to confirm that no messages are in flight to this node'
-    if (clients.sessionCount === 0) return `members to accept ${counted(messagesForMembers, 'message')}`
+    if (clients.sessionCount === 0) {
+      const gone = member.promotedNodes()
+      if (gone.length > 0) return `the failover of ${gone.join(', ')} to complete on this node`
+      if (clients.expectsSessions) return 'sessions that may still arrive'
+      const { messagesForMembers } = backlog()
+      if (messagesForMembers === 0) return 'members to confirm that no messages are in flight to this node'
+      return `members to accept ${counted(messagesForMembers, 'message')}`
+    }
     if (this.#awaitsOfflineNodes) {
       const names = member.absent().join(', ')
       return `offline nodes (${names}) that may have messages for ${counted(clients.sessionCount, 'migrated session')}; start them, or run: grapevine nodes forget`
@@ -291,10 +291,11 @@ export class Drain {
 
   #dismiss(ratePerSecond: number): void {
     const { clients } = this.#ports
-    const { count, rest } = spend(this.#allowance + (ratePerSecond * TICK_MS) / 1000)
+    const allowance = this.#allowance + (ratePerSecond * TICK_MS) / 1000
+    const count = Math.floor(allowance + 1e-9) // sums of fractions can fall just short of an integer
     const dismissed = count === 0 ? [] : clients.dismiss(count)
     // Unused allowance is discarded, so that there are no bursts.
-    this.#allowance = rest
+    this.#allowance = Math.max(0, allowance - count)
     this.#clientsAsked += dismissed.length
     for (const clientId of dismissed) this.#postpone(clientId)
   }
@@ -417,9 +418,4 @@ export class Drain {
   #end(): void {
     for (const listener of this.#onEnded.splice(0)) this.#ports.clock.defer(listener)
   }
-}
-
-function spend(allowance: number): { readonly count: number; readonly rest: number } {
-  const count = Math.floor(allowance + 1e-9)
-  return { count, rest: Math.max(0, allowance - count) }
 }

@@ -10,9 +10,7 @@ import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
 import type { ClientId, NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { configuredIdOf, findConfigured, machineOf, type Member } from '../../core/ports/membership.ts'
 import type {
   DrainAnswer,
@@ -35,7 +33,12 @@ import type { SessionJournal } from '../../core/ports/storage/session-journal.ts
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
-import { replacedNamesOf, spooledNamesOf, withoutFailoverSuffix } from './offline-node-status.ts'
+import {
+  nodeOfMember,
+  replacedNamesOf,
+  spooledNamesOf,
+  withoutFailoverSuffix,
+} from './offline-node-status.ts'
 import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
 import { SessionListings } from './session-listings.ts'
@@ -43,13 +46,10 @@ import { SessionListings } from './session-listings.ts'
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
 const CONFIRM_TIMEOUT_MS = 5000
 
-export interface ControlContext {
+export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 'shedding' | 'drainTarget'> {
   readonly nodeId: NodeId
   readonly cluster: string
-  readonly clock: Clock
   readonly random: Random
-  readonly logger: Logger
-  readonly shedding?: DrainPorts['shedding']
   readonly coordinationStore: CoordinationStore
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly coordinator: Coordinator
@@ -63,8 +63,6 @@ export interface ControlContext {
   readonly interest: Pick<InterestExchange, 'recordedBytes' | 'whenApplied'>
   /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
-  /** Returns the member to offer a session to during a drain; see `BrokerQueues.drainTarget`. */
-  drainTarget(clientId: string, preferred: NodeId, targets: readonly NodeId[]): NodeId
 }
 
 export class BrokerControl implements NodeControl {
@@ -164,13 +162,9 @@ export class BrokerControl implements NodeControl {
   }
 
   leaderDuties(): LeaderDutyCounts {
-    const {
-      published: willsPublished,
-      leftOut: willsLeftOut,
-      ...rest
-    } = this.#context.coordinator.duties.stats
-    const { bucketsRead, sessionsEnded, keysDeleted, compactions, compactionsFailed } = rest
-    const wills = { willsPublished, willsLeftOut }
+    const { stats } = this.#context.coordinator.duties
+    const { bucketsRead, sessionsEnded, keysDeleted, compactions, compactionsFailed } = stats
+    const wills = { willsPublished: stats.published, willsLeftOut: stats.leftOut }
     return { bucketsRead, sessionsEnded, ...wills, keysDeleted, compactions, compactionsFailed }
   }
 
@@ -246,7 +240,7 @@ export class BrokerControl implements NodeControl {
     if (entry === undefined || record === undefined) return undefined
     const member = this.#member(record.node)
     return {
-      nodeId: member === undefined ? withoutFailoverSuffix(record.node, this.#context) : machineOf(member),
+      nodeId: nodeOfMember(record.node, this.#context),
       incarnation: record.incarnation,
       isLive: member?.incarnation === record.incarnation,
       adminUrl: member && this.#adminUrlOf(member),

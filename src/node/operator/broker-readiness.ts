@@ -29,19 +29,9 @@ interface BrokerView {
 }
 
 /** Returns the checks that `/ready` reports. They only report: a broker with a failing check may still accept clients. */
-export function brokerReadiness({
-  isOwner,
-  isOnPeerLeases,
-  phase,
-  unlinked,
-  interest,
-  retained,
-  othersCount,
-  storeRefusal,
-  storeError,
-  shortage,
-  copy,
-}: BrokerView): ReadinessCheck[] {
+export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
+  const { isOwner, isOnPeerLeases, storeRefusal, phase, unlinked, interest } = view
+  const { retained, othersCount, storeError, shortage, copy } = view
   const isServing = phase === 'serving'
   const { missing, unheard } = interest
   return [

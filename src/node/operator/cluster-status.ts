@@ -1,4 +1,3 @@
-import type { NodeId } from '../../core/ids.ts'
 import { machineOf, type Member, type MemberReplica } from '../../core/ports/membership.ts'
 import type {
   ClusterStatus,
@@ -8,19 +7,15 @@ import type {
 } from '../../core/ports/operator/node-status.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import type { BrokerNode } from '../broker-node.ts'
+import type { BrokerOptions } from '../broker-ports.ts'
 import type { ClusterEventLog } from '../events/cluster-event-log.ts'
-import { offlineNodeStatus, withoutFailoverSuffix } from './offline-node-status.ts'
+import { nodeOfMember, offlineNodeStatus, withoutFailoverSuffix } from './offline-node-status.ts'
 
 interface ClusterView {
   readonly broker: Pick<BrokerNode, 'coordinator' | 'interest' | 'localIndex' | 'mqtt' | 'forwarder' | 'copy'>
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly events: Pick<ClusterEventLog, 'events'>
-  readonly options: {
-    readonly cluster: string
-    readonly nodeId: string
-    readonly configuredId?: string | undefined
-    readonly coordination: { readonly store: 'embedded' | 'etcd' }
-  }
+  readonly options: Pick<BrokerOptions, 'cluster' | 'nodeId' | 'configuredId' | 'coordination'>
 }
 
 /** Returns the cluster status as this node currently sees it. */
@@ -31,12 +26,8 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
   const { leader } = coordinator.leadership
   const interests = new Map(interest.status().map(status => [status.nodeId, status]))
 
-  const nodeOf = (nodeId: NodeId): NodeId => {
-    const member = coordinator.members.find(other => other.nodeId === nodeId)
-    return member === undefined ? withoutFailoverSuffix(nodeId, broker) : machineOf(member)
-  }
   const copyOf = ({ at, behindSinceMs, isAwaited }: MemberReplica): ReplicaStatus => ({
-    at: at === undefined ? null : nodeOf(at),
+    at: at === undefined ? null : nodeOfMember(at, broker),
     behindSinceMs: behindSinceMs ?? null,
     ...(isAwaited === true && { isAwaited }),
   })
@@ -64,7 +55,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       accessDiffers: member.access !== undefined && access !== undefined && member.access !== access,
       ...(member.zone === undefined ? {} : { zone: member.zone }),
       ...(copy === undefined ? {} : { copy: copyOf(copy) }),
-      ...(member.standIn === undefined ? {} : { standIn: nodeOf(member.standIn) }),
+      ...(member.standIn === undefined ? {} : { standIn: nodeOfMember(member.standIn, broker) }),
     }
   }
   const gone = offlineNodeStatus({ coordinator, peers: forwarder.peers })

@@ -7,7 +7,7 @@
 import { limits } from '../../core/limits.ts'
 import type { Random } from '../../core/ports/random.ts'
 
-interface Page<Item> {
+export interface Page<Item> {
   readonly items: readonly Item[]
   /** Single-use cursor of the next page; undefined on the last page. */
   readonly next: string | undefined
@@ -55,8 +55,7 @@ export class Listings<Item> {
   }
 
   #keep(listing: Listing<Item>): string {
-    const bytes = Array.from(this.#random.bytes(NAME_BYTES), byte => byte.toString(16).padStart(2, '0'))
-    const name = bytes.join('')
+    const name = Buffer.from(this.#random.bytes(NAME_BYTES)).toString('hex')
     this.#open.set(name, listing)
     const [oldest] = this.#open.keys()
     if (this.#open.size > limits.listingsOpenMax && oldest !== undefined) this.#open.delete(oldest)

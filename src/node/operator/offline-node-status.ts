@@ -32,10 +32,6 @@ export function offlineNodeStatus(cluster: Cluster): readonly OfflineNodeStatus[
   const { coordinator } = cluster
   const isOnline = (nodeId: NodeId): boolean =>
     coordinator.members.some(member => machineOf(member) === nodeId && member.standIn === undefined)
-  const machineNamed = (nodeId: NodeId): NodeId => {
-    const member = coordinator.members.find(other => other.nodeId === nodeId)
-    return member === undefined ? withoutFailoverSuffix(nodeId, cluster) : machineOf(member)
-  }
   const gone = spooledNames(cluster).map((name): OfflineNodeStatus => {
     const node = nodeOfWorker(name, cluster)
     const hosts = coordinator.copies.records.replicaHostsOf(name)
@@ -45,7 +41,7 @@ export function offlineNodeStatus(cluster: Cluster): readonly OfflineNodeStatus[
       ) ?? hosts[0]
     return {
       nodeId: isOnline(node) ? name : node,
-      copyAt: replicaHost === undefined ? null : machineNamed(replicaHost),
+      copyAt: replicaHost === undefined ? null : nodeOfMember(replicaHost, cluster),
       isCopyAtHand: coordinator.hasReplicaOnMember(name),
     }
   })
@@ -62,6 +58,12 @@ function nodeOfWorker(name: NodeId, cluster: Cluster): NodeId {
   const worker = withoutFailoverSuffix(name, cluster)
   const node = worker.replace(/\.w[1-9]\d{0,3}$/, '')
   return cluster.coordinator.knownNodes.incarnationOf(node) === undefined ? worker : node
+}
+
+/** Returns the node id that operators know for a member id, whether or not that member is registered. */
+export function nodeOfMember(name: NodeId, cluster: Pick<Cluster, 'coordinator'>): NodeId {
+  const member = cluster.coordinator.members.find(({ nodeId }) => nodeId === name)
+  return member === undefined ? withoutFailoverSuffix(name, cluster) : machineOf(member)
 }
 
 /** Strips the `.<number>` suffix from a member id, but only if the id without that suffix has been failed over. */

@@ -18,7 +18,7 @@ import { levelsMatch } from '../../core/topic.ts'
 import type { MqttOptions } from '../../mqtt/mqtt-services.ts'
 import type { OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
-import { Listings } from './listings.ts'
+import { Listings, type Page } from './listings.ts'
 import { widenedForWalk } from './topic-sampler.ts'
 
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
@@ -123,6 +123,6 @@ export class OperatorMessages implements MessageControl {
   }
 }
 
-function pageOf({ items, next }: ReturnType<Listings<RetainedMessage>['first']>): RetainedPage {
+function pageOf({ items, next }: Page<RetainedMessage>): RetainedPage {
   return { messages: items, next }
 }

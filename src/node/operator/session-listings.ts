@@ -2,7 +2,7 @@ import { queueNameOf } from '../../core/queue-names.ts'
 import type { ClientId } from '../../core/ids.ts'
 import type { LocalSession, SessionPage, SessionQuery } from '../../core/ports/operator/node-control.ts'
 import type { Random } from '../../core/ports/random.ts'
-import { Listings } from './listings.ts'
+import { Listings, type Page } from './listings.ts'
 
 /** The sessions to list. */
 export interface ListableSessions {
@@ -41,12 +41,6 @@ export class SessionListings {
   }
 }
 
-function pageOf({
-  items: sessions,
-  next,
-}: {
-  readonly items: readonly LocalSession[]
-  readonly next: string | undefined
-}): SessionPage {
-  return { sessions, next }
+function pageOf({ items, next }: Page<LocalSession>): SessionPage {
+  return { sessions: items, next }
 }

@@ -78,10 +78,8 @@ export class PartitionBalancer {
       held.get(holder)?.push(part.name)
     }
     const byCount = [...held].sort((a, b) => a[1].length - b[1].length)
-    const [[to, least], [from, most]] = [byCount[0], byCount.at(-1)] as [
-      [NodeId, string[]],
-      [NodeId, string[]],
-    ]
+    const [to, least] = byCount[0]!
+    const [from, most] = byCount.at(-1)!
     const partition = most.at(-1)
     return from === nodeId && partition !== undefined && most.length - least.length > 1
       ? [partition, to]
