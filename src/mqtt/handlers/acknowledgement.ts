@@ -1,5 +1,5 @@
 import type { ClientConnection } from '../connection/client-connection.ts'
-import { reason } from '../reason-codes.ts'
+import { protocolError, reason } from '../reason-codes.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { readAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
@@ -65,8 +65,5 @@ export function handleAcknowledgement(
 
 /** Returns a fault that closes the connection [MQTT-4.13.1-1], in 3.1.1 [MQTT-4.8.0-1]. The message is resent if the session resumes. */
 function unexpectedAcknowledgement(name: string): PacketFault {
-  return {
-    reasonCode: reason.protocolError,
-    detail: `${name} for a message that expects a different acknowledgement`,
-  }
+  return protocolError(`${name} for a message that expects a different acknowledgement`)
 }

@@ -1,13 +1,13 @@
 import { IN_PROCESS_ID_PREFIX, isInProcessId } from '../../core/in-process.ts'
-import { limits } from '../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import type { Grant } from '../../core/ports/access-policy.ts'
 import type { PublishRouter } from '../../core/ports/routing.ts'
 import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
 import { ClientAuthentication } from '../connection/client-authentication.ts'
 import { checkCredentials, isStillAuthenticated, loggableUsername } from '../connection/credential-check.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
-import type { MqttServices } from '../mqtt-services.ts'
-import { reason } from '../reason-codes.ts'
+import type { MqttOptions } from '../mqtt-services.ts'
+import { protocolError, reason } from '../reason-codes.ts'
 import type { ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../session/will.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
@@ -43,7 +43,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
     connection.refuse(encodeRefusal(packet, reasonCode, detail, properties), reasonCode, inLog)
     return 'closed'
   }
-  const fault = connectFault(packet, services)
+  const fault = connectFault(packet, services.options)
   if (fault !== undefined) return refuse(fault.reasonCode, fault.detail)
   const request = connectRequest(connection, packet)
   connection.clientId = request.clientId
@@ -63,19 +63,18 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
     if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
     if (!isStillAuthenticated(connection))
       return refuse(reason.notAuthorized, 'the credentials changed during authentication')
-    if (!services.sessions.isDraining) {
-      const linkFault =
-        packet.link === undefined ? undefined : services.links?.accept(connection, packet.link)
-      if (linkFault !== undefined) return refuse(linkFault.reasonCode, linkFault.detail)
-      const countFault = services.connectLimits.admit(connection, request.clientId)
-      if (countFault !== undefined) return refuse(countFault.reasonCode, countFault.detail)
-      return connect(withPermittedWill(admitted))
+    if (services.sessions.isDraining) {
+      const { serverReference, serverMoved } = services.options
+      const elsewhere = serverMoved === true ? reason.serverMoved : reason.useAnotherServer // MQTT 5 section 4.11
+      return serverReference === undefined
+        ? refuse(reason.serverUnavailable, 'the node is draining: connect to another node')
+        : refuse(elsewhere, 'the node is draining', { serverReference })
     }
-    const { serverReference, serverMoved } = services.options
-    const elsewhere = serverMoved === true ? reason.serverMoved : reason.useAnotherServer // MQTT 5 section 4.11
-    return serverReference === undefined
-      ? refuse(reason.serverUnavailable, 'the node is draining: connect to another node')
-      : refuse(elsewhere, 'the node is draining', { serverReference })
+    const linkFault = packet.link === undefined ? undefined : services.links?.accept(connection, packet.link)
+    if (linkFault !== undefined) return refuse(linkFault.reasonCode, linkFault.detail)
+    const countFault = services.connectLimits.admit(connection, request.clientId)
+    if (countFault !== undefined) return refuse(countFault.reasonCode, countFault.detail)
+    return connect(withPermittedWill(admitted))
   }
   const certificateFault = connection.stream.certificate?.fault
   if (certificateFault !== undefined)
@@ -104,15 +103,14 @@ const BANNED = 'an operator has banned the client, its user or its address'
 /** Drops the will from the request if the ACL does not let the client publish it. */
 function withPermittedWill(request: ConnectRequest): ConnectRequest {
   const { will, clientId, connection } = request
-  const { access, stats } = connection.services
-  const { rules } = access.policy
   if (will === undefined) return request
+  const { access, stats, refused } = connection.services
   const { username, grant } = connection
   const { topic, qos, retain } = will.publication
-  const rights = rules?.rightsOf({ clientId, username }, grant?.rules)
+  const rights = access.policy.rules?.rightsOf({ clientId, username }, grant?.rules)
   if (rights === undefined || rights.mayWrite(topic, qos, retain)) return request
   stats.publishesDenied++
-  connection.services.refused.publication(connection, topic)
+  refused.publication(connection, topic)
   return { ...request, will: undefined }
 }
 
@@ -123,19 +121,13 @@ function connect(request: ConnectRequest): SinkAction {
   return connection.state === 'connected' ? 'continue' : 'pause'
 }
 
-interface RefusalProperties {
+interface RefusalOptions {
   readonly serverReference?: string
-}
-
-interface RefusalOptions extends RefusalProperties {
   /** Text to log instead of the detail sent to the client. */
   readonly inLog?: string
 }
 
-function connectFault(
-  packet: ConnectPacket,
-  services: Pick<MqttServices, 'options'>,
-): PacketFault | undefined {
+function connectFault(packet: ConnectPacket, options: MqttOptions): PacketFault | undefined {
   const { version, clientId, cleanStart, will } = packet
   if (clientId === '' && version < 5 && !cleanStart) {
     return {
@@ -147,14 +139,14 @@ function connectFault(
     return { reasonCode: reason.clientIdentifierNotValid, detail: 'client identifier is too long' }
   }
   if (packet.authenticationData !== undefined && packet.authenticationMethod === undefined) {
-    return { reasonCode: reason.protocolError, detail: 'authentication data without a method' }
+    return protocolError('authentication data without a method')
   }
   if (will === undefined) return undefined
-  const topicFault = topicNameFault(will.topic, services.options.topicLevelsMax)
+  const topicFault = topicNameFault(will.topic, options.topicLevelsMax)
   if (topicFault !== undefined)
     return { reasonCode: reason.topicNameInvalid, detail: `will topic ${topicFault}` }
   if (isReservedTopic(will.topic)) return { reasonCode: reason.notAuthorized, detail: 'will to $SYS' }
-  if (will.retain && !services.options.retainAvailable) {
+  if (will.retain && !options.retainAvailable) {
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-13]
   }
   return undefined
@@ -177,7 +169,7 @@ function connectRequest(connection: ClientConnection, packet: ConnectPacket): Co
   const { version, cleanStart, keepAliveSeconds } = packet
   const assigned = packet.clientId === ''
   // In MQTT 3.1.1, Clean Session 0 requests a session that never expires; `expiryIntervalMax` caps it below.
-  const wantedExpiry = version === 5 ? packet.sessionExpirySeconds : cleanStart ? 0 : 0xffff_ffff
+  const wantedExpiry = version === 5 ? packet.sessionExpirySeconds : cleanStart ? 0 : NEVER_EXPIRES
   const { keepAliveMax } = options
   const isKeepAliveOverruled =
     version === 5 && keepAliveMax > 0 && (keepAliveSeconds === 0 || keepAliveSeconds > keepAliveMax)

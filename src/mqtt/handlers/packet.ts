@@ -65,10 +65,8 @@ export function handlePacket(
   }
   // The first packet must be CONNECT, and there is only one [MQTT-3.1.0-1] [MQTT-3.1.0-2].
   if ((type === packetType.connect) !== (connection.state === 'new')) {
-    return fail(
-      connection,
-      protocolError(type === packetType.connect ? 'second CONNECT' : 'the first packet must be CONNECT'),
-    )
+    const detail = type === packetType.connect ? 'second CONNECT' : 'the first packet must be CONNECT'
+    return fail(connection, protocolError(detail))
   }
   if (type === packetType.connect) return receiveConnect(connection, bytes, start, bodyStart, end)
   const fault = headerFault(bytes, start, bodyStart, connection.version)
@@ -83,26 +81,22 @@ export function handlePacket(
     case packetType.pubrel:
     case packetType.pubcomp:
       return settle(connection, handleAcknowledgement(connection, type, bytes, bodyStart, end))
-    default: {
-      if (type === packetType.disconnect && bodyStart === end) {
-        connection.leave(false) // the common case: an empty body, nothing to decode
-        return 'closed'
-      }
-      const packet = decodeControl(type, bytes, bodyStart, end, connection.version)
-      if ('detail' in packet) return fail(connection, packet)
-      switch (packet.cmd) {
-        case 'auth':
-          return settle(connection, handleAuth(connection, packet))
-        case 'subscribe':
-          return settle(connection, handleSubscribe(connection, packet))
-        case 'unsubscribe':
-          return settle(connection, handleUnsubscribe(connection, packet))
-        case 'disconnect': {
-          const fault = handleDisconnect(connection, packet)
-          return fault === undefined ? 'closed' : fail(connection, fault)
-        }
-      }
-    }
+  }
+  if (type === packetType.disconnect && bodyStart === end) {
+    connection.leave(false) // the common case: an empty body, nothing to decode
+    return 'closed'
+  }
+  const packet = decodeControl(type, bytes, bodyStart, end, connection.version)
+  if ('detail' in packet) return fail(connection, packet)
+  switch (packet.cmd) {
+    case 'auth':
+      return settle(connection, handleAuth(connection, packet))
+    case 'subscribe':
+      return settle(connection, handleSubscribe(connection, packet))
+    case 'unsubscribe':
+      return settle(connection, handleUnsubscribe(connection, packet))
+    case 'disconnect':
+      return settle(connection, handleDisconnect(connection, packet))
   }
 }
 
@@ -113,12 +107,11 @@ function receiveConnect(
   bodyStart: number,
   end: number,
 ): SinkAction {
-  const decoded = decodeConnect(bytes, bodyStart, end)
-  if ('fault' in decoded) {
+  const packet = decodeConnect(bytes, bodyStart, end)
+  if ('detail' in packet) {
     connection.version = versionOfConnect(bytes, start, end) ?? connection.version
-    return refuseUnreadable(connection, decoded.fault)
+    return refuseUnreadable(connection, packet)
   }
-  const { packet } = decoded
   connection.version = packet.version
   connection.packetBytesMax = Math.min(packet.packetBytesMax, ANY_PACKET_BYTES)
   const { connectMemory } = connection.services

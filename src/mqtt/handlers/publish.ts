@@ -4,7 +4,7 @@ import { isReservedTopic, type TopicFault } from '../../core/topic.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
-import { reason } from '../reason-codes.ts'
+import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
@@ -64,14 +64,9 @@ export function handlePublish(
 
 /** Uses 0x90 Topic Name invalid only for well-formed topics; other faults are malformed packets or protocol errors. */
 function topicFaultOf(fault: TopicFault): PacketFault {
-  const isEmpty = fault === 'is empty' // a protocol error by section 3.3.2.1
-  const isWellFormed = fault === 'has too many levels'
-  const reasonCode = isEmpty
-    ? reason.protocolError
-    : isWellFormed
-      ? reason.topicNameInvalid
-      : reason.malformedPacket
-  return { reasonCode, detail: `topic ${fault}` }
+  const detail = `topic ${fault}`
+  if (fault === 'is empty') return protocolError(detail) // section 3.3.2.1
+  return fault === 'has too many levels' ? { reasonCode: reason.topicNameInvalid, detail } : malformed(detail)
 }
 
 /** Returns the alias's topic, first storing the mapping if the packet has a topic [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
@@ -82,8 +77,7 @@ function resolveAlias(connection: ClientConnection, topicAlias: number): string 
     return { reasonCode: reason.topicAliasInvalid, detail: `topic alias ${topicAlias} is out of range` } // [MQTT-3.3.2-8] [MQTT-3.3.2-9]
   }
   if (topic === '') {
-    const known = connection.topicAliases?.get(topicAlias)
-    return known ?? { reasonCode: reason.protocolError, detail: `topic alias ${topicAlias} is not known` }
+    return connection.topicAliases?.get(topicAlias) ?? protocolError(`topic alias ${topicAlias} is not known`)
   }
   connection.topicAliases = (connection.topicAliases ?? new Map<number, string>()).set(topicAlias, topic)
   return topic
@@ -91,7 +85,7 @@ function resolveAlias(connection: ClientConnection, topicAlias: number): string 
 
 /** Returns the reason code for refusing the message, or 0 to route it. */
 function refusalOf(connection: ClientConnection, topic: string): number {
-  const { services, session, throttle: pace } = connection
+  const { services, session, throttle } = connection
   const { decoder, stats } = services
   if (decoder.isUtf8Payload && !isUtf8(decoder.payload)) return reason.payloadFormatInvalid
   const isForbidden =
@@ -102,9 +96,9 @@ function refusalOf(connection: ClientConnection, topic: string): number {
     services.refused.publication(connection, topic)
     return reason.notAuthorized
   }
-  if (pace?.isRefusing !== true || isRetransmission(services.decoder, session)) return 0
+  if (throttle?.isRefusing !== true || isRetransmission(decoder, session)) return 0
   stats.publishesOverLimit++
-  pace.exceeded()
+  throttle.exceeded()
   return reason.quotaExceeded
 }
 
@@ -178,12 +172,8 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
     route(connection, publicationOf(connection, topic, payload, properties && Buffer.from(properties)), slot)
   } else {
     connection.openReceives = (connection.openReceives ?? new Set()).add(packetId)
-    const publication = publicationOf(
-      connection,
-      topic,
-      decoder.copyPayload(),
-      properties && Buffer.from(properties),
-    )
+    const payload = decoder.copyPayload()
+    const publication = publicationOf(connection, topic, payload, properties && Buffer.from(properties))
     // The packet identifier and every recipient's copy of the message must be committed atomically.
     const receipt = session?.publications.receipt(packetId)
     if (receipt === undefined) {

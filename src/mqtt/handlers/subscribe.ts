@@ -8,7 +8,7 @@ import { hasWildcard, isSharedFilter, topicFilterFault } from '../../core/topic.
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
-import { reason } from '../reason-codes.ts'
+import { malformed, protocolError, reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import { isMalformedFilter, parseFilter } from '../session/shared-filter.ts'
 import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
@@ -67,7 +67,7 @@ export function handleSubscribe(
   const queues = packet.subscriptions.some(({ topic }) => isQueueFilter(topic)) ? services.queues : undefined
   const subscriptions = queues?.storedForm(packet) ?? packet.subscriptions
   if (subscriptions.some(({ topic, nl }) => nl && topic.startsWith('$share/'))) {
-    return { reasonCode: reason.protocolError, detail: 'No Local on a shared subscription' } // [MQTT-3.8.3-4]
+    return protocolError('No Local on a shared subscription') // [MQTT-3.8.3-4]
   }
   const asked = userPropertiesNamed(BARRIER_PROPERTY, properties, packetType.subscribe)
   const barrier = barrierLevelOf(asked, services.options.subackBarrier)
@@ -77,25 +77,26 @@ export function handleSubscribe(
   const codes = subscriptions.map((requested, i) => {
     if (barrier === undefined) return reason.implementationSpecificError
     if (i >= limits.filtersPerSubscribeMax) return overQuota(connection, session)
+    const { topic, qos } = requested
+    const isQueue = isQueueFilter(topic)
     const code =
-      queues !== undefined && isQueueFilter(requested.topic)
+      queues !== undefined && isQueue
         ? queues.refusalOf(session, connection.version, requested)
-        : refusalOf(connection, session, requested.topic)
+        : refusalOf(connection, session, topic)
     if (code !== undefined) {
-      services.refused.subscription(connection, requested.topic, code)
+      services.refused.subscription(connection, topic, code)
       return code
     }
-    queues?.unsubscribe(session, requested.topic, requested.topic)
-    const before = session.subscriptions.get(requested.topic)
+    queues?.unsubscribe(session, topic, topic)
+    const before = session.subscriptions.get(topic)
     const subscription = subscribe(session, requested, connection.isBridge, subscriptionIdentifier)
     // Queue subscriptions need no routes, so they do not wait for the barrier.
-    if (!isQueueFilter(requested.topic))
-      created.push({ index: i, text: requested.topic, subscription, before })
-    emitChange(connection, session, requested.topic, requested.qos)
+    if (!isQueue) created.push({ index: i, text: topic, subscription, before })
+    emitChange(connection, session, topic, qos)
     if (shouldSendRetained(requested, subscription, before === undefined)) {
       retained.push({ messages: services.retained.match(subscription.filter), match: subscription })
     }
-    return isQueueFilter(requested.topic) ? 1 : requested.qos
+    return isQueue ? 1 : qos
   })
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
@@ -114,7 +115,7 @@ export function handleSubscribe(
 /** Returns a fault, before any change is made, if a filter is malformed or the response would be too large. */
 function faultOfFilters(connection: ClientConnection, filters: readonly string[]): PacketFault | undefined {
   if (filters.some(filter => isMalformedFilter(filter, connection.version)))
-    return { reasonCode: reason.malformedPacket, detail: 'malformed topic filter' } // [MQTT-4.7.1-1] [MQTT-4.7.3-1] [MQTT-4.8.2-2]
+    return malformed('malformed topic filter') // [MQTT-4.7.1-1] [MQTT-4.7.3-1] [MQTT-4.8.2-2]
   return connection.oversizeFault(subackBytes(filters.length))
 }
 

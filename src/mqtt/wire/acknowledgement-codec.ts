@@ -1,4 +1,4 @@
-import { malformed, reason } from '../reason-codes.ts'
+import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import { readVarint, walkProperties } from './properties.ts'
 
@@ -18,12 +18,8 @@ export function readAcknowledgement(
   const packetId = ((bytes[bodyStart] as number) << 8) | (bytes[bodyStart + 1] as number)
   if (packetId === 0) return malformed('packet identifier 0')
   const reasonCode = length > 2 ? (bytes[bodyStart + 2] as number) : 0
-  if (reasonCode !== 0 && !isCodeOf(type, reasonCode)) {
-    return {
-      reasonCode: reason.protocolError,
-      detail: `acknowledgement with unknown reason code ${reasonCode}`,
-    }
-  }
+  if (reasonCode !== 0 && !isCodeOf(type, reasonCode))
+    return protocolError(`acknowledgement with unknown reason code ${reasonCode}`)
   if (length > 3) {
     const block = readVarint(bytes, bodyStart + 3, end)
     if (block === undefined || block[1] + block[0] !== end)

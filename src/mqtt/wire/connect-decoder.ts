@@ -4,34 +4,26 @@
  * Invariant: a returned packet was complete and well-formed, with no trailing bytes. It does not reference the input,
  * except that `password` is a view if the input is a Buffer.
  */
+import type { QoS } from '../../core/qos.ts'
 import { topicNameFault } from '../../core/topic.ts'
-import { reason } from '../reason-codes.ts'
+import { malformed, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import {
   LINK_PROPERTY,
   prefixedEnd,
   property,
-  propertyBlock,
   stringEnd,
   forwardedProperties,
   uint16,
   uint32,
   userPropertiesNamed,
-  walkProperties,
+  walkPropertyBlock,
   WILL_PROPERTIES,
 } from './properties.ts'
 import { asBuffer, decodeUtf8 } from './utf8.ts'
 
-/** A decoded CONNECT. Absent properties have their default values from the specification. */
-export interface ConnectPacket {
-  readonly version: ProtocolVersion
-  /** True if the client set Mosquitto's bridge flag. MQTT 5 bridges use subscription options instead. */
-  readonly isBridge: boolean
-  /** Empty if the client asks the server to assign a client id. */
-  readonly clientId: string
-  /** Called Clean Session in 3.1.1. */
-  readonly cleanStart: boolean
-  readonly keepAliveSeconds: number
+/** The MQTT 5 properties of CONNECT. Absent ones have their default values from the specification. */
+interface ConnectProperties {
   readonly sessionExpirySeconds: number
   readonly receiveMaximum: number
   /** The client's Maximum Packet Size; Infinity means no limit. */
@@ -42,6 +34,17 @@ export interface ConnectPacket {
   readonly authenticationData: Uint8Array | undefined
   /** The value of the `LINK_PROPERTY` user property, which a cluster link sends when it connects. */
   readonly link?: string
+}
+
+export interface ConnectPacket extends ConnectProperties {
+  readonly version: ProtocolVersion
+  /** True if the client set Mosquitto's bridge flag. MQTT 5 bridges use subscription options instead. */
+  readonly isBridge: boolean
+  /** Empty if the client asks the server to assign a client id. */
+  readonly clientId: string
+  /** Called Clean Session in 3.1.1. */
+  readonly cleanStart: boolean
+  readonly keepAliveSeconds: number
   readonly username: string | undefined
   readonly password: Uint8Array | undefined
   readonly will: ConnectWill | undefined
@@ -50,7 +53,7 @@ export interface ConnectPacket {
 export interface ConnectWill {
   readonly topic: string
   readonly payload: Uint8Array
-  readonly qos: 0 | 1 | 2
+  readonly qos: QoS
   readonly retain: boolean
   readonly delaySeconds: number
   /** Undefined if the message never expires. */
@@ -74,14 +77,13 @@ export function decodeConnect(
   bytes: Uint8Array,
   bodyStart: number,
   end: number,
-): { readonly packet: ConnectPacket } | { readonly fault: PacketFault } {
+): ConnectPacket | PacketFault {
   let at = stringEnd(bytes, bodyStart, end)
   if (at === -1 || at + 4 > end) return malformed('CONNECT is truncated')
   const version = versionOf(bytes, bodyStart, at)
   if (version === undefined) {
     // [MQTT-3.1.2-1] [MQTT-3.1.2-2]
-    const detail = 'protocol is not MQTT 3.1, 3.1.1 or 5.0'
-    return { fault: { reasonCode: reason.unsupportedProtocolVersion, detail } }
+    return { reasonCode: reason.unsupportedProtocolVersion, detail: 'protocol is not MQTT 3.1, 3.1.1 or 5.0' }
   }
   const isBridge = ((bytes[at] as number) & BRIDGE) !== 0
   const flags = bytes[at + 1] as number
@@ -92,7 +94,7 @@ export function decodeConnect(
   let properties = NO_PROPERTIES
   if (version === 5) {
     const block = connectProperties(bytes, at, end)
-    if ('fault' in block) return block
+    if ('detail' in block) return block
     at = block.end
     properties = block.properties
   }
@@ -103,7 +105,7 @@ export function decodeConnect(
   let will: ConnectWill | undefined
   if ((flags & WILL) !== 0) {
     const decoded = decodeWill(bytes, at, end, flags, version)
-    if ('fault' in decoded) return decoded
+    if ('detail' in decoded) return decoded
     at = decoded.end
     will = decoded.will
   }
@@ -126,17 +128,15 @@ export function decodeConnect(
   if (at !== end) return malformed('trailing bytes in CONNECT')
   const cleanStart = (flags & CLEAN_START) !== 0
   return {
-    packet: {
-      version,
-      isBridge,
-      clientId,
-      cleanStart,
-      keepAliveSeconds,
-      username,
-      password,
-      will,
-      ...properties,
-    },
+    version,
+    isBridge,
+    clientId,
+    cleanStart,
+    keepAliveSeconds,
+    username,
+    password,
+    will,
+    ...properties,
   }
 }
 
@@ -146,10 +146,6 @@ export function versionOfConnect(bytes: Uint8Array, start: number, end: number):
   while (bodyStart < end && (bytes[bodyStart] as number) >= 0x80) bodyStart++
   const at = stringEnd(bytes, ++bodyStart, end)
   return at === -1 || at === end ? undefined : versionOf(bytes, bodyStart, at)
-}
-
-function malformed(detail: string): { readonly fault: PacketFault } {
-  return { fault: { reasonCode: reason.malformedPacket, detail } }
 }
 
 function versionOf(bytes: Uint8Array, bodyStart: number, at: number): ProtocolVersion | undefined {
@@ -173,18 +169,6 @@ function faultOfFlags(flags: number, version: ProtocolVersion): string | undefin
   return undefined
 }
 
-type ConnectProperties = Pick<
-  ConnectPacket,
-  | 'sessionExpirySeconds'
-  | 'receiveMaximum'
-  | 'packetBytesMax'
-  | 'topicAliasMax'
-  | 'wantsResponseInformation'
-  | 'authenticationMethod'
-  | 'authenticationData'
-  | 'link'
->
-
 const NO_PROPERTIES: ConnectProperties = {
   sessionExpirySeconds: 0,
   receiveMaximum: 65_535,
@@ -200,15 +184,13 @@ function connectProperties(
   bytes: Uint8Array,
   at: number,
   end: number,
-): { readonly properties: ConnectProperties; readonly end: number } | { readonly fault: PacketFault } {
-  const block = propertyBlock(bytes, at, end)
-  if (block === undefined) return malformed('invalid property length')
-  if (block.start === block.end) return { properties: NO_PROPERTIES, end: block.end }
+): { readonly properties: ConnectProperties; readonly end: number } | PacketFault {
+  if (at < end && bytes[at] === 0) return { properties: NO_PROPERTIES, end: at + 1 }
   const properties: { -readonly [K in keyof ConnectProperties]: ConnectProperties[K] } = { ...NO_PROPERTIES }
-  const fault = walkProperties(
+  const block = walkPropertyBlock(
     bytes,
-    block.start,
-    block.end,
+    at,
+    end,
     packetType.connect,
     (id, _bytes, start, valueStart, valueEnd) => {
       switch (id) {
@@ -233,18 +215,18 @@ function connectProperties(
         case property.authenticationData:
           properties.authenticationData = copy(bytes, valueStart + 2, valueEnd)
           break
-        case property.userProperty:
-          for (const value of userPropertiesNamed(
+        case property.userProperty: {
+          const [link] = userPropertiesNamed(
             LINK_PROPERTY,
             bytes.subarray(start, valueEnd),
             packetType.connect,
-          ))
-            properties.link = value
-          break
+          )
+          if (link !== undefined) properties.link = link
+        }
       }
     },
   )
-  return fault === undefined ? { properties, end: block.end } : { fault }
+  return 'detail' in block ? block : { properties, end: block.end }
 }
 
 /** Decodes the will at `start` and returns it with its end offset. */
@@ -254,25 +236,17 @@ function decodeWill(
   end: number,
   flags: number,
   version: ProtocolVersion,
-): { readonly will: ConnectWill; readonly end: number } | { readonly fault: PacketFault } {
+): { readonly will: ConnectWill; readonly end: number } | PacketFault {
   let at = start
   let delaySeconds = 0
   let messageExpirySeconds: number | undefined
   let properties: Uint8Array | undefined
   if (version === 5) {
-    const block = propertyBlock(bytes, at, end)
-    if (block === undefined) return malformed('invalid property length')
-    const fault = walkProperties(
-      bytes,
-      block.start,
-      block.end,
-      WILL_PROPERTIES,
-      (id, _bytes, _start, valueStart) => {
-        if (id === property.willDelayInterval) delaySeconds = uint32(bytes, valueStart)
-        else if (id === property.messageExpiryInterval) messageExpirySeconds = uint32(bytes, valueStart)
-      },
-    )
-    if (fault !== undefined) return { fault }
+    const block = walkPropertyBlock(bytes, at, end, WILL_PROPERTIES, (id, _bytes, _start, valueStart) => {
+      if (id === property.willDelayInterval) delaySeconds = uint32(bytes, valueStart)
+      else if (id === property.messageExpiryInterval) messageExpirySeconds = uint32(bytes, valueStart)
+    })
+    if ('detail' in block) return block
     properties = forwardedProperties(bytes, block.start, block.end, WILL_PROPERTIES)
     at = block.end
   }
@@ -286,7 +260,7 @@ function decodeWill(
   const will = {
     topic,
     payload: copy(bytes, topicEnd + 2, payloadEnd),
-    qos: ((flags & WILL_QOS) >> 3) as 0 | 1 | 2,
+    qos: ((flags & WILL_QOS) >> 3) as QoS,
     retain: (flags & WILL_RETAIN) !== 0,
     delaySeconds,
     messageExpirySeconds,

@@ -15,6 +15,7 @@ import {
   uint16,
   uint32,
   walkProperties,
+  walkPropertyBlock,
 } from './properties.ts'
 import { decodeUtf8 } from './utf8.ts'
 
@@ -95,19 +96,11 @@ function decodeFilters(
   let subscriptionIdentifier: number | undefined
   let properties: Uint8Array = NO_PROPERTIES
   if (version === 5) {
-    const block = propertyBlock(bytes, at, end)
-    if (block === undefined) return malformed('invalid property length')
-    const fault = walkProperties(
-      bytes,
-      block.start,
-      block.end,
-      type,
-      (id, _bytes, _start, valueStart, valueEnd) => {
-        if (id === property.subscriptionIdentifier)
-          subscriptionIdentifier = readVarint(bytes, valueStart, valueEnd)?.[0]
-      },
-    )
-    if (fault !== undefined) return fault
+    const block = walkPropertyBlock(bytes, at, end, type, (id, _bytes, _start, valueStart, valueEnd) => {
+      if (id === property.subscriptionIdentifier)
+        subscriptionIdentifier = readVarint(bytes, valueStart, valueEnd)?.[0]
+    })
+    if ('detail' in block) return block
     properties = bytes.subarray(block.start, block.end)
     at = block.end
   }

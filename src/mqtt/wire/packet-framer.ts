@@ -5,7 +5,7 @@
  * while paused, and never touches memory for bytes that were announced but have not arrived. Invariant: packets reach
  * the sink in order and exactly once, unless the sink returns `retry`.
  */
-import { reason } from '../reason-codes.ts'
+import { malformed, reason } from '../reason-codes.ts'
 import type { PacketFault } from './packet-types.ts'
 
 /**
@@ -19,7 +19,7 @@ export interface PacketSink {
   onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction
 }
 
-const badLength: PacketFault = { reasonCode: reason.malformedPacket, detail: 'remaining length is malformed' }
+const badLength = malformed('remaining length is malformed')
 
 const HEADER_BYTES_MAX = 5
 
@@ -76,7 +76,7 @@ export class PacketFramer {
     this.#isShared = false
     if (this.#isClosed) return undefined
     if (this.#paused) {
-      this.#keep(chunk, 0)
+      this.#append(chunk, 0, chunk.length)
       return undefined
     }
     if (this.#kept === undefined) return this.#emitPackets(chunk, 0, chunk.length, sink)
@@ -122,7 +122,7 @@ export class PacketFramer {
     this.#isShared = false
     if (fault !== undefined || taken === chunk.length || this.#isClosed) return fault
     if (this.#paused) {
-      this.#keep(chunk, taken)
+      this.#append(chunk, taken, chunk.length)
       return undefined
     }
     return this.#emitPackets(chunk, taken, chunk.length, sink)
@@ -176,10 +176,6 @@ export class PacketFramer {
       scale *= 128
     }
     return 'malformed' // a fifth length byte [MQTT-1.5.5-1]
-  }
-
-  #keep(chunk: Uint8Array, from: number): void {
-    this.#append(chunk, from, chunk.length)
   }
 
   #append(bytes: Uint8Array, from: number, to: number): void {

@@ -131,15 +131,30 @@ export function readVarint(
   return undefined
 }
 
+/** The range of a packet's properties, without their length prefix. */
+interface PropertyBlock {
+  readonly start: number
+  readonly end: number
+}
+
 /** Returns the range of the properties whose length prefix is at `at`; undefined if malformed or past `end`. */
-export function propertyBlock(
-  bytes: Uint8Array,
-  at: number,
-  end: number,
-): { readonly start: number; readonly end: number } | undefined {
+export function propertyBlock(bytes: Uint8Array, at: number, end: number): PropertyBlock | undefined {
   const length = readVarint(bytes, at, end)
   if (length === undefined || length[1] + length[0] > end) return undefined
   return { start: length[1], end: length[1] + length[0] }
+}
+
+/** Like `walkProperties`, for the properties whose length prefix is at `at`. Returns their range if they are valid. */
+export function walkPropertyBlock(
+  bytes: Uint8Array,
+  at: number,
+  end: number,
+  packet: number,
+  visit: PropertyVisitor,
+): PropertyBlock | PacketFault {
+  const block = propertyBlock(bytes, at, end)
+  if (block === undefined) return malformed('invalid property length')
+  return walkProperties(bytes, block.start, block.end, packet, visit) ?? block
 }
 
 /** Validates the properties in [`start`, `end`), which excludes the length prefix, for packet type `packet`. */

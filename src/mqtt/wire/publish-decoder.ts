@@ -9,7 +9,15 @@ import type { QoS } from '../../core/qos.ts'
 import type { TopicFault } from '../../core/topic.ts'
 import { malformed } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
-import { prefixedEnd, property, readVarint, forwardedProperties, walkProperties } from './properties.ts'
+import {
+  prefixedEnd,
+  property,
+  readVarint,
+  forwardedProperties,
+  uint16,
+  uint32,
+  walkProperties,
+} from './properties.ts'
 import { TopicTable } from './topic-table.ts'
 
 const EMPTY = new Uint8Array(0)
@@ -128,9 +136,9 @@ export class PublishDecoder {
     valueEnd: number,
   ): void => {
     if (id === property.messageExpiryInterval) {
-      this.messageExpirySeconds = new DataView(bytes.buffer, bytes.byteOffset).getUint32(valueStart)
+      this.messageExpirySeconds = uint32(bytes, valueStart)
     } else if (id === property.topicAlias) {
-      this.topicAlias = ((bytes[valueStart] as number) << 8) | (bytes[valueStart + 1] as number)
+      this.topicAlias = uint16(bytes, valueStart)
     } else {
       if (id === property.payloadFormatIndicator) this.isUtf8Payload = bytes[valueStart] === 1
       return

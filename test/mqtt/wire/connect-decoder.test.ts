@@ -19,7 +19,7 @@ function bodyStartOf(bytes: Buffer): number {
 
 function decode(bytes: Buffer): ConnectPacket {
   const decoded = decodeConnect(bytes, bodyStartOf(bytes), bytes.length)
-  return 'packet' in decoded ? decoded.packet : assert.fail(decoded.fault.detail)
+  return 'detail' in decoded ? assert.fail(decoded.detail) : decoded
 }
 
 /** Parses the packet with mqtt-packet and converts the result to a `ConnectPacket`. */
@@ -147,9 +147,9 @@ describe('decodeConnect', () => {
     })
     const start = bodyStartOf(packet)
     for (let end = start; end < packet.length; end++)
-      assert.ok('fault' in decodeConnect(packet, start, end), `${end}`)
+      assert.ok('detail' in decodeConnect(packet, start, end), `${end}`)
     const longer = Buffer.concat([packet, Buffer.of(0)])
-    assert.ok('fault' in decodeConnect(longer, start, longer.length))
+    assert.ok('detail' in decodeConnect(longer, start, longer.length))
   })
 
   it('keeps the forwarded properties of a will in order, without referencing the input buffer', () => {
