@@ -445,11 +445,6 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (this.outputLength > 0) this.#out.flushTo(this.stream)
     this.state = 'closed' // set first, because the stream may call back synchronously
     this.stream.end()
-    this.#finish(detail, withWill)
-  }
-
-  #finish(detail: string, withWill: boolean): void {
-    this.state = 'closed'
     this.services.connectMemory.release(this)
     this.throttle?.stop()
     this.#backlog?.clear()
@@ -547,7 +542,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   #readAhead(): void {
     if (this.state === 'closed') return
     if (this.#backlog === undefined) {
-      if (this.throttle?.isExceeded !== true) return
+      if (!this.isLimited) return
       this.#backlog = new InputBacklog(this.services.connectLimits.backlogTotal, () => this.send(pingresp))
       if (this.#framer !== undefined) this.#backlog.scan(this.#framer.incomplete)
     }
@@ -606,11 +601,9 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   #newFramer(): PacketFramer {
-    const isKnown = this.state === 'connected'
-    return new PacketFramer(
-      isKnown ? this.services.options.packetBytesMax : limits.connectPacketBytesMax,
-      isKnown,
-    )
+    const isAccepted = this.state === 'connected'
+    const bytesMax = isAccepted ? this.services.options.packetBytesMax : limits.connectPacketBytesMax
+    return new PacketFramer(bytesMax, isAccepted)
   }
 
   get #out(): OutputBuffer {

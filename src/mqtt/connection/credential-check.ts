@@ -34,11 +34,8 @@ export function checkCredentials(
       verdict.type === 'refused'
         ? verdict
         : { reasonCode: reason.notAuthorized, detail: unknownUserDetail(username) }
-    return end.onRefused(
-      reasonCode,
-      reasonCode === reason.serverBusy ? 'try again later' : 'authentication failed',
-      detail,
-    )
+    const forClient = reasonCode === reason.serverBusy ? 'try again later' : 'authentication failed'
+    return end.onRefused(reasonCode, forClient, detail)
   }
   if (credentials === undefined)
     return conclude(anonymous ? { type: 'allowed', username: undefined } : { type: 'unknown' })

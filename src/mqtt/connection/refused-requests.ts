@@ -43,14 +43,8 @@ export class RefusedRequests {
   }
 
   publication(client: Requester, topic: string): void {
-    this.#note(
-      'client.publish-denied',
-      'a message was dropped: the client may not publish to this topic',
-      client,
-      {
-        topic,
-      },
-    )
+    const message = 'a message was dropped: the client may not publish to this topic'
+    this.#note('client.publish-denied', message, client, { topic })
   }
 
   subscription(client: Requester, filter: string, reasonCode: number): void {
@@ -61,12 +55,8 @@ export class RefusedRequests {
 
   /** Logs a subscription that was granted although the ACL lets the client read no matching topic. */
   unreadable(client: Requester, filter: string): void {
-    this.#note(
-      'client.subscription-unreadable',
-      `a subscription will receive no messages: ${UNREADABLE}`,
-      client,
-      { filter },
-    )
+    const message = `a subscription will receive no messages: ${UNREADABLE}`
+    this.#note('client.subscription-unreadable', message, client, { filter })
   }
 
   #note(event: LogEvent, message: string, client: Requester, what: Readonly<Record<string, string>>): void {

@@ -132,11 +132,9 @@ export class SessionEstablisher {
     const { arrivals } = this.#components
     if (isTransferred && arrivals.isStaged(clientId)) arrivals.activate(clientId, token, true)
     const session = this.#held.get(clientId)
+    const expected = isTransferred ? token : resumableToken
     const isResumable =
-      session !== undefined &&
-      (isTransferred
-        ? compareTokens(session.token, token) === 0
-        : resumableToken !== undefined && compareTokens(session.token, resumableToken) === 0)
+      session !== undefined && expected !== undefined && compareTokens(session.token, expected) === 0
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else {
       this.#establish(request, token, isResumable)
