@@ -45,23 +45,17 @@ export class IngressGaps {
   }
 
   /** True if the session may have missed the message. */
-  has({ incarnation, number }: MessageId): boolean {
-    return this.#gaps.some(gap => gap.incarnation === incarnation && gap.above < number && number <= gap.upTo)
+  has(id: MessageId): boolean {
+    return this.#gaps.some(gap => includes(gap, id))
   }
 
   /** Records that the session has received the message. */
   fill(id: MessageId): void {
-    const { incarnation, number } = id
-    this.#keep(
-      this.#gaps.flatMap(gap =>
-        gap.incarnation === incarnation && gap.above < number && number <= gap.upTo
-          ? [
-              { ...gap, upTo: number - 1 },
-              { ...gap, above: number },
-            ]
-          : [gap],
-      ),
-    )
+    const split = (gap: IngressGap): IngressGap[] => [
+      { ...gap, upTo: id.number - 1 },
+      { ...gap, above: id.number },
+    ]
+    this.#keep(this.#gaps.flatMap(gap => (includes(gap, id) ? split(gap) : [gap])))
   }
 
   list(): readonly IngressGap[] {
@@ -73,4 +67,8 @@ export class IngressGaps {
     if (open.length > limits.gapsMax) open.sort((a, b) => a.incarnation - b.incarnation)
     this.#gaps = open.slice(-limits.gapsMax)
   }
+}
+
+function includes(gap: IngressGap, { incarnation, number }: MessageId): boolean {
+  return gap.incarnation === incarnation && gap.above < number && number <= gap.upTo
 }

@@ -5,8 +5,7 @@
  * `SessionTails` receives the migration tails and `ArrivalWaits` limits the wait for them. Invariant: a message that arrives both in a tail
  * and directly is queued once, within the id limits of `SessionArrival`.
  */
-import type { ClientId, FencingToken, Incarnation } from '../../core/ids.ts'
-import { compareTokens } from '../../core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../core/ids.ts'
 import type { PendingForward } from '../../core/ports/routing.ts'
 import type {
   SessionPart,

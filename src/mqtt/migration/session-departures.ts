@@ -6,8 +6,7 @@
  * nodes to route to the session here: otherwise a node could send early messages directly to the new owner and later ones through the tail,
  * which reorders them. Invariant: every message accepted for the session is on this node's disk or the new owner's.
  */
-import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
-import { compareTokens } from '../../core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import type { PendingForward } from '../../core/ports/routing.ts'
 import { limits } from '../../core/limits.ts'
 import type { DepartureMark, QueuedRecord, SessionPart } from '../../core/ports/storage/session-journal.ts'
@@ -25,6 +24,7 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
+import { idKey } from './tail-merger.ts'
 import type { Session } from '../session/session.ts'
 import { willRecord } from '../session/will.ts'
 
@@ -91,12 +91,10 @@ export class SessionDepartures implements DepartingSessions {
     this.#whenRouted(session, () => {
       if (!isCurrent()) return
       session.publications.whenSettled(() => {
-        if (isCurrent())
-          this.#whenInMemory(
-            session,
-            departure,
-            () => isCurrent() && this.#handOver(session, departure, isCurrent, done),
-          )
+        if (!isCurrent()) return
+        this.#whenInMemory(session, departure, () => {
+          if (isCurrent()) this.#handOver(session, departure, isCurrent, done)
+        })
       })
     })
     return 'frozen'
@@ -278,10 +276,6 @@ function partOf(debt: PendingForward): SessionPart {
   return { type: 'debt', debt }
 }
 
-function nameOf(id: MessageId | undefined): string {
-  return `${id?.incarnation}:${id?.number}`
-}
-
 /** Returns the session's current state, with the messages below `nextPosition`. */
 function partsOf(session: Session, nextPosition: number): readonly SessionPart[] {
   const parts: SessionPart[] = []
@@ -293,15 +287,8 @@ function partsOf(session: Session, nextPosition: number): readonly SessionPart[]
       subscription: { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition },
     })
   }
-  for (const {
-    publication,
-    duplicate,
-    position,
-    qos,
-    retain,
-    subscriptionIdentifiers,
-    target,
-  } of session.queue.waitingFrom(0)) {
+  for (const message of session.queue.waitingFrom(0)) {
+    const { publication, duplicate, position, qos, retain, subscriptionIdentifiers, target } = message
     if (position >= nextPosition) break
     const entry =
       publication === undefined
@@ -315,8 +302,8 @@ function partsOf(session: Session, nextPosition: number): readonly SessionPart[]
   if (allKnown.length > 0) {
     // Omit the ids of queued messages. The new owner derives those in the snapshot from its queue, and would treat
     // those in the tail as duplicates.
-    const queued = new Set(session.queue.waitingFrom(0).map(({ publication }) => nameOf(publication?.id)))
-    for (const known of allKnown) if (!queued.has(nameOf(known.id))) parts.push({ type: 'known', ...known })
+    const queued = new Set(session.queue.waitingFrom(0).map(({ publication }) => idKey(publication?.id)))
+    for (const known of allKnown) if (!queued.has(idKey(known.id))) parts.push({ type: 'known', ...known })
   }
   const { will } = session
   if (will !== undefined) parts.push({ type: 'will', will: willRecord(will) })

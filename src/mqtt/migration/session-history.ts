@@ -104,10 +104,7 @@ export class SessionHistory {
    * or a node that missed the acknowledgement may send it again.
    */
   saveDeliveredId({ qos, publication }: QueuedMessage): void {
-    const id = publication?.id
-    const { clientId, isJournaled } = this.#session
-    if (qos < 2 || id === undefined || this.arrival === undefined || !isJournaled) return
-    this.#services.journal.putKnown(clientId, { id })
+    if (qos === 2 && this.arrival !== undefined) this.#saveId(publication?.id)
   }
 
   /** True if the message has already arrived by another path. */
@@ -118,17 +115,17 @@ export class SessionHistory {
     const isMissing = this.gaps?.has(id) === true
     if (!isMissing && this.floors?.covers(id) === true) return true
     if (this.arrival?.isRepeated(publication) === true) {
-      this.#keepRepeated(publication)
+      // The publisher may retransmit after a restart, when neither tail nor queue has the message.
+      if (publication.qos === 2) this.#saveId(id)
       return true
     }
     if (isMissing) this.fillGap(id)
     return false
   }
 
-  /** Stores a repeated QoS 2 id: the publisher may retransmit after a restart, when neither tail nor queue has it. */
-  #keepRepeated({ id, qos }: Publication): void {
+  #saveId(id: MessageId | undefined): void {
     const { clientId, isJournaled } = this.#session
-    if (qos === 2 && id !== undefined && isJournaled) this.#services.journal.putKnown(clientId, { id })
+    if (id !== undefined && isJournaled) this.#services.journal.putKnown(clientId, { id })
   }
 
   /**

@@ -48,11 +48,11 @@ export class TailMerger {
       if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
-      const name = nameOf(publication.id)
-      const copy = waiting.get(name)
+      const key = idKey(publication.id)
+      const copy = waiting.get(key)
       if (copy === undefined) return
       // Move a message only once: a restarted owner may have it twice in its tail.
-      waiting.delete(name)
+      waiting.delete(key)
       session.advance(copy, position)
     }
   }
@@ -61,13 +61,13 @@ export class TailMerger {
     if (this.#waiting !== undefined) return this.#waiting
     this.#waiting = new Map()
     for (const { publication, ...message } of this.#session.queue.waitingFrom(this.#from)) {
-      if (publication?.id !== undefined)
-        this.#waiting.set(nameOf(publication.id), { ...message, publication })
+      if (publication?.id !== undefined) this.#waiting.set(idKey(publication.id), { ...message, publication })
     }
     return this.#waiting
   }
 }
 
-function nameOf({ incarnation, number }: MessageId): string {
-  return `${incarnation}:${number}`
+/** Returns a string that identifies the id in a map or set. */
+export function idKey(id: MessageId | undefined): string {
+  return `${id?.incarnation}:${id?.number}`
 }
