@@ -190,9 +190,8 @@ export class Sender {
     this.#window.finish(batch, result, this.#settle)
     const verdicts = isPerMessage(result) ? result : [result]
     const failures = verdicts.filter((verdict): verdict is SendFailure => verdict !== 'accepted')
-    const failure = (outcome: string): SendFailure | undefined =>
-      failures.find(one => one.outcome === outcome)
-    const [suspect, retry] = [failure('suspect'), failure('retry')]
+    const suspect = failures.find(({ outcome }) => outcome === 'suspect')
+    const retry = failures.find(({ outcome }) => outcome === 'retry')
     if (failures.length < verdicts.length) this.#backoff.reset()
     if (suspect !== undefined) return this.#disconnect(connection, suspect.error)
     if (retry !== undefined && !this.#isRewinding) this.#fail(retry.error)

@@ -36,8 +36,7 @@ export class RetainedChecksums {
     const difference = (after ? markOf(hash, after) : 0) - (before ? markOf(hash, before) : 0)
     this.#checksums[bucket] = (this.#checksums[bucket] ?? 0) + difference
     this.#total = (this.#total + difference) >>> 0
-    if (before === undefined) this.#count += after === undefined ? 0 : 1
-    else if (after === undefined) this.#count--
+    this.#count += (after ? 1 : 0) - (before ? 1 : 0)
   }
 }
 

@@ -66,7 +66,8 @@ export class RetainedMessages implements RetainedReplica {
     this.#payloads = payloads
     this.#services = services
     this.#stored = new StoredPayloads({
-      ...{ ...services, retainedJournal: journal },
+      ...services,
+      retainedJournal: journal,
       // The index stores cached messages as objects but only metadata for the rest, so a cache change updates it.
       onChanged: entry => {
         if (this.#isCurrent(entry)) this.#index.set(entry)
@@ -118,8 +119,7 @@ export class RetainedMessages implements RetainedReplica {
   publish(publication: Publication): boolean {
     const origin = this.#origins.originOf(publication.publisher, this.#incarnation)
     const stamp = { time: this.#hybridClock.next(), origin }
-    const isKept = this.hasRoomFor(publication.topic, publication.payload.length)
-    if (isKept) {
+    if (this.hasRoomFor(publication.topic, publication.payload.length)) {
       stampWith(publication, stamp)
       this.#store(entryOf(publication, stamp))
       return true

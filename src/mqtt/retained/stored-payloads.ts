@@ -46,7 +46,7 @@ export class StoredPayloads {
   #first = 0
   #cachedCount = 0
   #cachedBytes = 0
-  #waiting: Reading[] = []
+  readonly #waiting: Reading[] = []
   #isReading = false
 
   /** `bytesMax` is the cache size. */
@@ -101,8 +101,7 @@ export class StoredPayloads {
 
   async #readAll(): Promise<void> {
     while (this.#waiting.length > 0) {
-      const readings = this.#waiting.slice(0, READ_MAX)
-      this.#waiting = this.#waiting.slice(READ_MAX)
+      const readings = this.#waiting.splice(0, READ_MAX)
       const found = await this.#read(readings.map(({ entry }) => entry.topic))
       for (const [index, { entry, done, isBulk }] of readings.entries()) {
         const whole = found[index]
