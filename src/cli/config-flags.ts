@@ -1,5 +1,6 @@
 import type { Argv, Options } from 'yargs'
 import { configKeys, type ConfigKey } from '../config/config-keys.ts'
+import type { ConfigSources } from '../config/load-config.ts'
 
 /** Adds a hidden flag for every configuration key. Values stay strings, so that the configuration loader validates all sources alike. */
 export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
@@ -54,6 +55,11 @@ export function configFlags(argv: Readonly<Record<string, unknown>>): Record<str
     if (typeof value === 'string' || typeof value === 'boolean') flags[path] = value
   }
   return flags
+}
+
+/** Returns a command's configuration sources: `file`, the environment, and the flags in `argv`. */
+export function configSources(file: string | undefined, argv: object): ConfigSources {
+  return { file, env: process.env, flags: configFlags({ ...argv }) }
 }
 
 function describe(value: unknown): string {

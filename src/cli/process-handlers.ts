@@ -73,6 +73,22 @@ export function untilStopped(logger: Logger, onReload?: () => void): Promise<Sto
   })
 }
 
+/** Returns a signal that the first SIGINT or SIGTERM aborts, with `reason` or else an AbortError. */
+export function untilInterrupted(reason?: Error): AbortSignal {
+  const stop = new AbortController()
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort(reason))
+  return stop.signal
+}
+
+/** Resolves with the parent's next IPC message, or with undefined if the IPC channel is closed. */
+export function nextParentMessage(): Promise<unknown> {
+  return new Promise(resolve => {
+    process.once('message', resolve)
+    process.once('disconnect', () => resolve(undefined))
+    if (!process.connected) resolve(undefined)
+  })
+}
+
 function hasTerminal(): boolean {
   try {
     closeSync(openSync('/dev/tty', 'r'))

@@ -12,19 +12,19 @@ export interface ProgressBar {
 /** Work that finishes sooner shows no bar. */
 const SHOW_AFTER_MS = 2000
 const WIDTH = 30
-/** Interval between progress lines when the stream is not a terminal. */
+/** Interval between progress lines when stderr is not a terminal. */
 const LINE_EVERY_MS = 15_000
 
 /** Creates a progress bar on stderr with the estimated time left. Without a terminal it prints periodic lines. */
-export function progressBar(what: string, stream: NodeJS.WriteStream = process.stderr): ProgressBar {
+export function progressBar(what: string): ProgressBar {
   const startMs = performance.now()
   let lastLineMs = -Infinity
   let isDrawn = false
   const draw = (line: string, terminalLine: string): void => {
     const nowMs = performance.now()
     if (nowMs - startMs < SHOW_AFTER_MS) return
-    if (stream.isTTY) {
-      stream.write(`\r\u001b[K${what} ${terminalLine}`)
+    if (process.stderr.isTTY) {
+      process.stderr.write(`\r\u001b[K${what} ${terminalLine}`)
       isDrawn = true
     } else if (nowMs - lastLineMs >= LINE_EVERY_MS) {
       lastLineMs = nowMs
@@ -40,7 +40,7 @@ export function progressBar(what: string, stream: NodeJS.WriteStream = process.s
     },
     showText: text => draw(text, text),
     close() {
-      if (isDrawn) stream.write('\r\u001b[K')
+      if (isDrawn) process.stderr.write('\r\u001b[K')
       isDrawn = false
     },
   }

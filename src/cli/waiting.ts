@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { errorMessage } from '../core/errors.ts'
 import { say } from './errors.ts'
 
@@ -29,6 +30,26 @@ export async function withProgress<T>(what: () => string, work: Promise<T>): Pro
   } finally {
     clearInterval(timer)
   }
+}
+
+interface Polling {
+  readonly intervalMs: number
+  readonly isDone: () => boolean
+  readonly poll: () => Promise<void>
+}
+
+/** Polls until `isDone`, showing progress like `withProgress`. After Ctrl-C it finishes one last poll and resolves. */
+export function pollWithProgress(what: () => string, { intervalMs, isDone, poll }: Polling): Promise<void> {
+  const interrupt = new AbortController()
+  const onSignal = (): void => interrupt.abort()
+  process.once('SIGINT', onSignal)
+  const follow = async (): Promise<void> => {
+    while (!isDone() && !interrupt.signal.aborted) {
+      await delay(intervalMs, undefined, { signal: interrupt.signal }).catch(() => undefined)
+      await poll()
+    }
+  }
+  return withProgress(what, follow()).finally(() => process.off('SIGINT', onSignal))
 }
 
 /** Resolves with true if `work` settles before the deadline. */

@@ -1,5 +1,4 @@
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 
 const TIMEOUT_MS = 5000
 
@@ -98,11 +97,6 @@ export class AdminClient {
       `${this.url} responded (HTTP ${response.status}), but not as a Grapevine node${fault === undefined ? '' : ' that supports this request; is it an older version?'}; check --admin`,
     )
   }
-}
-
-/** Fetches `/api/v1/status`. Throws ADMIN_UNREACHABLE if no Grapevine node responds. */
-export function fetchStatus(adminUrl: string, token: string | undefined): Promise<NodeStatusView> {
-  return new AdminClient(adminUrl, token).ask({ path: '/api/v1/status', mark: 'cluster' })
 }
 
 function isObject(value: unknown): value is object {

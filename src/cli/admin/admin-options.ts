@@ -3,6 +3,7 @@ import { toHttpUrl } from '../../config/host-port.ts'
 import { parseQuantity, quantityForms, type Unit } from '../../config/quantity.ts'
 import { AdminClient } from './admin-client.ts'
 import { UsageError } from '../errors.ts'
+import { JSON_OPTION, TEXT } from '../common-options.ts'
 
 /** Options of every command that calls the admin API. */
 export interface AdminArguments {
@@ -14,17 +15,15 @@ export interface AdminArguments {
 export function addAdminOptions<T>(yargs: Argv<T>): Argv<T & AdminArguments> {
   return yargs
     .option('admin', {
-      type: 'string',
-      requiresArg: true,
+      ...TEXT,
       default: 'http://127.0.0.1:8080',
       describe: 'admin URL of any node, or host:port',
     })
     .option('token', {
-      type: 'string',
-      requiresArg: true,
+      ...TEXT,
       describe: 'operator or viewer token for the admin API; defaults to GRAPEVINE_ADMIN__TOKEN',
     })
-    .option('json', { type: 'boolean', default: false, describe: 'print one JSON document to stdout' })
+    .option('json', JSON_OPTION)
 }
 
 /** Returns a client for the node given by `--admin`. Throws a UsageError if that is neither a URL nor host:port. */

@@ -12,6 +12,7 @@ import type {
 import type { PublishedView } from '../../admin/routes/message-schemas.ts'
 import type { ExplanationView, HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
 import type { ClientHistoryView } from '../../admin/routes/history-routes.ts'
+import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 import type { TracePageView, TraceStart, TraceStartedView } from '../../admin/routes/trace-schemas.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { BanTarget } from '../../core/ports/operator/bans.ts'
@@ -25,6 +26,10 @@ export interface SessionFilter {
   readonly limit: number
   /** Cursor of the next page. The filters of the first request still apply. */
   readonly next: string | undefined
+}
+
+export function fetchStatus(client: AdminClient): Promise<NodeStatusView> {
+  return client.ask({ path: '/api/v1/status', mark: 'cluster' })
 }
 
 export function fetchNodes(client: AdminClient): Promise<NodesView> {

@@ -4,6 +4,8 @@ import { WITH_REPEATED_FLAGS } from '../parser-configuration.ts'
 import { wholeNumber } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
 import { benchFleet } from './bench-fleet.ts'
+import { untilInterrupted } from '../process-handlers.ts'
+import { TEXT } from '../common-options.ts'
 
 interface BenchCommandArguments {
   readonly scenarios: readonly string[] | undefined
@@ -33,58 +35,33 @@ export const benchCommand: CommandModule<object, BenchCommandArguments> = {
         describe: 'scenarios to run (default: all), or fleet to measure restart and failover of a full node',
       })
       .option('sessions', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         coerce: last,
         describe: `fleet only: offline sessions on the node (default: ${FLEET_SESSIONS})`,
       })
       .option('list', { type: 'boolean', default: false, describe: 'list the scenarios' })
-      .option('seconds', {
-        type: 'string',
-        requiresArg: true,
-        coerce: last,
-        default: '3',
-        describe: 'measured time of one run',
-      })
+      .option('seconds', { ...TEXT, coerce: last, default: '3', describe: 'measured time of one run' })
       .option('repeat', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         coerce: last,
         default: '3',
         describe: 'number of runs; medians are shown',
       })
       .option('against', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         coerce: last,
         default: 'mosquitto,aedes',
         describe: 'brokers to compare with in the same run (mosquitto, aedes, nats, flashmq), or none',
       })
-      .option('mqtt', {
-        type: 'string',
-        requiresArg: true,
-        coerce: last,
-        default: '3.1.1',
-        describe: 'version: 3.1.1 or 5.0',
-      })
-      .option('json', {
-        type: 'string',
-        requiresArg: true,
-        coerce: last,
-        describe: 'file for the results as JSON, - for stdout',
-      })
-      .option('html', {
-        type: 'string',
-        requiresArg: true,
-        coerce: last,
-        describe: 'file for a report with charts',
-      }),
+      .option('mqtt', { ...TEXT, coerce: last, default: '3.1.1', describe: 'version: 3.1.1 or 5.0' })
+      .option('json', { ...TEXT, coerce: last, describe: 'file for the results as JSON, - for stdout' })
+      .option('html', { ...TEXT, coerce: last, describe: 'file for a report with charts' }),
   handler: async ({ scenarios = [], list, sessions, ...argv }) => {
     if (scenarios.includes('fleet')) {
       if (scenarios.length > 1 || argv.html !== undefined)
         throw new UsageError('bench fleet runs alone, and takes only --sessions and --json')
       const count = wholeNumber('sessions', sessions ?? FLEET_SESSIONS, 100, 10_000_000)
-      process.exitCode = (await benchFleet(count, argv.json, untilInterrupted())) ? 0 : 1
+      process.exitCode = (await benchFleet(count, argv.json, untilInterrupted(new Error('stopped')))) ? 0 : 1
       return
     }
     if (sessions !== undefined) throw new UsageError('--sessions applies only to grapevine bench fleet')
@@ -103,17 +80,10 @@ export const benchCommand: CommandModule<object, BenchCommandArguments> = {
     const sound = await bench.executeBench(
       plan,
       { table, progress: say, json: text => process.stdout.write(text) },
-      untilInterrupted(),
+      untilInterrupted(new Error('stopped')),
     )
     process.exitCode = sound ? 0 : 1
   },
-}
-
-function untilInterrupted(): AbortSignal {
-  const stop = new AbortController()
-  for (const signal of ['SIGINT', 'SIGTERM'] as const)
-    process.once(signal, () => stop.abort(new Error('stopped')))
-  return stop.signal
 }
 
 /** Takes the last value of a repeated option, as the other commands do. */

@@ -5,9 +5,10 @@ import { withoutSecrets } from '../../config/config-value.ts'
 import { invalidConfig, loadConfig, resolveConfig, type ResolvedConfig } from '../../config/load-config.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import { createLogger } from '../../observability/logger.ts'
-import { addConfigFlags, configFlags } from '../config-flags.ts'
+import { addConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, say } from '../errors.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
+import { CONFIG_OPTION, JSON_OPTION } from '../common-options.ts'
 
 interface CheckArguments {
   readonly file: string
@@ -30,8 +31,7 @@ const checkCommand: CommandModule<object, CheckArguments> = {
     }),
   handler: async argv => {
     try {
-      const flags = configFlags({ ...argv })
-      const { config } = await loadConfig({ file: argv.file, env: process.env, flags })
+      const { config } = await loadConfig(configSources(argv.file, argv))
       const { fileFaults } = await import('../../node/wiring/file-faults.ts')
       const faults = await fileFaults(config, createLogger({ level: 'warn', format: config.log.format }))
       if (faults.length > 0) throw invalidConfig(faults)
@@ -51,19 +51,9 @@ const checkCommand: CommandModule<object, CheckArguments> = {
 const printCommand: CommandModule<object, PrintArguments> = {
   command: 'print',
   describe: 'Show the effective configuration, and where each value comes from',
-  builder: yargs =>
-    withCommon(yargs).option('config', {
-      alias: 'c',
-      type: 'string',
-      requiresArg: true,
-      describe: 'configuration file (YAML)',
-    }),
+  builder: yargs => withCommon(yargs).option('config', CONFIG_OPTION),
   handler: async argv => {
-    const resolved = await resolveConfig({
-      file: argv.config,
-      env: process.env,
-      flags: configFlags({ ...argv }),
-    }).then(withStoredNodeId)
+    const resolved = await resolveConfig(configSources(argv.config, argv)).then(withStoredNodeId)
     const values = effectiveValues(resolved)
     console.log(
       argv.json ? JSON.stringify({ values, faults: resolved.crossFaults }, null, 2) : asYaml(values),
@@ -102,11 +92,7 @@ export const configCommand: CommandModule = {
 }
 
 function withCommon<T>(yargs: Argv<T>): Argv<T & { json: boolean }> {
-  return addConfigFlags(yargs).option('json', {
-    type: 'boolean',
-    default: false,
-    describe: 'print one JSON document to stdout',
-  })
+  return addConfigFlags(yargs).option('json', JSON_OPTION)
 }
 
 interface EffectiveValue {

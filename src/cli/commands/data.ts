@@ -1,12 +1,13 @@
 /** The commands that work on the data directory of a stopped node. They load their code on demand, since it includes the stores. */
 import type { Argv, CommandModule } from 'yargs'
-import { loadConfig, type LoadedConfig } from '../../config/load-config.ts'
+import { loadConfig } from '../../config/load-config.ts'
 import type { ImportReport, Progress } from '../../data-tools/cluster-import.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { counted } from '../../core/plural.ts'
-import { addConfigFlags, configFlags } from '../config-flags.ts'
+import { addConfigFlags, configSources } from '../config-flags.ts'
 import { progressBar } from '../progress-bar.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
+import { CONFIG_OPTION } from '../common-options.ts'
 
 interface ConfigArguments {
   readonly config?: string | undefined
@@ -31,7 +32,7 @@ export const migrateCommand: CommandModule<
         describe: "if the cluster has a session or queue of the same name, keep it and discard this node's",
       }),
   handler: async argv => {
-    const { config } = await withStoredNodeId(await configOf(argv))
+    const { config } = await withStoredNodeId(await loadConfig(configSources(argv.config, argv)))
     const { migrate } = await import('../../data-tools/migrate.ts')
     const options = { discardConflicts: argv['discard-conflicts'], isDryRun: argv['dry-run'] }
     const logger = createLogger(config.log)
@@ -65,7 +66,7 @@ export const restoreCommand: CommandModule<
         describe: 'restore even if another node holds a replica of this one; its newer data is then lost',
       }),
   handler: async argv => {
-    const { config, origins } = await configOf(argv)
+    const { config, origins } = await loadConfig(configSources(argv.config, argv))
     const { restore } = await import('../../data-tools/restore.ts')
     const options = {
       discardReplica: argv['discard-replica'],
@@ -82,15 +83,9 @@ export const restoreCommand: CommandModule<
 
 function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {
   return addConfigFlags(yargs).option('config', {
-    alias: 'c',
-    type: 'string',
-    requiresArg: true,
+    ...CONFIG_OPTION,
     describe: 'configuration file (YAML) that the node will start with',
   })
-}
-
-function configOf(argv: ConfigArguments): Promise<LoadedConfig> {
-  return loadConfig({ file: argv.config, env: process.env, flags: configFlags({ ...argv }) })
 }
 
 async function showingProgress<T>(what: string, run: (progress: Progress) => Promise<T>): Promise<T> {

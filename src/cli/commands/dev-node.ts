@@ -7,6 +7,7 @@ import type { FromNodeProcess, ToNodeProcess } from '../../workers/node-protocol
 import { hasWorkers } from '../../workers/former-workers.ts'
 import { ParentSockets } from '../../workers/parent-sockets.ts'
 import { runNode, type NodeEvents } from '../run-node.ts'
+import { nextParentMessage } from '../process-handlers.ts'
 
 /**
  * Internal command: runs a `dev` node or a worker as a child process. The child receives its configuration from the
@@ -16,7 +17,7 @@ export const devNodeCommand: CommandModule = {
   command: 'dev-node',
   describe: false,
   handler: async () => {
-    const order = await configFromParent()
+    const order = (await nextParentMessage()) as ToNodeProcess | undefined
     if (order === undefined) return
     const { config, workers, coordinationSocket } = order
     const logger = createLogger(config.log)
@@ -70,16 +71,4 @@ async function componentsOf({
     ...(store ? { coordinationStore: store } : {}),
     ...(siblings === undefined ? {} : { siblings }),
   }
-}
-
-function configFromParent(): Promise<ToNodeProcess | undefined> {
-  return new Promise(resolve => {
-    if (!process.connected) resolve(undefined)
-    process.once('message', message => {
-      resolve(message as ToNodeProcess)
-    })
-    process.once('disconnect', () => {
-      resolve(undefined)
-    })
-  })
 }

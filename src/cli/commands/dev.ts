@@ -8,6 +8,7 @@ import { openDevRoot } from '../dev/dev-root.ts'
 import { checkPortsFree } from '../dev/port-check.ts'
 import { runMesh } from '../dev/run-mesh.ts'
 import { UsageError } from '../errors.ts'
+import { TEXT } from '../common-options.ts'
 
 interface DevArguments {
   readonly nodes: string
@@ -17,8 +18,6 @@ interface DevArguments {
 
 const NODES_MAX = 64
 const REGIONS_MAX = 8
-
-const TEXT = { type: 'string', requiresArg: true } as const
 
 const SHORT_OPTIONS: Record<string, Options> = {
   port: {
@@ -39,11 +38,7 @@ const SHORT_OPTIONS: Record<string, Options> = {
   },
   etcd: { ...TEXT, describe: 'URLs of a running etcd (default: start a private etcd from PATH)' },
   workers: { ...TEXT, describe: 'worker processes per node, or auto', defaultDescription: '1' },
-  'data-dir': {
-    ...TEXT,
-    describe: 'data directory',
-    defaultDescription: '.grapevine/dev/<embedded|etcd>',
-  },
+  'data-dir': { ...TEXT, describe: 'data directory', defaultDescription: '.grapevine/dev/<embedded|etcd>' },
 }
 
 export const devCommand: CommandModule<object, DevArguments> = {
@@ -54,7 +49,9 @@ export const devCommand: CommandModule<object, DevArguments> = {
     return addConfigFlags(yargs, devPresets)
       .option('nodes', { ...TEXT, default: '3', defaultDescription: '3', describe: 'number of nodes' })
       .option('regions', {
-        ...{ ...TEXT, default: '1', defaultDescription: '1' },
+        ...TEXT,
+        default: '1',
+        defaultDescription: '1',
         describe: 'number of linked clusters, each with --nodes nodes',
       })
       .option('fresh', { type: 'boolean', default: false, describe: 'delete the data of earlier runs' })

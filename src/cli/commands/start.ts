@@ -2,10 +2,11 @@ import type { CommandModule } from 'yargs'
 import { loadConfig } from '../../config/load-config.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { hasWorkers } from '../../workers/former-workers.ts'
-import { addConfigFlags, addHiddenConfigFlags, configFlags } from '../config-flags.ts'
+import { addConfigFlags, addHiddenConfigFlags, configSources } from '../config-flags.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { runNode } from '../run-node.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
+import { CONFIG_OPTION } from '../common-options.ts'
 
 interface StartArguments {
   readonly config?: string | undefined
@@ -16,37 +17,18 @@ export const startCommand: CommandModule<object, StartArguments> = {
   describe: 'Run one node',
   // List the configuration keys only for --help: yargs formats help on every run, which would add about 0.3 s.
   builder: (yargs, isHelpWanted: boolean = false) =>
-    (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', {
-      alias: 'c',
-      type: 'string',
-      requiresArg: true,
-      describe: 'configuration file (YAML)',
-    }),
+    (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', CONFIG_OPTION),
   handler: async argv => {
-    const { config } = await loadConfig({
-      file: argv.config,
-      env: process.env,
-      flags: configFlags({ ...argv }),
-    }).then(withStoredNodeId)
+    const { config } = await loadConfig(configSources(argv.config, argv)).then(withStoredNodeId)
     const logger = createLogger(config.log)
     const run = (await hasWorkers(config)) ? (await import('../run-workers.ts')).runWorkers : runNode
     process.exitCode = await run(
       config,
       { logger },
       {
-        onListening: node => {
-          console.log(
-            nodeLine({
-              nodeId: node.nodeId,
-              mqttAddress: node.mqttAddress,
-              adminUrl: node.adminUrl,
-              pid: process.pid,
-            }),
-          )
-        },
-        onReady: () => {
-          console.log('ready')
-        },
+        onListening: ({ nodeId, mqttAddress, adminUrl }) =>
+          console.log(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
+        onReady: () => console.log('ready'),
       },
     )
   },

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process'
 import { settledWithin } from '../waiting.ts'
 import { findOnPath } from './find-on-path.ts'
+import { nextParentMessage } from '../process-handlers.ts'
 
 /** The parent's first IPC message: the program that the guard runs. Any later message requests a stop. */
 export interface ToEtcdGuard {
@@ -20,7 +21,7 @@ const NOT_STARTED = 127
 export async function runEtcdGuard(): Promise<number> {
   // Ignore termination signals: the guard must not exit before etcd does.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => undefined)
-  const firstMessage = await nextMessage()
+  const firstMessage = await nextParentMessage()
   if (firstMessage === undefined) return 0
   const { program, args } = firstMessage as ToEtcdGuard
   // Where setpriv exists, the kernel kills etcd even if the guard itself is killed.
@@ -36,21 +37,10 @@ export async function runEtcdGuard(): Promise<number> {
     })
   })
 
-  const first = await Promise.race([exited, nextMessage()])
+  const first = await Promise.race([exited, nextParentMessage()])
   if (typeof first === 'number') return first
   if (first === undefined) await settledWithin(ORPHAN_GRACE_MS, exited)
   child.kill('SIGTERM')
   if (!(await settledWithin(STOP_WITHIN_MS, exited))) child.kill('SIGKILL')
   return await exited
-}
-
-/** Resolves with the parent's next IPC message, or with undefined if the IPC channel is closed. */
-function nextMessage(): Promise<unknown> {
-  return new Promise(resolve => {
-    process.once('message', resolve)
-    process.once('disconnect', () => {
-      resolve(undefined)
-    })
-    if (!process.connected) resolve(undefined)
-  })
 }

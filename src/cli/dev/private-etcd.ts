@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { pause } from '../../core/backoff.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
@@ -115,7 +116,7 @@ async function waitUntilHealthy(
         `the private etcd did not answer in ${HEALTHY_WITHIN_MS / 1000} s; see ${logFile}${lastLine === '' ? '' : `, which ends with: ${lastLine}`}`,
       )
     }
-    await new Promise<void>(resolve => clock.schedule(HEALTH_CHECK_INTERVAL_MS, resolve))
+    await pause(clock, HEALTH_CHECK_INTERVAL_MS)
   }
 }
 

@@ -5,7 +5,8 @@ import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { SystemClock } from '../../system/system-clock.ts'
-import { fetchStatus } from '../admin/admin-client.ts'
+import { AdminClient } from '../admin/admin-client.ts'
+import { fetchStatus } from '../admin/admin-requests.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { withProgress, stopInTime } from '../waiting.ts'
 import { untilStopped } from '../process-handlers.ts'
@@ -178,7 +179,7 @@ class MeshRun {
       const status =
         node === undefined
           ? undefined
-          : await fetchStatus(node.adminUrl, anyToken(admin)).catch(() => undefined)
+          : await fetchStatus(new AdminClient(node.adminUrl, anyToken(admin))).catch(() => undefined)
       return [id, status] as const
     })
     return new Map(await Promise.all(answers))

@@ -6,6 +6,7 @@ import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/a
 import { addBan, fetchBans, fetchSession, kick, liftBan } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { duration, printable, table } from '../../views/table.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface KickArguments extends AdminArguments {
   readonly client?: string | undefined
@@ -40,11 +41,7 @@ export const banCommand: CommandModule<object, BanArguments> = {
   describe: 'Ban a client, user or address from the cluster; without arguments, list the bans',
   builder: yargs =>
     addTarget(yargs)
-      .option('for', {
-        type: 'string',
-        requiresArg: true,
-        describe: 'duration, such as 90s, 15m, 12h or 7d (default: until lifted)',
-      })
+      .option('for', { ...TEXT, describe: 'duration, such as 90s, 15m, 12h or 7d (default: until lifted)' })
       .option('lift', { type: 'boolean', default: false, describe: 'lift the ban' }),
   handler: async argv => {
     const client = adminClient(argv)
@@ -75,10 +72,9 @@ export const banCommand: CommandModule<object, BanArguments> = {
 function addTarget<T>(yargs: Argv<T>): Argv<T & KickArguments> {
   return addAdminOptions(yargs)
     .positional('client', { type: 'string', describe: 'a client id' })
-    .option('user', { type: 'string', requiresArg: true, describe: 'all clients of that user' })
+    .option('user', { ...TEXT, describe: 'all clients of that user' })
     .option('address', {
-      type: 'string',
-      requiresArg: true,
+      ...TEXT,
       describe: 'all clients from that IP address or network, such as 10.0.0.0/8',
     })
 }

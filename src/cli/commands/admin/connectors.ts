@@ -11,6 +11,7 @@ import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface ConnectorsArguments extends AdminArguments {
   readonly action?: string | undefined
@@ -38,13 +39,11 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
         describe: 'connector name; with --file, the default is all of its connectors',
       })
       .option('file', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         describe: 'YAML file with a connectors list, such as a configuration file (apply, test)',
       })
       .option('revision', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         describe: 'apply only if the connector still has this revision, as printed by show',
       })
       .option('force', {

@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import type { CommandModule } from 'yargs'
 import type { DrainStatusView } from '../../../admin/routes/control-schemas.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
@@ -6,7 +5,8 @@ import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '
 import { cancelDrain, clientOf, fetchDrain, startDrain } from '../../admin/admin-requests.ts'
 import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
 import { say } from '../../errors.ts'
-import { withProgress } from '../../waiting.ts'
+import { pollWithProgress } from '../../waiting.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface DrainArguments extends AdminArguments {
   readonly node?: string | undefined
@@ -26,12 +26,7 @@ export const drainCommand: CommandModule<object, DrainArguments> = {
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('node', { type: 'string', describe: 'node to drain (default: the one at --admin)' })
-      .option('rate', {
-        type: 'string',
-        requiresArg: true,
-        default: '100',
-        describe: 'clients to disconnect per second',
-      })
+      .option('rate', { ...TEXT, default: '100', describe: 'clients to disconnect per second' })
       .option('force', {
         type: 'boolean',
         default: false,
@@ -62,21 +57,14 @@ async function untilDrained(
   let status = started
   let movingAtMs = performance.now()
   const isStuck = (): boolean => performance.now() - movingAtMs >= STALL_TIMEOUT_MS
-  const interrupt = new AbortController()
-  const onSignal = (): void => interrupt.abort()
-  process.once('SIGINT', onSignal)
-  const follow = async (): Promise<void> => {
-    while (status.state === 'draining' && !interrupt.signal.aborted && !isStuck()) {
-      await delay(POLL_INTERVAL_MS, undefined, { signal: interrupt.signal }).catch(() => undefined)
+  await pollWithProgress(() => renderDrainProgress(status), {
+    intervalMs: POLL_INTERVAL_MS,
+    isDone: () => status.state !== 'draining' || isStuck(),
+    poll: async () => {
       status = await fetchDrain(client)
       if (status.targets.length > 0 || (isForced && status.connections > 0)) movingAtMs = performance.now()
-    }
-  }
-  try {
-    await withProgress(() => renderDrainProgress(status), follow())
-  } finally {
-    process.off('SIGINT', onSignal)
-  }
+    },
+  })
   if (status.state === 'draining') {
     if (isStuck()) say(`no other node is ready to take the sessions of ${status.nodeId}`)
     say(

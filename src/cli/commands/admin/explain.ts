@@ -4,6 +4,7 @@ import { fetchExplanation } from '../../admin/admin-requests.ts'
 import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface ExplainArguments extends AdminArguments {
   readonly topic?: string | undefined
@@ -24,18 +25,11 @@ export const explainCommand: CommandModule<object, ExplainArguments> = {
         describe: 'a topic name; put it after -- if it begins with a dash',
       })
       .option('publisher', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         default: '',
         describe: 'client id of the publisher, for No Local and sticky shared subscriptions',
       })
-      .option('qos', {
-        type: 'string',
-        requiresArg: true,
-        default: '1',
-        choices: ['0', '1', '2'],
-        describe: 'QoS of the message',
-      }),
+      .option('qos', { ...TEXT, default: '1', choices: ['0', '1', '2'], describe: 'QoS of the message' }),
   handler: async argv => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.

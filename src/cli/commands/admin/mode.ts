@@ -1,4 +1,3 @@
-import { setTimeout as delay } from 'node:timers/promises'
 import type { CommandModule } from 'yargs'
 import type { ModeAnswerView, ModeStatusView } from '../../../admin/routes/mode-schemas.ts'
 import { GrapevineError } from '../../../core/errors.ts'
@@ -7,7 +6,7 @@ import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/a
 import { fetchMemberClients } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
-import { withProgress } from '../../waiting.ts'
+import { pollWithProgress } from '../../waiting.ts'
 
 interface ModeArguments extends AdminArguments {
   readonly action: string
@@ -64,21 +63,13 @@ async function untilSwitchEnds(
   { change, epoch }: ModeAnswerView,
 ): Promise<ModeStatusView> {
   let status = await fetchModeFromAny(clients)
-  const interrupt = new AbortController()
-  const onSignal = (): void => interrupt.abort()
-  process.once('SIGINT', onSignal)
-  const isEnded = (): boolean => !change || (status.switch === null && (status.last?.epoch ?? 0) > epoch)
-  const follow = async (): Promise<void> => {
-    while (!isEnded() && !interrupt.signal.aborted) {
-      await delay(POLL_INTERVAL_MS, undefined, { signal: interrupt.signal }).catch(() => undefined)
+  await pollWithProgress(() => renderModeProgress(status), {
+    intervalMs: POLL_INTERVAL_MS,
+    isDone: () => !change || (status.switch === null && (status.last?.epoch ?? 0) > epoch),
+    poll: async () => {
       status = await fetchModeFromAny(clients)
-    }
-  }
-  try {
-    await withProgress(() => renderModeProgress(status), follow())
-  } finally {
-    process.off('SIGINT', onSignal)
-  }
+    },
+  })
   return status
 }
 

@@ -4,6 +4,7 @@ import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '
 import { publish } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printable } from '../../views/table.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface PublishArguments extends AdminArguments {
   readonly topic?: string | undefined
@@ -22,7 +23,7 @@ export const publishCommand: CommandModule<object, PublishArguments> = {
         type: 'string',
         describe: 'the payload; put it after -- if it begins with a dash',
       })
-      .option('qos', { type: 'string', requiresArg: true, default: '0', describe: '0, 1 or 2' })
+      .option('qos', { ...TEXT, default: '0', describe: '0, 1 or 2' })
       .option('retain', {
         type: 'boolean',
         default: false,

@@ -12,6 +12,7 @@ import { say, UsageError } from '../../errors.ts'
 import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
 import { renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../core/plural.ts'
+import { TEXT } from '../../common-options.ts'
 
 /** The typed arguments of `grapevine queues`. `optionsOf` reads the remaining flags, which set queue options. */
 interface QueuesArguments extends AdminArguments {
@@ -20,7 +21,6 @@ interface QueuesArguments extends AdminArguments {
   readonly force?: boolean | undefined
 }
 
-const TEXT = { type: 'string', requiresArg: true } as const
 /** Request timeout. It is long because a redrive or republish responds only after processing every message. */
 const ACTION_TIMEOUT_MS = 300_000
 

@@ -5,6 +5,7 @@ import { withProgress } from '../../waiting.ts'
 import { Rebalancer } from '../../rebalance/rebalancer.ts'
 import { requestStep, surveyCluster } from '../../rebalance/requests.ts'
 import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface RebalanceArguments extends AdminArguments {
   readonly rate: string
@@ -19,8 +20,7 @@ export const rebalanceCommand: CommandModule<object, RebalanceArguments> = {
   builder: yargs =>
     addAdminOptions(yargs)
       .option('rate', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         default: '100',
         describe: 'sessions migrated or clients disconnected per second, in the whole cluster',
       })

@@ -7,6 +7,7 @@ import { GrapevineError } from '../../../core/errors.ts'
 import { UsageError } from '../../errors.ts'
 import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
 import { QUERY_LENGTH_MAX } from './explain.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface RoutesArguments extends AdminArguments {
   readonly filter?: string | undefined
@@ -27,19 +28,9 @@ export const routesCommand: CommandModule<object, RoutesArguments> = {
         type: 'string',
         describe: 'a topic filter; put it after -- if it begins with a dash',
       })
-      .option('node', { type: 'string', requiresArg: true, describe: 'only filters of this node' })
-      .option('limit', {
-        type: 'string',
-        requiresArg: true,
-        default: '100',
-        describe: 'maximum number of filters',
-      })
-      .option('offset', {
-        type: 'string',
-        requiresArg: true,
-        default: '0',
-        describe: 'number of filters to skip',
-      }),
+      .option('node', { ...TEXT, describe: 'only filters of this node' })
+      .option('limit', { ...TEXT, default: '100', describe: 'maximum number of filters' })
+      .option('offset', { ...TEXT, default: '0', describe: 'number of filters to skip' }),
   handler: async argv => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.

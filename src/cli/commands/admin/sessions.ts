@@ -11,6 +11,7 @@ import { clientOf, fetchSession, fetchSessions } from '../../admin/admin-request
 import { UsageError } from '../../errors.ts'
 import { renderSession, renderSessions } from '../../views/sessions-view.ts'
 import { printable } from '../../views/table.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface SessionsArguments extends AdminArguments {
   readonly id?: string | undefined
@@ -31,7 +32,7 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('id', { type: 'string', describe: 'a client id; put it after -- if it begins with a dash' })
-      .option('prefix', { type: 'string', requiresArg: true, describe: 'only client ids with this prefix' })
+      .option('prefix', { ...TEXT, describe: 'only client ids with this prefix' })
       .option('connected', { type: 'boolean', default: false, describe: 'only connected clients' })
       .option('disconnected', { type: 'boolean', default: false, describe: 'only offline clients' })
       .option('limited', {
@@ -39,17 +40,8 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
         default: false,
         describe: 'only clients that exceed a publish rate limit',
       })
-      .option('limit', {
-        type: 'string',
-        requiresArg: true,
-        default: '100',
-        describe: 'maximum number of sessions',
-      })
-      .option('next', {
-        type: 'string',
-        requiresArg: true,
-        describe: 'cursor of the next page, as printed by the previous one',
-      }),
+      .option('limit', { ...TEXT, default: '100', describe: 'maximum number of sessions' })
+      .option('next', { ...TEXT, describe: 'cursor of the next page, as printed by the previous one' }),
   handler: async argv => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.

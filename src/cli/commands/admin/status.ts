@@ -1,6 +1,6 @@
 import type { CommandModule } from 'yargs'
-import type { NodeStatusView } from '../../../admin/routes/status-schemas.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { fetchStatus } from '../../admin/admin-requests.ts'
 import { renderStatus } from '../../views/status-view.ts'
 
 export const statusCommand: CommandModule<object, AdminArguments> = {
@@ -8,7 +8,7 @@ export const statusCommand: CommandModule<object, AdminArguments> = {
   describe: 'Show an overview of the cluster',
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
-    const status = await adminClient(argv).ask<NodeStatusView>({ path: '/api/v1/status', mark: 'cluster' })
+    const status = await fetchStatus(adminClient(argv))
     console.log(argv.json ? JSON.stringify(status, null, 2) : renderStatus(status, Date.now()))
   },
 }

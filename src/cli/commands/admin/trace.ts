@@ -14,6 +14,7 @@ import { say, UsageError } from '../../errors.ts'
 import { printable } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../core/plural.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface TraceArguments extends AdminArguments {
   readonly filter?: string | undefined
@@ -45,17 +46,11 @@ export const traceCommand: CommandModule<object, TraceArguments> = {
         describe: 'a topic, or a filter; put it after -- if it begins with a dash',
       })
       .option('seconds', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         default: '10',
         describe: 'duration of the trace, in seconds or with a unit such as 2m',
       })
-      .option('count', {
-        type: 'string',
-        requiresArg: true,
-        default: '10',
-        describe: 'maximum number of messages',
-      }),
+      .option('count', { ...TEXT, default: '10', describe: 'maximum number of messages' }),
   handler: async argv => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.

@@ -4,6 +4,8 @@ import type { CommandModule } from 'yargs'
 import { GrapevineError } from '../../../core/errors.ts'
 import { say, UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
+import { untilInterrupted } from '../../process-handlers.ts'
+import { JSON_OPTION, TEXT } from '../../common-options.ts'
 
 interface CalibrateArguments {
   readonly write: string
@@ -19,17 +21,11 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
   builder: yargs =>
     yargs
       .option('write', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         default: '.grapevine/calibration.json',
         describe: 'output file for the measurements; other simulator commands take it as --constants',
       })
-      .option('repeat', {
-        type: 'string',
-        requiresArg: true,
-        default: '3',
-        describe: 'number of repetitions; medians are used',
-      })
+      .option('repeat', { ...TEXT, default: '3', describe: 'number of repetitions; medians are used' })
       .option('skip', {
         choices: ['etcd'] as const,
         requiresArg: true,
@@ -37,13 +33,12 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
           'skip the parts that need etcd; links, gossip, routing structures and durable queues are still measured',
       })
       .option('only', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         describe:
           'comma-separated parts to measure: gossip, structures, queues, etcd, traffic, copies, clients; the others keep their built-in values',
       })
       .conflicts('only', 'skip')
-      .option('json', { type: 'boolean', default: false, describe: 'print one JSON document to stdout' }),
+      .option('json', JSON_OPTION),
   handler: async ({ write, repeat, skip, only, json }) => {
     const repetitions = wholeNumber('repeat', repeat, 1, 100)
     const calibration = await import('../../../../sim/calibrate/calibrate.ts')
@@ -58,10 +53,8 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
       )
     }
     const { openLab } = await import('../../../../sim/calibrate/open-lab.ts')
-    const stop = new AbortController()
-    for (const signal of ['SIGINT', 'SIGTERM'] as const)
-      process.once(signal, () => stop.abort(new Error('stopped')))
-    const lab = openLab({ repetitions, signal: stop.signal, progress: say })
+    const signal = untilInterrupted(new Error('stopped'))
+    const lab = openLab({ repetitions, signal, progress: say })
     const today = new Date().toISOString().slice(0, 10)
     const result = await calibration.calibrate(lab, { parts, today })
     await mkdir(dirname(write), { recursive: true })

@@ -4,6 +4,8 @@ import { say } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
 import { givenFlags, parameterOptions } from './parameter-options.ts'
+import { untilInterrupted } from '../../process-handlers.ts'
+import { JSON_OPTION, TEXT } from '../../common-options.ts'
 
 interface CapacityArguments {
   readonly sizes: string
@@ -29,22 +31,13 @@ export const capacityCommand: CommandModule<object, CapacityArguments> = {
       .options(parameterOptions(plan.memoryParameters, 'Memory:', flagOf))
       .options(parameterOptions(plan.runParameters, 'Run:', flagOf))
       .option('sizes', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         default: plan.defaultSizes,
         describe: 'further client counts to check against the limits, comma-separated, or none',
       })
       .options(constantsOption)
-      .option('html', {
-        type: 'string',
-        requiresArg: true,
-        describe: 'write the report as HTML to this file',
-      })
-      .option('json', {
-        type: 'boolean',
-        default: false,
-        describe: 'print one JSON document to stdout',
-      }) as Argv<CapacityArguments>
+      .option('html', { ...TEXT, describe: 'write the report as HTML to this file' })
+      .option('json', JSON_OPTION) as Argv<CapacityArguments>
   },
   handler: async argv => {
     const { capacityPlan } = await import('../../../../sim/capacity/capacity-plan.ts')
@@ -52,8 +45,7 @@ export const capacityCommand: CommandModule<object, CapacityArguments> = {
     const plan = capacityPlan(givenFlags(argv))
     const memoryMaxBytes = plan.run.memoryMax * 1e9 || process.availableMemory() * FREE_SHARE
     const constants = await constantsOf(argv.constants)
-    const stop = new AbortController()
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort())
+    const signal = untilInterrupted()
     const { buildPlan } = await import('../../../../sim/capacity/build-plan.ts')
     say(`building needs about ${(buildPlan(plan, constants).bytes / 1e9).toFixed(1)} GB of memory`)
     const startedAtMs = performance.now()
@@ -61,7 +53,7 @@ export const capacityCommand: CommandModule<object, CapacityArguments> = {
     const run = await runCapacity(plan, {
       constants,
       memoryMaxBytes,
-      signal: stop.signal,
+      signal,
       onProgress: share => bar.show(share),
     }).finally(() => bar.close())
     const seconds = (performance.now() - startedAtMs) / 1000

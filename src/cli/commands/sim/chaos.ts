@@ -4,6 +4,8 @@ import { progressBar } from '../../progress-bar.ts'
 import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions, type RunArguments } from './run-options.ts'
+import { untilInterrupted } from '../../process-handlers.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface ChaosArguments extends RunArguments {
   readonly seeds: string
@@ -17,23 +19,21 @@ export const chaosCommand: CommandModule<object, ChaosArguments> = {
   describe: 'Inject faults into simulated clusters, one run per seed, and check the invariants',
   builder: yargs =>
     yargs
-      .option('seeds', { type: 'string', requiresArg: true, default: '20', describe: 'number of runs' })
-      .option('from', { type: 'string', requiresArg: true, default: '1', describe: 'the first seed' })
+      .option('seeds', { ...TEXT, default: '20', describe: 'number of runs' })
+      .option('from', { ...TEXT, default: '1', describe: 'the first seed' })
       .option('shrink', {
         type: 'boolean',
         default: true,
         describe: 'reduce a failing run to the faults that cause it; --no-shrink is faster',
       })
       .option('workers', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         describe: 'seeds to run in parallel (default: one per CPU); does not affect the results',
       })
       .options(runOptions),
   handler: async argv => {
     const { chaos, describeFailure, describeSummary } = await import('../../../../sim/chaos/chaos-command.ts')
-    const stop = new AbortController()
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort())
+    const signal = untilInterrupted()
     const plan = {
       from: wholeNumber('from', argv.from, 0, 2 ** 32 - 1),
       seeds: wholeNumber('seeds', argv.seeds, 1, 1_000_000),
@@ -53,7 +53,7 @@ export const chaosCommand: CommandModule<object, ChaosArguments> = {
         }
         bar.show((seed - plan.from + 1) / plan.seeds)
       },
-      stop.signal,
+      signal,
     ).finally(() => bar.close())
     console.log(argv.json ? JSON.stringify(summary, undefined, 2) : describeSummary(summary))
     process.exitCode = summary.failed.length === 0 && !summary.isInterrupted ? 0 : 1

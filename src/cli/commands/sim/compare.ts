@@ -4,6 +4,8 @@ import type { Argv, CommandModule } from 'yargs'
 import { progressBar } from '../../progress-bar.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
 import { givenFlags, parameterOptions } from './parameter-options.ts'
+import { untilInterrupted } from '../../process-handlers.ts'
+import { JSON_OPTION, TEXT } from '../../common-options.ts'
 
 interface CompareArguments {
   readonly constants: string | undefined
@@ -25,16 +27,8 @@ export const compareCommand: CommandModule<object, CompareArguments> = {
       .options(parameterOptions(capacity.limitParameters, 'Limits:', flagOf))
       .options(parameterOptions(compareParameters, 'Comparison:', flagOf))
       .options(constantsOption)
-      .option('html', {
-        type: 'string',
-        requiresArg: true,
-        describe: 'write the report as HTML to this file',
-      })
-      .option('json', {
-        type: 'boolean',
-        default: false,
-        describe: 'print one JSON document to stdout',
-      }) as Argv<CompareArguments>
+      .option('html', { ...TEXT, describe: 'write the report as HTML to this file' })
+      .option('json', JSON_OPTION) as Argv<CompareArguments>
   },
   handler: async argv => {
     const { comparePlan } = await import('../../../../sim/compare/compare-plan.ts')
@@ -42,13 +36,12 @@ export const compareCommand: CommandModule<object, CompareArguments> = {
     const { compareReport } = await import('../../../../sim/compare/compare-report.ts')
     const plan = comparePlan(givenFlags(argv))
     const constants = await constantsOf(argv.constants)
-    const stop = new AbortController()
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort())
+    const signal = untilInterrupted()
     const bar = progressBar('simulating')
     const result = await runCompare(plan, {
       constants,
       threads: availableParallelism(),
-      signal: stop.signal,
+      signal,
       onProgress: (done, total) => bar.show(done / total),
     }).finally(() => bar.close())
     const report = compareReport(result)

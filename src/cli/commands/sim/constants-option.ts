@@ -2,12 +2,12 @@ import { readFile } from 'node:fs/promises'
 import type { Constants } from '../../../../sim/constants/constants.ts'
 import { decodeText } from '../../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
+import { TEXT } from '../../common-options.ts'
 
 /** Option of every simulator command whose results depend on operation costs. */
 export const constantsOption = {
   constants: {
-    type: 'string',
-    requiresArg: true,
+    ...TEXT,
     describe: 'file of operation costs written by sim calibrate --write (default: the built-in costs)',
   },
 } as const

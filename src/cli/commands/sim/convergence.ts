@@ -4,6 +4,8 @@ import { progressBar } from '../../progress-bar.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
 import { reportOptions, writeReport, type ReportArguments } from './report-output.ts'
 import { readScenario } from './scenario-file.ts'
+import { untilInterrupted } from '../../process-handlers.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface ConvergenceArguments extends ReportArguments {
   readonly scenario: string | undefined
@@ -20,15 +22,15 @@ export const convergenceCommand: CommandModule<object, ConvergenceArguments> = {
     const { scenarioFields } = await import('../../../../sim/convergence/scenario.ts')
     for (const [field, { description }] of Object.entries(scenarioFields)) {
       yargs.option(kebabCase(field), {
-        ...{ type: 'string', requiresArg: true, describe: description ?? '' },
+        ...TEXT,
+        describe: description ?? '',
         ...(kebabCase(field) === field ? {} : { alias: field }),
         group: 'Scenario (some fields accept a list, such as 3,20,100):',
       })
     }
     return yargs
       .option('scenario', {
-        type: 'string',
-        requiresArg: true,
+        ...TEXT,
         describe: 'YAML file of these fields, or the name of a built-in scenario; flags override it',
       })
       .options({ ...constantsOption, ...reportOptions })
@@ -43,14 +45,13 @@ export const convergenceCommand: CommandModule<object, ConvergenceArguments> = {
       const text = argv[field]
       if (typeof text === 'string') input[field] = valueOf(field, text)
     }
-    const stop = new AbortController()
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort())
+    const signal = untilInterrupted()
     const bar = progressBar('simulating')
     try {
       const { isComplete, document, report } = await converge(input, constants, {
         threads: availableParallelism(),
         onProgress: share => bar.show(share),
-        signal: stop.signal,
+        signal,
       })
       bar.close()
       await writeReport(argv, report, document)

@@ -1,5 +1,6 @@
 import type { Options } from 'yargs'
 import type { Parameter } from '../../../../sim/parameters.ts'
+import { TEXT } from '../../common-options.ts'
 
 /**
  * Turns simulator parameters into command-line options. Values stay strings, so that the command can validate them
@@ -11,13 +12,7 @@ export function parameterOptions(
   flagOf: (name: string) => string,
 ): Record<string, Options> {
   const options = Object.entries(parameters).map(([name, { value, describe }]) => {
-    const option: Options = {
-      type: 'string',
-      requiresArg: true,
-      group,
-      describe,
-      defaultDescription: String(value),
-    }
+    const option: Options = { ...TEXT, group, describe, defaultDescription: String(value) }
     return [flagOf(name), option] as const
   })
   return Object.fromEntries(options)

@@ -2,6 +2,7 @@ import type { CommandModule } from 'yargs'
 import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
 import { runOf, runOptions, type RunArguments } from './run-options.ts'
+import { TEXT } from '../../common-options.ts'
 
 interface ReplayArguments extends RunArguments {
   readonly seed: string
@@ -15,11 +16,7 @@ export const replayCommand: CommandModule<object, ReplayArguments> = {
   builder: yargs =>
     yargs
       .positional('seed', { type: 'string', demandOption: true, describe: 'as printed by sim chaos' })
-      .option('faults', {
-        type: 'string',
-        requiresArg: true,
-        describe: 'inject only these faults, by number, such as 0,3; or none',
-      })
+      .option('faults', { ...TEXT, describe: 'inject only these faults, by number, such as 0,3; or none' })
       .option('detail', { type: 'boolean', default: false, describe: 'also print every packet and frame' })
       .options(runOptions),
   handler: async argv => {

@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import type { Report } from '../../../../sim/report/report.ts'
 import { say } from '../../errors.ts'
+import { TEXT } from '../../common-options.ts'
 
 export interface ReportArguments {
   readonly json: boolean
@@ -10,11 +11,7 @@ export interface ReportArguments {
 /** Output options of simulator commands that produce a report. */
 export const reportOptions = {
   json: { type: 'boolean', default: false, describe: 'print one JSON document instead of the tables' },
-  html: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'write the report with plots to this self-contained HTML file',
-  },
+  html: { ...TEXT, describe: 'write the report with plots to this self-contained HTML file' },
 } as const
 
 /** Prints the tables or the JSON document on stdout, and writes the HTML page if requested. */

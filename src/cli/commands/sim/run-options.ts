@@ -1,5 +1,6 @@
 import { UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
+import { JSON_OPTION, TEXT } from '../../common-options.ts'
 
 /** Options shared by `sim chaos` and `sim replay`: a seed reproduces a run only with the same settings. */
 export interface RunArguments {
@@ -16,22 +17,12 @@ export interface RunArguments {
 }
 
 export const runOptions = {
-  nodes: {
-    type: 'string',
-    requiresArg: true,
-    default: '3',
-    describe: 'brokers in the simulated cluster, 2 to 20',
-  },
+  nodes: { ...TEXT, default: '3', describe: 'brokers in the simulated cluster, 2 to 20' },
   minutes: {
-    type: 'string',
-    requiresArg: true,
+    ...TEXT,
     describe: 'virtual minutes of fault injection, up to 600 (default: 1); recovery time is added',
   },
-  hours: {
-    type: 'string',
-    requiresArg: true,
-    describe: 'the same in hours, up to 24; a virtual hour takes about a minute',
-  },
+  hours: { ...TEXT, describe: 'the same in hours, up to 24; a virtual hour takes about a minute' },
   clients: {
     type: 'string',
     choices: ['roaming', 'sticky'],
@@ -44,15 +35,13 @@ export const runOptions = {
     describe: 'also switch the subscription mode, and drain and restart brokers, during the run',
   },
   copies: {
-    type: 'string',
-    requiresArg: true,
+    ...TEXT,
     default: '2',
     describe:
       'replication factor, 1 or 2; with 2, faults include the permanent loss of a broker and its disk',
   },
   'copies-min': {
-    type: 'string',
-    requiresArg: true,
+    ...TEXT,
     default: '1',
     describe: 'with 2, acknowledgements wait while a replica is lagging or missing',
   },
@@ -66,7 +55,7 @@ export const runOptions = {
     default: false,
     describe: 'add connectors whose destinations go down, time out and reject messages',
   },
-  json: { type: 'boolean', default: false, describe: 'print one JSON document to stdout' },
+  json: JSON_OPTION,
 } as const
 
 export function runOf({
