@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { credentialSources, path } from './listener-schema.ts'
-import { milliseconds } from './schema-values.ts'
+import { integer, milliseconds } from './schema-values.ts'
 
 /** Allowed in `auth.http.url`, `headers` and `body`. */
 const PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']
@@ -78,10 +78,7 @@ export const authSchema = z.strictObject({
         .min(1)
         .optional()
         .describe('claim that holds the user name; by default the claim required to be %u, or else sub'),
-      clockToleranceMs: z
-        .int()
-        .min(0)
-        .max(600_000)
+      clockToleranceMs: integer(0, 600_000)
         .default(5000)
         .describe('how far the nbf time of a token may lie in the future, to allow for clock skew'),
     })

@@ -1,11 +1,9 @@
 import { z } from 'zod'
 import { limits } from '../core/limits.ts'
+import { integer } from './schema-values.ts'
 
 const most = (describedAs: string): z.ZodDefault<z.ZodInt> =>
-  z
-    .int()
-    .min(0)
-    .max(2 ** 40)
+  integer(0, 2 ** 40)
     .default(0)
     .describe(`${describedAs}; 0 for no limit`)
 
@@ -34,10 +32,7 @@ export const limitsSchema = z.strictObject({
   clientConnectsPerMinute: most(
     'connects per minute after which a flapping client id is temporarily banned; reconnecting after a lost connection counts only within 0.5 s of the previous connect',
   ),
-  clientHoldMs: z
-    .int()
-    .min(0)
-    .max(86_400_000)
+  clientHoldMs: integer(0, 86_400_000)
     .default(60_000)
     .describe(
       `how long a flapping client id is refused with 0x9F Connection rate exceeded after exceeding clientConnectsPerMinute, or ${limits.flappingConnectsPerMinuteMax} connects per minute without a pause or DISCONNECT; 0 disables the ban`,

@@ -1,6 +1,7 @@
 import { z } from 'zod'
+import { identifier, integer } from './schema-values.ts'
 
-export const port = z.int().min(0).max(65_535)
+export const port = integer(0, 65_535)
 export const host = z.string().min(1)
 export const path = z.string().min(1)
 export const webSocketPath = z
@@ -38,10 +39,7 @@ export const clientCertificateKeys = {
 
 /** An entry of `mqtt.listeners`. */
 export const listenerSchema = z.strictObject({
-  name: z
-    .string()
-    .regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first')
-    .describe('listener name used in logs and error messages'),
+  name: identifier.describe('listener name used in logs and error messages'),
   host: host.default('0.0.0.0').describe('bind address'),
   port: port.describe('port; 0 picks a free port'),
   ws: z
@@ -69,10 +67,7 @@ export const listenerSchema = z.strictObject({
         .describe('overrides auth.order for this listener; [] checks no credentials'),
     })
     .prefault({}),
-  connectionsMax: z
-    .int()
-    .min(1)
-    .max(10_000_000)
+  connectionsMax: integer(1, 10_000_000)
     .optional()
     .describe('maximum concurrent connections on this listener; further ones are closed'),
   proxyProtocol: proxies.optional().describe('overrides mqtt.proxyProtocol for this listener'),

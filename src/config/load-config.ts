@@ -1,4 +1,5 @@
 import { GrapevineError } from '../core/errors.ts'
+import { counted } from '../core/plural.ts'
 import { readConfigFile } from './sources/config-file.ts'
 import { configKeys, type ConfigKey } from './config-keys.ts'
 import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-value.ts'
@@ -104,11 +105,8 @@ export async function loadConnectors(file: string): Promise<NodeConfig['connecto
 
 /** Returns a CONFIG_INVALID error with one line per fault. */
 export function invalidConfig(faults: readonly string[]): GrapevineError {
-  const count = faults.length === 1 ? '1 error' : `${faults.length} errors`
-  return new GrapevineError(
-    'CONFIG_INVALID',
-    [`the configuration has ${count}:`, ...faults.map(fault => `  ${fault}`)].join('\n'),
-  )
+  const title = `the configuration has ${counted(faults.length, 'error')}:`
+  return new GrapevineError('CONFIG_INVALID', [title, ...faults].join('\n  '))
 }
 
 function describeCross({ path, message }: ConfigFault, origins: ReadonlyMap<string, string>): string {

@@ -9,42 +9,28 @@ import {
   proxies,
   webSocketPath,
 } from './listener-schema.ts'
+import { integer } from './schema-values.ts'
 
 export const mqttSchema = z.strictObject({
   host: host.default('0.0.0.0').describe('bind address for plain MQTT'),
   port: port.default(1883).describe('port for plain MQTT; 0 picks a free port'),
-  keepAliveMax: z
-    .int()
-    .min(0)
-    .max(65_535)
+  keepAliveMax: integer(0, 65_535)
     .default(0)
     .meta({ unit: 'seconds' })
     .describe(
       'maximum keep-alive in seconds for MQTT 5 clients (Server Keep Alive); 0 accepts the client’s value',
     ),
-  packetBytesMax: z
-    .int()
-    .min(1024)
-    .max(limits.packetBytesMax)
+  packetBytesMax: integer(1024, limits.packetBytesMax)
     .default(1_048_576)
     .describe('maximum MQTT packet size; a larger packet closes the connection'),
-  topicLevelsMax: z.int().min(1).max(32_768).default(128).describe('maximum levels in a topic or filter'),
-  receiveMax: z
-    .int()
-    .min(1)
-    .max(65_535)
+  topicLevelsMax: integer(1, 32_768).default(128).describe('maximum levels in a topic or filter'),
+  receiveMax: integer(1, 65_535)
     .default(1024)
     .describe('maximum unacknowledged QoS 1 and 2 messages from one client (Receive Maximum)'),
-  connectionsMax: z
-    .int()
-    .min(1)
-    .max(10_000_000)
+  connectionsMax: integer(1, 10_000_000)
     .default(1_000_000)
     .describe('maximum concurrent clients on this node; further ones are refused'),
-  topicAliasMax: z
-    .int()
-    .min(0)
-    .max(65_535)
+  topicAliasMax: integer(0, 65_535)
     .default(16)
     .describe('maximum topic aliases that a client may send; 0 disables them'),
   retainAvailable: z.boolean().default(true).describe('enable retained messages'),
@@ -58,10 +44,7 @@ export const mqttSchema = z.strictObject({
     .describe(
       'prefix of the Response Information, which is followed by the client id; if empty, none is sent',
     ),
-  sysIntervalMs: z
-    .int()
-    .min(0)
-    .max(3_600_000)
+  sysIntervalMs: integer(0, 3_600_000)
     .default(10_000)
     .describe('interval between updates of the $SYS/broker topics; 0 disables them'),
   presenceEvents: z

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { limits } from '../core/limits.ts'
 import { isGroupName, isQueueName } from '../core/queue-names.ts'
 import { topicFilterFault } from '../core/topic.ts'
-import { milliseconds } from './schema-values.ts'
+import { integer, milliseconds } from './schema-values.ts'
 
 const queueName = z
   .string()
@@ -26,39 +26,24 @@ export const queueOptions = {
     .max(limits.queueFiltersMax)
     .default([])
     .describe('topic filters whose messages are stored in the queue'),
-  maxBytes: z
-    .int()
-    .min(1024)
-    .max(2 ** 50)
+  maxBytes: integer(1024, 2 ** 50)
     .default(1_073_741_824)
     .describe('maximum size of unacknowledged messages; beyond it the oldest are dropped and counted'),
-  maxAgeMs: z
-    .int()
-    .min(1000)
-    .max(2 ** 50)
+  maxAgeMs: integer(1000, 2 ** 50)
     .optional()
     .describe('older messages are discarded (default: no limit)'),
-  inflightMax: z
-    .int()
-    .min(1)
-    .max(32_767)
+  inflightMax: integer(1, 32_767)
     .default(10)
     .describe('maximum messages in flight per consumer; at most half of its Receive Maximum'),
   answerMs: milliseconds
     .default(60_000)
     .describe('time that a consumer has to acknowledge a message before its messages go to other consumers'),
-  attemptsMax: z
-    .int()
-    .min(1)
-    .max(1_000_000)
+  attemptsMax: integer(1, 1_000_000)
     .default(5)
     .describe(
       'a message refused this often is dead-lettered; without deadLetters it is retried indefinitely',
     ),
-  deliveriesMax: z
-    .int()
-    .min(1)
-    .max(1_000_000)
+  deliveriesMax: integer(1, 1_000_000)
     .optional()
     .describe(
       'a message delivered this often without success is dead-lettered, even if its consumers crashed; the count survives restarts and failovers; requires deadLetters',
@@ -73,10 +58,7 @@ export const queueOptions = {
     .boolean()
     .default(false)
     .describe('deliver one message at a time per key: the user property partition-key, or else the topic'),
-  partitions: z
-    .int()
-    .min(1)
-    .max(limits.queuePartitionsMax)
+  partitions: integer(1, limits.queuePartitionsMax)
     .default(1)
     .describe('number of partitions; they are spread over the nodes, and messages are assigned by key'),
   deadLetters: queueName

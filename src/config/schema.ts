@@ -10,7 +10,7 @@ import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
 import { mqttSchema } from './mqtt-schema.ts'
 import { queueSchema } from './queue-schema.ts'
-import { milliseconds, MS_MAX } from './schema-values.ts'
+import { identifier, IDENTIFIER_EXPECTED, integer, milliseconds, MS_MAX } from './schema-values.ts'
 import { webhookSchema } from './webhook-schema.ts'
 
 /** Derives a node id from the host name by dropping the domain and replacing invalid characters. */
@@ -30,35 +30,23 @@ export const configSchema = z.strictObject({
     .strictObject({
       id: z
         .string()
-        .refine(isNodeId, 'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first')
+        .refine(isNodeId, IDENTIFIER_EXPECTED)
         .default(defaultNodeId)
         .describe(
           'name of this node, unique in the cluster; by default the id stored in the data directory, or else the host name',
         ),
-      cluster: z
-        .string()
-        .regex(
-          /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/,
-          'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first',
-        )
+      cluster: identifier
         .default('grapevine')
         .describe('cluster name; only nodes with the same name form a cluster'),
       zone: z
         .string()
         // Kubernetes passes an empty value for a label that a pod does not have.
-        .refine(
-          zone => zone === '' || isNodeId(zone),
-          'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first',
-        )
+        .refine(zone => zone === '' || isNodeId(zone), IDENTIFIER_EXPECTED)
         .optional()
         .describe(
           'failure domain of this machine, such as a rack or availability zone; its replica is placed in another zone if there is one',
         ),
-      dataDir: z
-        .string()
-        .min(1)
-        .default('./grapevine-data')
-        .describe('data directory; each node needs its own'),
+      dataDir: path.default('./grapevine-data').describe('data directory; each node needs its own'),
       secretsDir: path
         .optional()
         .describe(
@@ -66,7 +54,7 @@ export const configSchema = z.strictObject({
         ),
       workers: z
         .union(
-          [z.int().min(1).max(WORKERS_MAX), z.literal('auto')],
+          [integer(1, WORKERS_MAX), z.literal('auto')],
           `expected a number from 1 to ${WORKERS_MAX}, or auto`,
         )
         .default(1)
@@ -131,10 +119,7 @@ export const configSchema = z.strictObject({
           keyFile: path.optional().describe('PEM file of the client certificate’s private key'),
           username: z.string().min(1).optional().describe('user name for etcd authentication'),
           passwordFile: path.optional().describe('file that contains only the etcd user’s password'),
-          quotaBytes: z
-            .int()
-            .min(0)
-            .max(2 ** 40)
+          quotaBytes: integer(0, 2 ** 40)
             .optional()
             .describe(
               'etcd’s --quota-backend-bytes; if unset, the value that etcd reports, or else 2 GiB. New persistent sessions are refused at 80% of it; 0 disables this check',
@@ -155,10 +140,7 @@ export const configSchema = z.strictObject({
         .describe(
           'a node that cannot renew its lease suspends itself (self-fencing) this long before the lease expires; with replication, at most a sixth of the effective TTL',
         ),
-      suspendHoldMs: z
-        .int()
-        .min(0)
-        .max(MS_MAX)
+      suspendHoldMs: integer(0, MS_MAX)
         .default(30_000)
         .describe(
           'how long a node stays suspended before it closes the connections whose input it has had to pause',
@@ -205,31 +187,19 @@ export const configSchema = z.strictObject({
     .prefault({}),
   sessions: z
     .strictObject({
-      expiryIntervalMax: z
-        .int()
-        .min(0)
-        .max(4_294_967_295)
+      expiryIntervalMax: integer(0, 4_294_967_295)
         .default(604_800)
         .meta({ unit: 'seconds' })
         .describe(
           'maximum time in seconds that an offline session is kept, including MQTT 3.1.1 persistent sessions; the default is seven days, and 4294967295 removes the limit',
         ),
-      inflightMax: z
-        .int()
-        .min(1)
-        .max(65_535)
+      inflightMax: integer(1, 65_535)
         .default(32)
         .describe('maximum unacknowledged QoS 1 and 2 messages sent to one client'),
-      subscriptionsMax: z
-        .int()
-        .min(1)
-        .max(10_000_000)
+      subscriptionsMax: integer(1, 10_000_000)
         .default(10_000)
         .describe('maximum subscriptions per session; further ones are refused with 0x97 Quota exceeded'),
-      wildcardLevelsMax: z
-        .int()
-        .min(1)
-        .max(100_000_000)
+      wildcardLevelsMax: integer(1, 100_000_000)
         .default(20_000)
         .describe(
           'maximum topic levels from the first + onwards, summed over all filters of a session, which bounds its matching cost; further subscriptions are refused with 0x97 Quota exceeded',
@@ -240,42 +210,27 @@ export const configSchema = z.strictObject({
         .describe(
           'policy when a client’s session is on a node that is down and cannot fail over: wait refuses the client until that node returns; fresh starts a new session after one lease TTL',
         ),
-      copies: z
-        .int()
-        .min(1)
-        .max(2)
+      copies: integer(1, 2)
         .default(2)
         .describe(
           'replication factor: how many nodes store session data before it is acknowledged. With 2, sessions fail over to the replica when a node is lost. Effectively 1 without etcd or without a second machine',
         ),
-      copiesMin: z
-        .int()
-        .min(1)
-        .max(2)
+      copiesMin: integer(1, 2)
         .default(1)
         .describe(
           'minimum in-sync replicas, counting the node itself. While the replica is lagging or missing, 1 continues without it and reports that; 2 delays acknowledgements',
         ),
-      copiesLagMs: z
-        .int()
-        .min(100)
-        .max(60_000)
+      copiesLagMs: integer(100, 60_000)
         .default(1000)
         .describe(
           'replica lag after which acknowledgements stop waiting for the replica until it catches up (with copiesMin 1)',
         ),
-      standInAfterMs: z
-        .int()
-        .min(2000)
-        .max(MS_MAX)
+      standInAfterMs: integer(2000, MS_MAX)
         .default(3000)
         .describe(
           'with replication: time from a node’s crash to failover, and so the time it has to restart; also caps the lease TTL',
         ),
-      keptWillBytesMax: z
-        .int()
-        .min(0)
-        .max(2 ** 40)
+      keptWillBytesMax: integer(0, 2 ** 40)
         .default(67_108_864)
         .describe(
           'maximum bytes of will messages that this node keeps in the coordination store so that they survive its failure; further wills are lost if it fails',
@@ -286,18 +241,12 @@ export const configSchema = z.strictObject({
         .describe(
           'what SIGTERM does with offline sessions: drain migrates them to other nodes; keep leaves them on disk for a fast restart, and drains only if the node has no in-sync replica',
         ),
-      restartGraceMs: z
-        .int()
-        .min(5000)
-        .max(3_600_000)
+      restartGraceMs: integer(5000, 3_600_000)
         .default(60_000)
         .describe(
           'time that a replicated node has to return before failover, after stopping with onStop: keep or since its last progress in loading its data',
         ),
-      drainTimeoutMs: z
-        .int()
-        .min(0)
-        .max(MS_MAX)
+      drainTimeoutMs: integer(0, MS_MAX)
         .default(30_000)
         .describe(
           'maximum time that a stopping node spends migrating its clients and sessions to other nodes; 0 disables the drain',
@@ -326,16 +275,10 @@ export const configSchema = z.strictObject({
         .describe(
           'durable queues to create if they do not exist; existing queues are not changed. As a flag or variable: [{name: orders, filters: [orders/#]}]',
         ),
-      sessionMessagesMax: z
-        .int()
-        .min(1)
-        .max(10_000_000)
+      sessionMessagesMax: integer(1, 10_000_000)
         .optional()
         .describe('maximum messages queued per session, enforced like sessionBytesMax; no limit if unset'),
-      sessionBytesMax: z
-        .int()
-        .min(1024)
-        .max(2 ** 40)
+      sessionBytesMax: integer(1024, 2 ** 40)
         .default(16_777_216)
         .describe(
           'maximum bytes queued per session. At the limit, publishers wait up to 10 s for a connected client to catch up (backpressure); further messages are dropped and counted. Long queues are kept mostly on disk, except for sessions that end with their connection',
@@ -344,18 +287,12 @@ export const configSchema = z.strictObject({
         .enum(['newest', 'oldest'])
         .default('newest')
         .describe('which message to drop when a session’s queue is full'),
-      outboxMessagesMax: z
-        .int()
-        .min(1)
-        .max(100_000_000)
+      outboxMessagesMax: integer(1, 100_000_000)
         .default(1_000_000)
         .describe(
           'maximum messages in the on-disk outbox for one lagging or offline node. At the limit, publishers wait for a lagging node, and messages for an offline node are dropped and counted; grapevine nodes forget discards the outbox of a node that will not return',
         ),
-      outboxBytesMax: z
-        .int()
-        .min(limits.peerFrameBytesMax)
-        .max(2 ** 40)
+      outboxBytesMax: integer(limits.peerFrameBytesMax, 2 ** 40)
         .default(268_435_456)
         .describe(
           'maximum bytes in the on-disk outbox for one lagging or offline node, enforced like outboxMessagesMax',
@@ -364,26 +301,17 @@ export const configSchema = z.strictObject({
     .prefault({}),
   retained: z
     .strictObject({
-      messagesMax: z
-        .int()
-        .min(0)
-        .max(100_000_000)
+      messagesMax: integer(0, 100_000_000)
         .default(1_000_000)
         .describe(
           'maximum retained messages; beyond it, messages on new topics are not retained and are counted',
         ),
-      bytesMax: z
-        .int()
-        .min(0)
-        .max(2 ** 40)
+      bytesMax: integer(0, 2 ** 40)
         .default(1_073_741_824)
         .describe(
           'maximum bytes of retained messages per node; beyond it, messages are not retained and are counted',
         ),
-      inlineBytesMax: z
-        .int()
-        .min(0)
-        .max(limits.packetBytesMax)
+      inlineBytesMax: integer(0, limits.packetBytesMax)
         .default(1024)
         .describe(
           'largest retained payload that is stored on every node; larger ones are stored on two nodes, chosen by topic, and fetched when a client subscribes',
@@ -407,10 +335,7 @@ export const configSchema = z.strictObject({
           'fsync policy: before each acknowledgement (always), every syncIntervalMs (batch), or left to the operating system (never)',
         ),
       syncIntervalMs: milliseconds.default(100).describe('interval between fsyncs with sync: batch'),
-      freeBytesMin: z
-        .int()
-        .min(0)
-        .max(2 ** 50)
+      freeBytesMin: integer(0, 2 ** 50)
         .default(268_435_456)
         .describe(
           'minimum free disk space; below it, the node refuses new retained messages and persistent sessions, and drops messages for offline clients; 0 disables the check',

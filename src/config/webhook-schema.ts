@@ -1,15 +1,13 @@
 import { z } from 'zod'
 import { webhookEvents } from '../core/ports/operator/node-events.ts'
 import { topicFilterFault } from '../core/topic.ts'
+import { identifier } from './schema-values.ts'
 
 const TOPIC_LEVELS_MAX = 32_768
 
 /** One entry of `webhooks`. */
 export const webhookSchema = z.strictObject({
-  name: z
-    .string()
-    .regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, 'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first')
-    .describe('name of the webhook in logs and metrics'),
+  name: identifier.describe('name of the webhook in logs and metrics'),
   url: z
     .url({ protocol: /^https?$/, error: 'expected a URL like https://example.com/events' })
     .refine(

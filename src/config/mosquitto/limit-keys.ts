@@ -1,11 +1,10 @@
 /** Maps Mosquitto's limits to configuration keys. */
-import { limits } from '../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
 import type { Endpoint } from './endpoints.ts'
 import type { Values } from './listener-keys.ts'
 import type { Directive } from './parse-conf.ts'
 import type { Report } from './report.ts'
 
-const NO_EXPIRY_SECONDS = 4_294_967_295
 const PACKET_BYTES_MIN = 1024
 const CONNECTIONS_MAX = 10_000_000
 
@@ -23,9 +22,7 @@ export function setLimits(
     if (allowed !== value) report.note(directive, `${key} takes ${min} to ${max}, so ${allowed} is used`)
     lower(key, allowed)
   }
-  values
-    .set('sessions.expiryIntervalMax', NO_EXPIRY_SECONDS)
-    .set('mqtt.packetBytesMax', limits.packetBytesMax)
+  values.set('sessions.expiryIntervalMax', NEVER_EXPIRES).set('mqtt.packetBytesMax', limits.packetBytesMax)
   for (const { topicAliasMax, connectionsMax } of endpoints) {
     if (topicAliasMax !== undefined) lower('mqtt.topicAliasMax', topicAliasMax)
     if (connectionsMax !== undefined && endpoints.length === 1)
