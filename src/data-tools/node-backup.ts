@@ -124,12 +124,12 @@ export class NodeBackup {
   async *#encode(settings: StorePage, snapshots: readonly WorkerSnapshot[]): AsyncGenerator<Buffer> {
     const { config, clock } = this.#context
     yield encodeHeader({
-      ...{ cluster: config.node.cluster, node: config.node.id, coordination: config.coordination.store },
-      ...{
-        members: snapshots.map(({ member }) => member),
-        version: packageVersion(),
-        takenAtMs: Math.round(clock.wallNow()),
-      },
+      cluster: config.node.cluster,
+      node: config.node.id,
+      coordination: config.coordination.store,
+      members: snapshots.map(({ member }) => member),
+      version: packageVersion(),
+      takenAtMs: Math.round(clock.wallNow()),
     })
     yield* encodeSection([settings])
     for (const snapshot of snapshots) yield* encodeSection(includedRows(snapshot))

@@ -95,12 +95,12 @@ function swap(
       ? ({ how: 'reclaimed', epoch: session.token.epoch, tokenRevision: session.token.revision } as const)
       : ({ how: 'moved', from: staged.nodeId, epoch, tokenRevision: 0 } as const)
   const record = {
-    ...{ ...origin, node: member, incarnation: incarnations.get(member) ?? 0 },
-    ...{
-      nonce: newNonce(random),
-      expiry: session.expiryIntervalSeconds,
-      sinceMs: Math.round(clock.wallNow()),
-    },
+    ...origin,
+    node: member,
+    incarnation: incarnations.get(member) ?? 0,
+    nonce: newNonce(random),
+    expiry: session.expiryIntervalSeconds,
+    sinceMs: Math.round(clock.wallNow()),
   }
   const success = [putOwnership(key, record, true)]
   return {
