@@ -34,6 +34,7 @@ export interface Claimant {
   readonly incarnations: ReadonlyMap<NodeId, Incarnation>
 }
 
+/** Total time for which a call to an unavailable coordination store is retried. */
 export const RETRY_MS = 15_000
 
 /** Reads the ownership records of the sessions. Rejects with COORDINATION_UNAVAILABLE. */
