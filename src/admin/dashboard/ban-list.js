@@ -2,7 +2,7 @@
 /** @import { BansView } from '../routes/access-routes.ts' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { element, untrusted, moment, table } from './dom.js'
+import { button, element, untrusted, moment, table } from './dom.js'
 
 /** The cluster's bans, each with a button to lift it. */
 export class BanList {
@@ -31,13 +31,7 @@ export class BanList {
               untrusted(value),
               by,
               untilMs === null ? 'no expiry' : moment(untilMs),
-              operatorControls(
-                element(
-                  'button',
-                  { type: 'button', onclick: () => void this.lift({ by, value }) },
-                  'Lift ban',
-                ),
-              ),
+              operatorControls(button('Lift ban', () => void this.lift({ by, value }))),
             ]),
           ),
     )

@@ -4,7 +4,18 @@
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { clientControls, clientHistory } from './client-story.js'
-import { amount, duration, element, facts, missingData, moment, size, table, untrusted } from './dom.js'
+import {
+  amount,
+  button,
+  duration,
+  element,
+  facts,
+  missingData,
+  moment,
+  size,
+  table,
+  untrusted,
+} from './dom.js'
 import { payloadCell } from './payload.js'
 
 const NEVER_EXPIRES = 0xffff_ffff
@@ -24,7 +35,7 @@ export function clientPage(main, clientId) {
       'div',
       { class: 'line title' },
       element('h2', {}, 'Client ', untrusted(clientId)),
-      element('button', { type: 'button', onclick: () => void refresh() }, 'Refresh'),
+      button('Refresh', () => void refresh()),
       controls,
     ),
     session,

@@ -3,7 +3,7 @@
 /** @import { ClientHistoryView } from '../routes/history-routes.ts' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { confirmed, element, missingData, untrusted, moment, table } from './dom.js'
+import { button, confirmed, element, missingData, untrusted, moment, table } from './dom.js'
 
 const WORDS = {
   connected: 'connected',
@@ -44,21 +44,17 @@ export async function clientControls(clientId, changed) {
     await ask(`api/v1/bans?${new URLSearchParams(target)}`, { method: 'DELETE' })
     changed()
   }
-  const time = /** @type {HTMLSelectElement} */ (
-    element(
-      'select',
-      { 'aria-label': 'Ban duration' },
-      element('option', { value: 3600 }, '1 hour'),
-      element('option', { value: 86_400 }, '1 day'),
-      element('option', { value: 0 }, 'all time'),
-    )
+  const time = element(
+    'select',
+    { 'aria-label': 'Ban duration' },
+    element('option', { value: 3600 }, '1 hour'),
+    element('option', { value: 86_400 }, '1 day'),
+    element('option', { value: 0 }, 'all time'),
   )
-  const button = (/** @type {string} */ text, /** @type {() => Promise<void>} */ act) =>
-    element('button', { type: 'button', onclick: () => void act() }, text)
   return operatorControls(
-    button('Disconnect', kick),
+    button('Disconnect', () => void kick()),
     ' ',
-    isBanned ? button('Lift ban', lift) : [button('Ban', ban), ' for ', time],
+    isBanned ? button('Lift ban', () => void lift()) : [button('Ban', () => void ban()), ' for ', time],
   )
 }
 

@@ -2,7 +2,17 @@
 /** @import { LocalSessionView, SessionPageView } from '../routes/control-schemas.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
-import { amount, clientHash, clientLink, element, missingData, submitted, table, untrusted } from './dom.js'
+import {
+  amount,
+  button,
+  clientHash,
+  clientLink,
+  element,
+  missingData,
+  submitted,
+  table,
+  untrusted,
+} from './dom.js'
 import { NodeChoice } from './node-choice.js'
 
 const PAGE_SESSIONS = 50
@@ -10,7 +20,7 @@ const PAGE_SESSIONS = 50
 /** Lists the sessions of all nodes, a page at a time. @param {HTMLElement} main @returns {Page} */
 export function clientsPage(main) {
   const choice = new NodeChoice('Node', 'All nodes')
-  const prefix = /** @type {HTMLInputElement} */ (element('input', { type: 'search', autocomplete: 'off' }))
+  const prefix = element('input', { type: 'search', autocomplete: 'off' })
   const list = element('div', { 'aria-live': 'polite' })
   /** Identifies the current page, so that late responses for earlier ones are ignored. */
   let pageNumber = 0
@@ -35,11 +45,7 @@ export function clientsPage(main) {
     const nextQueries = new Map()
     const draw = () => {
       const isDone = pending.size === 0
-      const next = element(
-        'button',
-        { type: 'button', onclick: () => void showPage(nextQueries, silent) },
-        'Next page',
-      )
+      const next = button('Next page', () => void showPage(nextQueries, silent))
       list.replaceChildren(
         missingData({ silent: [...silent] }, 'The list is incomplete.'),
         sessions.length > 0 ? sessionTable(sessions) : isDone ? element('p', {}, 'No sessions found.') : '',
@@ -71,7 +77,7 @@ export function clientsPage(main) {
       element('label', { class: 'grow' }, 'Client id or prefix', prefix),
       choice.label,
       element('button', {}, 'Search'),
-      element('button', { type: 'button', onclick: find }, 'Open client'),
+      button('Open client', find),
     ),
     list,
   )

@@ -3,7 +3,7 @@
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { amount, duration, element, facts, moment, size, table, untrusted } from './dom.js'
+import { amount, button, duration, element, facts, moment, size, table, untrusted } from './dom.js'
 
 /** @param {HTMLElement} main @returns {Page} */
 export function connectorsPage(main) {
@@ -61,8 +61,7 @@ export function connectorsPage(main) {
         error === undefined ? `Connected from ${nodeId}.` : untrusted(`Failed from ${nodeId}: ${error}`),
       )
     }
-    const button = element('button', { type: 'button', onclick: () => void test() }, 'Test the connection')
-    controls.replaceChildren(operatorControls(button), result)
+    controls.replaceChildren(operatorControls(button('Test the connection', () => void test())), result)
     await update()
   }
 

@@ -5,10 +5,11 @@
 /**
  * Creates an element with attributes, listeners (`onclick` …) and children. Strings are never parsed as HTML.
  *
- * @param {string} tag
+ * @template {keyof HTMLElementTagNameMap} Tag
+ * @param {Tag} tag
  * @param {Record<string, string | number | boolean | undefined | ((event: Event) => unknown)>} attributes
  * @param {(Child | Child[])[]} children
- * @returns {HTMLElement}
+ * @returns {HTMLElementTagNameMap[Tag]}
  */
 export function element(tag, attributes = {}, ...children) {
   const made = document.createElement(tag)
@@ -20,6 +21,11 @@ export function element(tag, attributes = {}, ...children) {
   for (const child of children.flat())
     if (child !== null && child !== undefined) made.append(typeof child === 'number' ? String(child) : child)
   return made
+}
+
+/** A button that does not submit its form. @param {string} text @param {() => void} onclick */
+export function button(text, onclick) {
+  return element('button', { type: 'button', onclick }, text)
 }
 
 /**
@@ -166,20 +172,18 @@ export function submitted(act) {
  * @returns {Promise<boolean>}
  */
 export function confirmed(question, yes, whom) {
-  const dialog = /** @type {HTMLDialogElement} */ (
+  const dialog = element(
+    'dialog',
+    { 'aria-label': question },
     element(
-      'dialog',
-      { 'aria-label': question },
-      element(
-        'form',
-        { method: 'dialog' },
-        element('p', {}, question),
-        whom === undefined ? '' : element('p', {}, untrusted(whom)),
-        element('button', { value: 'yes' }, yes),
-        ' ',
-        element('button', { value: 'no', autofocus: true }, 'Cancel'),
-      ),
-    )
+      'form',
+      { method: 'dialog' },
+      element('p', {}, question),
+      whom === undefined ? '' : element('p', {}, untrusted(whom)),
+      element('button', { value: 'yes' }, yes),
+      ' ',
+      element('button', { value: 'no', autofocus: true }, 'Cancel'),
+    ),
   )
   document.body.append(dialog)
   dialog.showModal()

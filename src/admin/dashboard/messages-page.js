@@ -3,7 +3,7 @@
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { amount, confirmed, element, untrusted, moment, submitted, table } from './dom.js'
+import { amount, button, confirmed, element, untrusted, moment, submitted, table } from './dom.js'
 import { PayloadViewer } from './payload.js'
 
 /** @param {HTMLElement} main @returns {Page} */
@@ -18,16 +18,14 @@ export function messagesPage(main) {
 }
 
 function publishForm() {
-  const topic = /** @type {HTMLInputElement} */ (element('input', { required: true, autocomplete: 'off' }))
-  const payload = /** @type {HTMLTextAreaElement} */ (element('textarea', { rows: 3 }))
-  const qos = /** @type {HTMLSelectElement} */ (
-    element(
-      'select',
-      {},
-      [0, 1, 2].map(value => element('option', { value }, value)),
-    )
+  const topic = element('input', { required: true, autocomplete: 'off' })
+  const payload = element('textarea', { rows: 3 })
+  const qos = element(
+    'select',
+    {},
+    [0, 1, 2].map(value => element('option', { value }, value)),
   )
-  const retain = /** @type {HTMLInputElement} */ (element('input', { type: 'checkbox' }))
+  const retain = element('input', { type: 'checkbox' })
   const outcome = element('p', { role: 'status' })
 
   async function publish() {
@@ -65,7 +63,7 @@ function publishForm() {
 }
 
 function retainedList() {
-  const search = /** @type {HTMLInputElement} */ (element('input', { type: 'search', autocomplete: 'off' }))
+  const search = element('input', { type: 'search', autocomplete: 'off' })
   const shown = element('div', { 'aria-live': 'polite' })
   const list = element('div', { 'aria-live': 'polite' })
   let requestCount = 0
@@ -116,17 +114,13 @@ function retainedList() {
             ['topic', '#QoS', '#bytes', 'published', 'expires', ''],
             messages.map(rowOf),
           ),
-      more === undefined
-        ? ''
-        : element('button', { type: 'button', onclick: () => void listRetained(more) }, 'Next page'),
+      more === undefined ? '' : button('Next page', () => void listRetained(more)),
     )
   }
 
   /** @param {RetainedPageView['messages'][number]} message */
   function rowOf({ topic, qos, bytes, publishedAtMs, expiresAtMs }) {
-    const removal = operatorControls(
-      element('button', { type: 'button', onclick: () => void remove(topic, removal) }, 'Delete'),
-    )
+    const removal = operatorControls(button('Delete', () => void remove(topic, removal)))
     return [
       element('button', { type: 'button', class: 'link', onclick: () => void show(topic) }, untrusted(topic)),
       qos,

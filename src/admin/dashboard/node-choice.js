@@ -11,7 +11,7 @@ export class NodeChoice {
   /** @param {string} label @param {string} [allText] Adds a first, preselected option for all nodes. */
   constructor(label, allText) {
     this.#allText = allText
-    this.select = /** @type {HTMLSelectElement} */ (element('select'))
+    this.select = element('select')
     this.label = element('label', {}, label, this.select)
   }
 

@@ -5,7 +5,7 @@
 import { ask } from './api.js'
 import { BanList } from './ban-list.js'
 import { operatorControls } from './caller.js'
-import { amount, confirmed, element, moment } from './dom.js'
+import { amount, button, confirmed, element, moment } from './dom.js'
 import { NodeChoice } from './node-choice.js'
 
 const PHASES = ['write-both', 'compare', 'cut-over', 'stop-old']
@@ -33,54 +33,29 @@ export function operationsPage(main) {
     drain.replaceChildren(...drainText(drainNow))
   }
 
-  const switchButton = element(
-    'button',
-    {
-      type: 'button',
-      onclick: async () => {
-        if (
-          !(await confirmed(
-            `Switch subscription propagation to ${other} for the whole cluster? Clients are not affected.`,
-            'Switch',
-          ))
-        )
-          return
-        await ask('api/v1/mode', { method: 'POST', body: { mode: other } })
-        await refresh()
-      },
-    },
-    'Switch',
-  )
-  const drainButton = element(
-    'button',
-    {
-      type: 'button',
-      onclick: async () => {
-        const { node } = choice
-        if (
-          !(await confirmed(
-            `Disconnect all clients of ${node}? Their sessions migrate to the other nodes.`,
-            'Drain',
-          ))
-        )
-          return
-        await ask('api/v1/drain', { node, method: 'POST', body: {} })
-        await refresh()
-      },
-    },
-    'Drain',
-  )
-  const cancelButton = element(
-    'button',
-    {
-      type: 'button',
-      onclick: async () => {
-        await ask('api/v1/drain', { node: choice.node, method: 'DELETE' })
-        await refresh()
-      },
-    },
-    'Cancel drain',
-  )
+  async function switchMode() {
+    const question = `Switch subscription propagation to ${other} for the whole cluster? Clients are not affected.`
+    if (!(await confirmed(question, 'Switch'))) return
+    await ask('api/v1/mode', { method: 'POST', body: { mode: other } })
+    await refresh()
+  }
+
+  async function startDrain() {
+    const { node } = choice
+    const question = `Disconnect all clients of ${node}? Their sessions migrate to the other nodes.`
+    if (!(await confirmed(question, 'Drain'))) return
+    await ask('api/v1/drain', { node, method: 'POST', body: {} })
+    await refresh()
+  }
+
+  async function cancelDrain() {
+    await ask('api/v1/drain', { node: choice.node, method: 'DELETE' })
+    await refresh()
+  }
+
+  const switchButton = button('Switch', () => void switchMode())
+  const drainButton = button('Drain', () => void startDrain())
+  const cancelButton = button('Cancel drain', () => void cancelDrain())
   choice.select.addEventListener('change', () => void refresh())
   main.append(
     element('h2', {}, 'Subscription propagation'),

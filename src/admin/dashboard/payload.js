@@ -1,6 +1,6 @@
 // @ts-check
 /** @import { PayloadView } from '../routes/payload-view.ts' */
-import { element, size, untrusted } from './dom.js'
+import { button, element, size, untrusted } from './dom.js'
 
 /** @typedef {'Text' | 'JSON' | 'Hex'} Format */
 
@@ -17,7 +17,7 @@ export class PayloadViewer {
   #text = element('pre', { tabindex: 0, 'aria-label': 'Payload' })
   #note = element('p', { class: 'faint' })
   #buttons = /** @type {const} */ (['Text', 'JSON', 'Hex']).map(format =>
-    element('button', { type: 'button', onclick: () => this.#draw((this.#chosen = format)) }, format),
+    button(format, () => this.#draw((this.#chosen = format))),
   )
   #formats = element(
     'div',
@@ -55,8 +55,7 @@ export class PayloadViewer {
     // Replacing unchanged text would clear the user's selection.
     if (content.textContent !== this.#text.textContent) this.#text.replaceChildren(content)
     this.#text.classList.toggle('hex', format === 'Hex')
-    for (const button of this.#buttons)
-      button.setAttribute('aria-pressed', String(button.textContent === format))
+    for (const each of this.#buttons) each.setAttribute('aria-pressed', String(each.textContent === format))
     if (!isWhole)
       this.#note.textContent = `Showing the first ${size(this.#head.length)} of ${size(this.#bytes)}.`
     else

@@ -3,7 +3,17 @@
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { amount, confirmed, duration, element, missingData, untrusted, submitted, table } from './dom.js'
+import {
+  amount,
+  button,
+  confirmed,
+  duration,
+  element,
+  missingData,
+  untrusted,
+  submitted,
+  table,
+} from './dom.js'
 import { payloadCell } from './payload.js'
 
 /** @param {HTMLElement} main @returns {Page} */
@@ -41,11 +51,11 @@ export function queuesPage(main) {
   /** @param {QueueView} queue */
   function rowOf(queue) {
     const { name, status } = queue
-    const button = element('button', { type: 'button', class: 'link', onclick: () => void show(queue) }, name)
-    if (status === null) return [button, '', '', '', '', '', '', 'unreachable']
+    const link = element('button', { type: 'button', class: 'link', onclick: () => void show(queue) }, name)
+    if (status === null) return [link, '', '', '', '', '', '', 'unreachable']
     const { messages, oldestMs, underWay, deadLetters, consumers, nodeId } = status
     return [
-      button,
+      link,
       amount(messages),
       oldestMs === null ? '' : duration(oldestMs),
       amount(underWay),
@@ -125,13 +135,11 @@ export function queuesPage(main) {
             ]),
           ),
       operatorControls(
-        hasDeadLetters
-          ? element('button', { type: 'button', onclick: () => void redrive(name) }, 'Redrive dead letters')
-          : '',
+        hasDeadLetters ? button('Redrive dead letters', () => void redrive(name)) : '',
         ' ',
-        element('button', { type: 'button', onclick: () => void putBack(name) }, 'Republish all messages'),
+        button('Republish all messages', () => void putBack(name)),
         ' ',
-        element('button', { type: 'button', onclick: () => void remove(name) }, 'Delete the queue'),
+        button('Delete the queue', () => void remove(name)),
       ),
     )
     shown.scrollIntoView({ block: 'nearest' })
@@ -171,13 +179,11 @@ export function queuesPage(main) {
 
 /** @param {() => Promise<void>} made */
 function creation(made) {
-  const name = /** @type {HTMLInputElement} */ (element('input', { required: true, autocomplete: 'off' }))
-  const filters = /** @type {HTMLInputElement} */ (element('input', { autocomplete: 'off' }))
-  const deadLetters = /** @type {HTMLInputElement} */ (element('input', { autocomplete: 'off' }))
-  const ordered = /** @type {HTMLInputElement} */ (element('input', { type: 'checkbox' }))
-  const partitions = /** @type {HTMLInputElement} */ (
-    element('input', { type: 'number', min: '1', max: '64', value: '1' })
-  )
+  const name = element('input', { required: true, autocomplete: 'off' })
+  const filters = element('input', { autocomplete: 'off' })
+  const deadLetters = element('input', { autocomplete: 'off' })
+  const ordered = element('input', { type: 'checkbox' })
+  const partitions = element('input', { type: 'number', min: '1', max: '64', value: '1' })
 
   async function create() {
     const body = {

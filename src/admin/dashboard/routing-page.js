@@ -11,10 +11,8 @@ const TRACE_SECONDS = 15
 /** @param {HTMLElement} main @returns {Page} */
 export function routingPage(main) {
   const choice = new NodeChoice('Published on node')
-  const topic = /** @type {HTMLInputElement} */ (element('input', { required: true, autocomplete: 'off' }))
-  const filter = /** @type {HTMLInputElement} */ (
-    element('input', { required: true, value: '#', autocomplete: 'off' })
-  )
+  const topic = element('input', { required: true, autocomplete: 'off' })
+  const filter = element('input', { required: true, value: '#', autocomplete: 'off' })
   const answer = element('div', { 'aria-live': 'polite' })
   const ways = element('div')
   const state = element('p', { role: 'status' })

@@ -6,6 +6,7 @@
 import { ask } from './api.js'
 import {
   amount,
+  button,
   clientLink,
   counted,
   element,
@@ -21,10 +22,8 @@ import { Branch } from './topic-tree.js'
 
 /** The live topic tree. The nodes sample messages for as long as this page polls. @param {HTMLElement} main @returns {Page} */
 export function topicsPage(main) {
-  const input = /** @type {HTMLInputElement} */ (
-    element('input', { required: true, value: '#', autocomplete: 'off' })
-  )
-  const pause = element('button', { type: 'button', onclick: () => setPaused(!isPaused) }, 'Pause')
+  const input = element('input', { required: true, value: '#', autocomplete: 'off' })
+  const pause = button('Pause', () => setPaused(!isPaused))
   const state = element('div')
   const root = new Branch(topic => void select(topic))
   const about = element(
