@@ -29,7 +29,7 @@ import { addMemberProxy } from './member-proxy.ts'
 import { addConnectorRoutes } from './routes/connector-routes.ts'
 import { addQueueRoutes } from './routes/queue-routes.ts'
 import { addRebalanceRoutes } from './rebalance/rebalance-routes.ts'
-import { responseSchemas, errorBody, schemaErrorFormatter } from './route-schemas.ts'
+import { errorBody, responseSchemas, routeSpec, schemaErrorFormatter, sendError } from './route-schemas.ts'
 import { addRecoveryRoutes, type Recovery } from './routes/recovery-routes.ts'
 import { addRoutingRoutes } from './routes/routing-routes.ts'
 import { compilersFactory } from './schema-compilers.ts'
@@ -175,7 +175,7 @@ function guard(app: FastifyInstance, callers: Callers): void {
   app.addHook('onRequest', async (request, reply) => {
     const isMutating = request.method !== 'GET' && request.method !== 'HEAD'
     const fault = crossSiteFault(request.headers, isMutating, callers.requiresToken)
-    if (fault !== undefined) await reply.code(403).send(errorBody('FORBIDDEN', fault))
+    if (fault !== undefined) await sendError(reply, 'FORBIDDEN', fault)
   })
   app.decorateRequest('caller', undefined)
   app.addHook('onRequest', async (request, reply) => {
@@ -224,12 +224,7 @@ function addRoutes(
   )
   app.get(
     '/cluster/status',
-    {
-      schema: {
-        summary: 'Show the cluster as this node sees it',
-        response: responseSchemas({ 200: clusterStatusSchema }),
-      },
-    },
+    routeSpec('Show the cluster as this node sees it', { 200: clusterStatusSchema }),
     () => clusterStatusView(source.clusterStatus()),
   )
   app.get('/metrics', { schema: { summary: 'Metrics in Prometheus text format' } }, (_request, reply) =>
@@ -237,22 +232,12 @@ function addRoutes(
   )
   app.get(
     '/api/v1/status',
-    {
-      schema: {
-        summary: 'Show readiness and cluster status',
-        response: responseSchemas({ 200: nodeStatusSchema }),
-      },
-    },
+    routeSpec('Show readiness and cluster status', { 200: nodeStatusSchema }),
     () => ({ ...readinessView(source.readiness()), cluster: clusterStatusView(source.clusterStatus()) }),
   )
   app.get(
     '/api/v1/whoami',
-    {
-      schema: {
-        summary: 'Show the name and role of the caller',
-        response: responseSchemas({ 200: callerSchema }),
-      },
-    },
+    routeSpec('Show the name and role of the caller', { 200: callerSchema }),
     ({ caller }) => ({ nodeId: source.clusterStatus().nodeId, ...caller }),
   )
   app.get('/api/v1/openapi.json', { schema: { summary: 'Get this OpenAPI document' } }, openApi)

@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { limits } from '../core/limits.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import { printable } from '../core/logging/printable.ts'
-import { errorBody } from './route-schemas.ts'
+import { sendError } from './route-schemas.ts'
 import type { Caller } from './callers.ts'
 import { requiredRole } from './required-role.ts'
 
@@ -22,7 +22,7 @@ export function auditRequests(app: FastifyInstance, logger: Logger): void {
   app.addHook('onRequest', async (request, reply) => {
     if (!isMutating(request) || request.caller?.role !== 'viewer') return
     const fault = `${request.caller.name} is a viewer and has read-only access; this request needs an operator token`
-    await reply.code(403).send(errorBody('FORBIDDEN', fault))
+    await sendError(reply, 'FORBIDDEN', fault)
   })
   app.addHook('onSend', async (request, reply, payload) => {
     const { caller } = request

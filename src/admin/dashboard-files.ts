@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { dirname, extname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { FastifyInstance } from 'fastify'
-import { errorBody } from './route-schemas.ts'
+import { sendError } from './route-schemas.ts'
 
 const DASHBOARD_DIR = join(import.meta.dirname, 'dashboard')
 const UPLOT_DIR = dirname(fileURLToPath(import.meta.resolve('uplot/dist/uPlot.esm.js')))
@@ -39,8 +39,7 @@ export function addDashboard(app: FastifyInstance): void {
     app.get<{ Params: { file?: string } }>(url, async ({ params }, reply) => {
       const file = index ?? params.file ?? ''
       const content = await serve(file)
-      if (content === undefined)
-        return await reply.code(404).send(errorBody('NOT_FOUND', `the dashboard has no ${file}`))
+      if (content === undefined) return await sendError(reply, 'NOT_FOUND', `the dashboard has no ${file}`)
       return await reply
         .header('content-security-policy', POLICY)
         .header('x-content-type-options', 'nosniff')

@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import type { AdminErrorCode } from './error-codes.ts'
-import { errorBody } from './route-schemas.ts'
+import { errorBody, sendError } from './route-schemas.ts'
 
 const NOT_JSON = 'the body must be JSON, with the header Content-Type: application/json'
 /**
@@ -20,14 +20,10 @@ export function addErrorResponses(app: FastifyInstance, logger: Logger): void {
     if (!isDeeperThan(request.body, BODY_DEPTH_MAX)) return
     // Drop the body, because the audit log would otherwise serialize it.
     request.body = undefined
-    await reply
-      .code(400)
-      .send(errorBody('BAD_REQUEST', `the body is nested more than ${BODY_DEPTH_MAX} levels deep`))
+    await sendError(reply, 'BAD_REQUEST', `the body is nested more than ${BODY_DEPTH_MAX} levels deep`)
   })
   app.setNotFoundHandler((request, reply) =>
-    reply
-      .code(404)
-      .send(errorBody('NOT_FOUND', `there is no ${request.method} ${request.url.split('?')[0] ?? ''} here`)),
+    sendError(reply, 'NOT_FOUND', `there is no ${request.method} ${request.url.split('?')[0] ?? ''} here`),
   )
   app.setErrorHandler(errorHandler(logger))
 }

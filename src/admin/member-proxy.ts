@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import type { MemberRequests } from '../core/ports/member-requests.ts'
 import type { Caller, Callers } from './callers.ts'
-import { errorBody } from './route-schemas.ts'
+import { sendError } from './route-schemas.ts'
 
 const PREFIX = '/nodes/'
 /** Timeout for a worker's response. It is below `NODE_TIMEOUT_MS`, so that a node can report an unresponsive worker. */
@@ -73,14 +73,11 @@ export function addMemberProxy(
       if (caller === undefined) throw new Error('an unauthenticated request passed the token check')
       const url = request.url.slice(request.url.indexOf('/', PREFIX.length))
       if (url.startsWith(PREFIX))
-        return reply
-          .code(400)
-          .send(
-            errorBody(
-              'BAD_REQUEST',
-              'a request can be forwarded only once; remove the second /nodes/ prefix',
-            ),
-          )
+        return sendError(
+          reply,
+          'BAD_REQUEST',
+          'a request can be forwarded only once; remove the second /nodes/ prefix',
+        )
       const question: ForwardedRequest = {
         method: request.method as ForwardedRequest['method'],
         url,

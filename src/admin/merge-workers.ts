@@ -46,10 +46,10 @@ const SILENT_CURSOR = '-'
 
 /** Adds a hook that answers node-wide requests with the merged responses of all `workers`. This worker must be first in that list. */
 export function mergeWorkerResponses(app: FastifyInstance, workers: readonly string[], ask: AskMember): void {
-  const askAll = async (request: FastifyRequest, urls: readonly (string | undefined)[]) =>
+  const askAll = async (request: FastifyRequest, urlOf: (index: number) => string | undefined) =>
     await Promise.all(
       workers.map(async (worker, index) => {
-        const url = urls[index]
+        const url = urlOf(index)
         const { caller, method, body } = request
         if (url === undefined || caller === undefined) return undefined
         return await ask(worker, { method, url, body, caller: { ...caller, isWorker: true } })
@@ -62,10 +62,7 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
     const merge = merges[name]
     if (merge !== undefined) {
       const workerUrl = merge === mergeTopics ? topicsUrl(request.query, workers.length) : request.url
-      const answers = await askAll(
-        request,
-        workers.map(() => workerUrl),
-      )
+      const answers = await askAll(request, () => workerUrl)
       const [own] = answers
       if (own === undefined) return
       if (own.status >= 300) return await reply.code(own.status).type(own.type).send(own.body)
@@ -74,17 +71,15 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
       // `silent` (the workers that did not respond) is dropped by the serializer if the route's schema lacks that field.
       await reply.code(own.status).send({ ...merge(views, silent), ...(silent.length > 0 && { silent }) })
     } else if (name === 'GET /metrics') {
-      const answers = await askAll(
-        request,
-        workers.map(() => request.url),
-      )
+      const answers = await askAll(request, () => request.url)
       const texts = answers.map(answer => (isSuccess(answer) ? answer.body : undefined))
       await reply.type(answers.find(isSuccess)?.type ?? 'text/plain').send(mergedMetrics(texts))
     } else if (name === 'GET /api/v1/sessions') {
       const cursors = (request.query as SessionsQuery).next?.split(CURSOR_SEPARATOR)
       // A malformed cursor falls through to this worker's route handler, which rejects it.
       if (cursors !== undefined && cursors.length !== workers.length) return
-      const answers = await askAll(request, sessionUrls(request.url, cursors, workers.length))
+      const urls = sessionUrls(request.url, cursors, workers.length)
+      const answers = await askAll(request, index => urls[index])
       const unknown = answers.find(answer => answer?.status === 404)
       if (unknown !== undefined) return await reply.code(404).type(unknown.type).send(unknown.body)
       const pages = answers.map(answer =>

@@ -1,7 +1,7 @@
-import type { FastifySchemaValidationError } from 'fastify'
+import type { FastifyReply, FastifySchema, FastifySchemaValidationError } from 'fastify'
 import { z } from 'zod'
 import type { ErrorCode } from '../core/errors.ts'
-import type { AdminErrorCode } from './error-codes.ts'
+import { adminErrorCodes, type AdminErrorCode } from './error-codes.ts'
 import { errorSchema } from './routes/status-schemas.ts'
 
 type JsonSchema = Record<string, unknown>
@@ -21,9 +21,32 @@ export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): 
   )
 }
 
+/** Returns Fastify's options for a documented route. `responses` is keyed by HTTP status. */
+export function routeSpec(
+  summary: string,
+  responses: Readonly<Record<number, z.ZodType>>,
+  { params, querystring, body }: Partial<Record<'params' | 'querystring' | 'body', z.ZodType>> = {},
+): { readonly schema: FastifySchema } {
+  return {
+    schema: {
+      summary,
+      ...(params && { params: jsonSchema(params) }),
+      ...(querystring && { querystring: jsonSchema(querystring) }),
+      ...(body && { body: jsonSchema(body) }),
+      response: responseSchemas(responses),
+    },
+  }
+}
+
 /** Returns the body of an error response. Admin API codes are defined in error-codes.ts. */
 export function errorBody(code: AdminErrorCode | ErrorCode, message: string): z.output<typeof errorSchema> {
   return { error: { code, message } }
+}
+
+/** Sends an error response with the HTTP status that error-codes.ts documents for `code`. */
+export function sendError(reply: FastifyReply, code: AdminErrorCode, message: string): FastifyReply {
+  const [status] = adminErrorCodes[code]
+  return reply.code(status).send(errorBody(code, message))
 }
 
 /** Turns validation errors into one message that names the offending fields. `place` is body, querystring or params. */

@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
 import type { RebalanceStep, Rebalancing } from '../../core/ports/operator/rebalancing.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
 
 const loadSchema = z
   .object({
@@ -36,25 +36,17 @@ export function addRebalanceRoutes(
   nodeId: () => string,
   rebalancing: Rebalancing,
 ): void {
-  app.get(
-    '/api/v1/rebalance',
-    {
-      schema: {
-        summary: 'Count the sessions of this member',
-        response: responseSchemas({ 200: loadSchema }),
-      },
-    },
-    () => ({ nodeId: nodeId(), ...rebalancing.load() }),
-  )
+  app.get('/api/v1/rebalance', routeSpec('Count the sessions of this member', { 200: loadSchema }), () => ({
+    nodeId: nodeId(),
+    ...rebalancing.load(),
+  }))
   app.post<{ Body: RebalanceStep }>(
     '/api/v1/rebalance',
-    {
-      schema: {
-        summary: 'Migrate some offline sessions of this member to another node, or disconnect some clients',
-        body: jsonSchema(stepSchema),
-        response: responseSchemas({ 200: stepResultSchema }),
-      },
-    },
+    routeSpec(
+      'Migrate some offline sessions of this member to another node, or disconnect some clients',
+      { 200: stepResultSchema },
+      { body: stepSchema },
+    ),
     async ({ body }, reply) => {
       const answer = await rebalancing.step(body)
       if ('done' in answer) return { nodeId: nodeId(), done: answer.done }
@@ -62,7 +54,7 @@ export function addRebalanceRoutes(
         answer.refusal === 'source-not-ready'
           ? `${nodeId()} is starting, draining or stopping`
           : `${body.to} is not another ready node that ${nodeId()} can reach`
-      return reply.code(409).send(errorBody('REBALANCE_REFUSED', `${fault}; see grapevine nodes`))
+      return sendError(reply, 'REBALANCE_REFUSED', `${fault}; see grapevine nodes`)
     },
   )
 }

@@ -4,7 +4,7 @@ import ipaddr from 'ipaddr.js'
 import { z } from 'zod'
 import { GrapevineError } from '../../core/errors.ts'
 import type { BanControl, BanTarget } from '../../core/ports/operator/bans.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 
 const VALUE_LENGTH_MAX = 65_535
 const SECONDS_MAX = 10 * 365 * 86_400
@@ -68,12 +68,9 @@ export function addAccessRoutes(
   addBanRoutes(app, nodeId, bans)
   app.post(
     '/api/v1/reload',
-    {
-      schema: {
-        summary: 'Reload password, ACL and certificate files; if one is invalid, nothing changes',
-        response: responseSchemas({ 200: reloadedSchema }),
-      },
-    },
+    routeSpec('Reload password, ACL and certificate files; if one is invalid, nothing changes', {
+      200: reloadedSchema,
+    }),
     async (_request, reply) => {
       try {
         return { nodeId: nodeId(), disconnected: await reload() }
@@ -112,13 +109,11 @@ function normalizedNetwork(value: string): BanTarget | undefined {
 function addBanRoutes(app: FastifyInstance, nodeId: () => string, control: BanControl): void {
   app.post<{ Body: BanTarget }>(
     '/api/v1/kick',
-    {
-      schema: {
-        summary: 'Disconnect matching clients on all nodes, without banning them',
-        body: jsonSchema(banSchema),
-        response: responseSchemas({ 200: banAnswerSchema }),
-      },
-    },
+    routeSpec(
+      'Disconnect matching clients on all nodes, without banning them',
+      { 200: banAnswerSchema },
+      { body: banSchema },
+    ),
     async ({ body }, reply) => {
       const unwanted = normalized(body)
       if (unwanted === undefined) return reply.code(400).send(INVALID_ADDRESS)
@@ -126,43 +121,31 @@ function addBanRoutes(app: FastifyInstance, nodeId: () => string, control: BanCo
       return { nodeId: nodeId(), ...unwanted }
     },
   )
-  app.get(
-    '/api/v1/bans',
-    { schema: { summary: 'List the bans', response: responseSchemas({ 200: bansSchema }) } },
-    () => ({
-      nodeId: nodeId(),
-      bans: control.bans().map(ban => ({ ...ban, untilMs: ban.untilMs ?? null })),
-    }),
-  )
+  app.get('/api/v1/bans', routeSpec('List the bans', { 200: bansSchema }), () => ({
+    nodeId: nodeId(),
+    bans: control.bans().map(ban => ({ ...ban, untilMs: ban.untilMs ?? null })),
+  }))
   app.post<{ Body: BanRequest }>(
     '/api/v1/bans',
-    {
-      schema: {
-        summary: 'Ban and disconnect matching clients on all nodes',
-        body: jsonSchema(banRequestSchema),
-        response: responseSchemas({ 200: banAnswerSchema }),
-      },
-    },
+    routeSpec(
+      'Ban and disconnect matching clients on all nodes',
+      { 200: banAnswerSchema },
+      { body: banRequestSchema },
+    ),
     async ({ body: { by, value, seconds } }, reply) => {
       const untilMs = seconds === undefined ? undefined : Date.now() + seconds * 1000
       const unwanted = normalized({ by, value })
       if (unwanted === undefined) return reply.code(400).send(INVALID_ADDRESS)
       if (await control.ban({ ...unwanted, untilMs })) return { nodeId: nodeId(), ...unwanted }
-      return reply.code(409).send(errorBody('BANS_MAX', 'there are too many bans; lift some first'))
+      return sendError(reply, 'BANS_MAX', 'there are too many bans; lift some first')
     },
   )
   app.delete<{ Querystring: BanTarget }>(
     '/api/v1/bans',
-    {
-      schema: {
-        summary: 'Lift a ban',
-        querystring: jsonSchema(banSchema),
-        response: responseSchemas({ 200: banAnswerSchema }),
-      },
-    },
+    routeSpec('Lift a ban', { 200: banAnswerSchema }, { querystring: banSchema }),
     async ({ query }, reply) => {
       if (await control.lift(normalized(query) ?? query)) return { nodeId: nodeId(), ...query }
-      return reply.code(404).send(errorBody('BAN_UNKNOWN', 'there is no such ban'))
+      return sendError(reply, 'BAN_UNKNOWN', 'there is no such ban')
     },
   )
 }

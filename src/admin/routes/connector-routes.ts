@@ -9,7 +9,7 @@ import type { QueueControl } from '../../core/ports/queues.ts'
 import { adminNodes, askCluster } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
 import type { AskMember } from '../member-proxy.ts'
-import { errorBody, jsonSchema, responseSchemas } from '../route-schemas.ts'
+import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 import {
   appliedSchema,
   connectorsSchema,
@@ -78,35 +78,24 @@ export function addConnectorRoutes(
   }
   const viewOf = async (name: string, caller: Caller | undefined): Promise<ConnectorView | undefined> =>
     (await views(caller)).find(view => view.name === name)
-  const route = (summary: string, response: z.ZodType, body?: z.ZodType) => ({
-    schema: {
-      ...{ summary, params: jsonSchema(nameSchema), response: responseSchemas({ 200: response }) },
-      ...(body && { body: jsonSchema(body) }),
-    },
-  })
+  const route = (summary: string, response: z.ZodType, body?: z.ZodType) =>
+    routeSpec(summary, { 200: response }, { params: nameSchema, ...(body && { body }) })
 
   // Reject changes to a connector's backlog queue, which would contradict its definition or remove unsent messages.
   app.addHook<Partial<Named>>('preHandler', async ({ method, routeOptions: { url = '' }, params }, reply) => {
     if (method === 'GET' || method === 'HEAD' || !url.startsWith('/api/v1/queues/:name')) return
     if (find(params?.name ?? '') === undefined) return
     const message = 'this queue is the backlog of a connector; use grapevine connectors apply or delete'
-    await reply.code(409).send(errorBody('CONNECTOR_CONFLICT', message))
+    await sendError(reply, 'CONNECTOR_CONFLICT', message)
   })
   app.get(
     '/api/v1/connectors',
-    {
-      schema: { summary: 'Connectors of the cluster', response: responseSchemas({ 200: connectorsSchema }) },
-    },
+    routeSpec('Connectors of the cluster', { 200: connectorsSchema }),
     async ({ caller }) => ({ nodeId: nodeId(), connectors: await views(caller) }),
   )
   app.get(
     '/api/v1/connector-partitions',
-    {
-      schema: {
-        summary: 'Partitions of connectors on this node',
-        response: responseSchemas({ 200: hereSchema }),
-      },
-    },
+    routeSpec('Partitions of connectors on this node', { 200: hereSchema }),
     () => ({ nodeId: nodeId(), partitions: connectors.here().map(partitionViewOf) }),
   )
   app.get<Named>(
@@ -130,11 +119,10 @@ export function addConnectorRoutes(
         current && body.force !== true && overflowOf(current, definition.maxBytes, await viewOf(name, caller))
       if (typeof overflow === 'string') {
         const advice = 'try again later, or use --force ("force": true) to drop the oldest messages'
-        return reply.code(409).send(errorBody('QUEUE_TOO_LARGE', `${overflow}; ${advice}`))
+        return sendError(reply, 'QUEUE_TOO_LARGE', `${overflow}; ${advice}`)
       }
       const outcome = await connectors.apply(definition, body.revision)
-      if (typeof outcome !== 'string')
-        return reply.code(409).send(errorBody(REFUSALS[outcome.refusal], outcome.message))
+      if (typeof outcome !== 'string') return sendError(reply, REFUSALS[outcome.refusal], outcome.message)
       for (const endMs = performance.now() + ROUTED_TIMEOUT_MS; ; await delay(POLL_MS)) {
         const connector = await viewOf(name, caller)
         if (connector === undefined) return reply.code(404).send(UNKNOWN)

@@ -24,7 +24,7 @@ import {
   type SessionsQuery,
 } from './control-schemas.ts'
 import type { Caller } from '../callers.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { responseSchemas, routeSpec, sendError } from '../route-schemas.ts'
 
 interface NodeIdParameter {
   readonly nodeId: string
@@ -50,38 +50,27 @@ const FORGET_REFUSALS = {
 /** Adds the routes for nodes, the leader, sessions and draining. */
 export function addControlRoutes(app: FastifyInstance, source: NodeStatusSource, control: NodeControl): void {
   const nodeId = (): string => source.clusterStatus().nodeId
-  app.get(
-    '/api/v1/nodes',
-    {
-      schema: { summary: 'List the members of the cluster', response: responseSchemas({ 200: nodesSchema }) },
-    },
-    () => nodesView(source.clusterStatus()),
+  app.get('/api/v1/nodes', routeSpec('List the members of the cluster', { 200: nodesSchema }), () =>
+    nodesView(source.clusterStatus()),
   )
   app.delete<{ Params: NodeIdParameter; Querystring: ForgetQuery }>(
     '/api/v1/nodes/:nodeId',
-    {
-      schema: {
-        summary: 'Discard, on all members, the data kept for a permanently lost node',
-        params: jsonSchema(nodePathSchema),
-        querystring: jsonSchema(forgetQuerySchema),
-        response: responseSchemas({ 200: forgottenSchema }),
-      },
-    },
+    routeSpec(
+      'Discard, on all members, the data kept for a permanently lost node',
+      { 200: forgottenSchema },
+      { params: nodePathSchema, querystring: forgetQuerySchema },
+    ),
     async ({ params, query }, reply) => {
       const outcome = await control.forgetNode(params.nodeId, query.force)
       if (outcome === 'forgotten') return { nodeId: nodeId(), forgotten: params.nodeId }
       if (outcome === 'over') return { nodeId: nodeId(), forgotten: params.nodeId, hadNothing: true }
       return outcome === 'unknown'
-        ? reply.code(404).send(errorBody('NODE_UNKNOWN', FORGET_REFUSALS.unknown))
-        : reply.code(409).send(errorBody('NODE_LIVE', FORGET_REFUSALS[outcome]))
+        ? sendError(reply, 'NODE_UNKNOWN', FORGET_REFUSALS.unknown)
+        : sendError(reply, 'NODE_LIVE', FORGET_REFUSALS[outcome])
     },
   )
-  app.get(
-    '/api/v1/leader',
-    {
-      schema: { summary: 'Show the leader of the cluster', response: responseSchemas({ 200: leaderSchema }) },
-    },
-    () => leaderView(nodeId(), control.leader(), control.leaderDuties(), control.census()),
+  app.get('/api/v1/leader', routeSpec('Show the leader of the cluster', { 200: leaderSchema }), () =>
+    leaderView(nodeId(), control.leader(), control.leaderDuties(), control.census()),
   )
   addSessionRoutes(app, control, nodeId)
   addDrainRoutes(app, control, nodeId)
@@ -90,46 +79,38 @@ export function addControlRoutes(app: FastifyInstance, source: NodeStatusSource,
 function addSessionRoutes(app: FastifyInstance, control: NodeControl, nodeId: () => string): void {
   app.get<{ Querystring: SessionsQuery }>(
     '/api/v1/sessions',
-    {
-      schema: {
-        summary: 'List the sessions of this node, paginated',
-        querystring: jsonSchema(sessionsQuerySchema),
-        response: responseSchemas({ 200: sessionPageSchema }),
-      },
-    },
+    routeSpec(
+      'List the sessions of this node, paginated',
+      { 200: sessionPageSchema },
+      { querystring: sessionsQuerySchema },
+    ),
     ({ query: { next, prefix, connected, limited, limit } }, reply) => {
       const page =
         next === undefined
           ? control.sessions({ prefix, connected, limited, limit })
           : control.moreSessions(next)
       if (page !== undefined) return sessionPageView(nodeId(), page)
-      return reply
-        .code(404)
-        .send(errorBody('PAGE_UNKNOWN', 'the page does not exist or was already read; start a new listing'))
+      return sendError(
+        reply,
+        'PAGE_UNKNOWN',
+        'the page does not exist or was already read; start a new listing',
+      )
     },
   )
   const details = async (clientId: string, caller: Caller | undefined): Promise<SessionDetailsView> =>
     sessionDetailsView(nodeId(), await control.session(clientId), caller)
   app.get<{ Params: ClientIdParameter }>(
     '/api/v1/sessions/:clientId',
-    {
-      schema: {
-        summary: 'Show a session on any node',
-        params: jsonSchema(sessionPathSchema),
-        response: responseSchemas({ 200: sessionDetailsSchema }),
-      },
-    },
+    routeSpec('Show a session on any node', { 200: sessionDetailsSchema }, { params: sessionPathSchema }),
     ({ params: { clientId }, caller }) => details(clientId, caller),
   )
   app.get<{ Querystring: ClientIdParameter }>(
     '/api/v1/session',
-    {
-      schema: {
-        summary: 'Show a session on any node, also for client ids that cannot be in a path ("." and "..")',
-        querystring: jsonSchema(sessionPathSchema),
-        response: responseSchemas({ 200: sessionDetailsSchema }),
-      },
-    },
+    routeSpec(
+      'Show a session on any node, also for client ids that cannot be in a path ("." and "..")',
+      { 200: sessionDetailsSchema },
+      { querystring: sessionPathSchema },
+    ),
     ({ query: { clientId }, caller }) => details(clientId, caller),
   )
 }
@@ -141,18 +122,16 @@ function addDrainRoutes(app: FastifyInstance, control: NodeControl, nodeId: () =
   )
   app.post<{ Body: DrainRequest }>(
     '/api/v1/drain',
-    {
-      schema: {
-        summary: 'Start migrating the clients and sessions of this node to the other nodes',
-        body: jsonSchema(drainRequestSchema),
-        response: responseSchemas({ 202: drainStatusSchema }),
-      },
-    },
+    routeSpec(
+      'Start migrating the clients and sessions of this node to the other nodes',
+      { 202: drainStatusSchema },
+      { body: drainRequestSchema },
+    ),
     ({ body: { ratePerSecond, force } }, reply) => {
       const answer = control.drain({ ratePerSecond, isForced: force })
       return answer.isStarted
         ? reply.code(202).send(drainStatusView(nodeId(), answer.status))
-        : reply.code(409).send(errorBody('DRAIN_REFUSED', REFUSALS[answer.refusal]))
+        : sendError(reply, 'DRAIN_REFUSED', REFUSALS[answer.refusal])
     },
   )
   app.delete(

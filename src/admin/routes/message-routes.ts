@@ -21,31 +21,26 @@ import {
   type RetainedParameters,
 } from './message-schemas.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
 
 interface TopicParameter {
   readonly topic: string
 }
 
 const REFUSALS: Readonly<
-  Record<
-    Exclude<PublishOutcome, 'accepted' | 'under-way'>,
-    readonly [status: number, code: AdminErrorCode, message: string]
-  >
+  Record<Exclude<PublishOutcome, 'accepted' | 'under-way'>, readonly [code: AdminErrorCode, message: string]>
 > = {
   'not-serving': [
-    503,
     'NOT_SERVING',
     'this node is not accepting messages; see /ready for the reason, then retry or use another node',
   ],
-  'too-large': [413, 'TOO_LARGE', 'the message is larger than mqtt.packetBytesMax allows'],
-  'not-retained': [409, 'NOT_RETAINED', 'mqtt.retainAvailable is false, so nothing is retained'],
+  'too-large': ['TOO_LARGE', 'the message is larger than mqtt.packetBytesMax allows'],
+  'not-retained': ['NOT_RETAINED', 'mqtt.retainAvailable is false, so nothing is retained'],
   'no-room': [
-    507,
     'NO_ROOM',
     'no space for another retained message; check retained.messagesMax, retained.bytesMax and free disk space',
   ],
-  'no-queue': [409, 'NOT_QUEUED', 'the durable queue is full, or not declared: see grapevine queues'],
+  'no-queue': ['NOT_QUEUED', 'the durable queue is full, or not declared: see grapevine queues'],
 }
 
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
@@ -63,65 +58,60 @@ export function addMessageRoutes(
   const publish = async (reply: FastifyReply, message: OperatorMessage): Promise<FastifyReply> => {
     const { topic } = message
     const fault = routing.topicFault(topic) ?? (isReservedTopic(topic) ? 'belongs to the broker' : undefined)
-    if (fault !== undefined) return reply.code(400).send(errorBody('TOPIC_INVALID', `the topic ${fault}`))
+    if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
     const outcome = await messages.publish(message)
     if (outcome === 'accepted' || outcome === 'under-way') {
       const accepted = outcome === 'accepted'
       return reply.code(accepted ? 200 : 202).send({ nodeId: nodeId(), topic, accepted })
     }
-    const [status, code, text] = REFUSALS[outcome]
-    return reply.code(status).send(errorBody(code, text))
+    return sendError(reply, ...REFUSALS[outcome])
   }
   app.post<{ Body: PublishRequest }>(
     '/api/v1/publish',
     {
       bodyLimit: PUBLISH_BODY_BYTES_MAX,
-      schema: {
-        summary: 'Publish a message, bypassing ACLs',
-        body: jsonSchema(publishRequestSchema),
-        response: responseSchemas({ 200: publishedSchema, 202: publishedSchema }),
-      },
+      ...routeSpec(
+        'Publish a message, bypassing ACLs',
+        { 200: publishedSchema, 202: publishedSchema },
+        { body: publishRequestSchema },
+      ),
     },
     ({ body: { payload, encoding, ...message } }, reply) => {
       if (encoding === 'base64' && !BASE64.test(payload))
-        return reply.code(400).send(errorBody('BAD_REQUEST', 'the payload is not valid base64'))
+        return sendError(reply, 'BAD_REQUEST', 'the payload is not valid base64')
       const bytes = Buffer.from(payload, encoding === 'base64' ? 'base64' : 'utf8')
       return publish(reply, { ...message, payload: bytes })
     },
   )
   app.get<{ Querystring: RetainedParameters }>(
     '/api/v1/retained',
-    {
-      schema: {
-        summary: 'List retained messages without their payloads',
-        querystring: jsonSchema(retainedQuerySchema),
-        response: responseSchemas({ 200: retainedPageSchema }),
-      },
-    },
+    routeSpec(
+      'List retained messages without their payloads',
+      { 200: retainedPageSchema },
+      { querystring: retainedQuerySchema },
+    ),
     ({ query }, reply) => {
       const fault = routing.filterFault(query.filter)
-      if (fault !== undefined) return reply.code(400).send(errorBody('TOPIC_INVALID', `the filter ${fault}`))
+      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
       const page = query.next === undefined ? messages.retained(query) : messages.moreRetained(query.next)
       return page === undefined
-        ? reply.code(404).send(errorBody('PAGE_UNKNOWN', 'the page no longer exists; start a new listing'))
+        ? sendError(reply, 'PAGE_UNKNOWN', 'the page no longer exists; start a new listing')
         : retainedPageView(nodeId(), page)
     },
   )
   app.get<{ Querystring: TopicParameter }>(
     '/api/v1/retained/message',
-    {
-      schema: {
-        summary: 'Show the retained message of a topic',
-        querystring: jsonSchema(retainedTopicSchema),
-        response: responseSchemas({ 200: retainedWithPayloadSchema }),
-      },
-    },
+    routeSpec(
+      'Show the retained message of a topic',
+      { 200: retainedWithPayloadSchema },
+      { querystring: retainedTopicSchema },
+    ),
     async ({ query: { topic } }, reply) => {
       const fault = routing.topicFault(topic)
-      if (fault !== undefined) return reply.code(400).send(errorBody('TOPIC_INVALID', `the topic ${fault}`))
+      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
       const found = await messages.retainedAt(topic)
       if (found === undefined)
-        return reply.code(404).send(errorBody('RETAINED_UNKNOWN', 'the topic has no retained message'))
+        return sendError(reply, 'RETAINED_UNKNOWN', 'the topic has no retained message')
       const { payload } = found
       const encoding = payload === undefined || isUtf8(payload) ? 'text' : 'base64'
       const text = payload && Buffer.from(payload).toString(encoding === 'text' ? 'utf8' : 'base64')
@@ -130,14 +120,11 @@ export function addMessageRoutes(
   )
   app.delete<{ Querystring: TopicParameter }>(
     '/api/v1/retained',
-    {
-      schema: {
-        summary:
-          'Delete the retained message of a topic by publishing an empty one, which subscribers receive',
-        querystring: jsonSchema(retainedTopicSchema),
-        response: responseSchemas({ 200: publishedSchema, 202: publishedSchema }),
-      },
-    },
+    routeSpec(
+      'Delete the retained message of a topic by publishing an empty one, which subscribers receive',
+      { 200: publishedSchema, 202: publishedSchema },
+      { querystring: retainedTopicSchema },
+    ),
     ({ query: { topic } }, reply) =>
       publish(reply, { topic, payload: Buffer.alloc(0), qos: 1, retain: true }),
   )

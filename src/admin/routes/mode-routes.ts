@@ -8,7 +8,7 @@ import {
   modeStatusView,
   type ModeRequest,
 } from './mode-schemas.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
 
 const ADVICE = {
   busy: 'wait until it has ended (grapevine mode get), then retry',
@@ -25,28 +25,21 @@ export function addModeRoutes(
   const nodeId = (): string => source.clusterStatus().nodeId
   app.get(
     '/api/v1/mode',
-    {
-      schema: {
-        summary: 'Show the subscription mode and the progress of a switch',
-        response: responseSchemas({ 200: modeStatusSchema }),
-      },
-    },
+    routeSpec('Show the subscription mode and the progress of a switch', { 200: modeStatusSchema }),
     () => modeStatusView(nodeId(), control.mode()),
   )
   app.post<{ Body: ModeRequest }>(
     '/api/v1/mode',
-    {
-      schema: {
-        summary: 'Start switching the subscription mode of the whole cluster',
-        body: jsonSchema(modeRequestSchema),
-        response: responseSchemas({ 200: modeAnswerSchema, 202: modeAnswerSchema }),
-      },
-    },
+    routeSpec(
+      'Start switching the subscription mode of the whole cluster',
+      { 200: modeAnswerSchema, 202: modeAnswerSchema },
+      { body: modeRequestSchema },
+    ),
     async ({ body: { mode } }, reply) => {
       const answer = await control.setMode(mode)
       if (!answer.isAccepted) {
         const message = `${answer.detail}; ${ADVICE[answer.refusal]}`
-        return reply.code(409).send(errorBody('MODE_REFUSED', message))
+        return sendError(reply, 'MODE_REFUSED', message)
       }
       const { isChange: change, epoch } = answer
       return reply.code(change ? 202 : 200).send({ nodeId: nodeId(), to: mode, change, epoch })

@@ -8,7 +8,7 @@ import type { AskMember } from '../member-proxy.ts'
 import { askCluster, coverageShape } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
 import { isComplete, messageViewOf, overflowOf, statusViewOf, sumOf, viewOf } from './queue-views.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 
 const declarationSchema = z.object(queueSchema.shape)
 
@@ -188,9 +188,9 @@ function badRequest({ issues }: z.ZodError): ReturnType<typeof errorBody> {
 }
 
 const UPDATE_REFUSALS = {
-  invalid: [400, 'BAD_REQUEST'],
-  fixed: [409, 'QUEUE_OPTION_FIXED'],
-  unsupported: [409, 'QUEUE_UPDATE_UNSUPPORTED'],
+  invalid: 'BAD_REQUEST',
+  fixed: 'QUEUE_OPTION_FIXED',
+  unsupported: 'QUEUE_UPDATE_UNSUPPORTED',
 } as const
 
 interface NameParameter {
@@ -246,16 +246,13 @@ export function addQueueRoutes(
       await delay(POLL_MS)
     }
   }
-  app.get(
-    '/api/v1/queues/here',
-    { schema: { summary: 'Durable queues of this node', response: responseSchemas({ 200: hereSchema }) } },
-    () => ({ nodeId: nodeId(), queues: queues.here().map(statusViewOf) }),
-  )
+  app.get('/api/v1/queues/here', routeSpec('Durable queues of this node', { 200: hereSchema }), () => ({
+    nodeId: nodeId(),
+    queues: queues.here().map(statusViewOf),
+  }))
   app.get(
     '/api/v1/queues',
-    {
-      schema: { summary: 'Durable queues of the cluster', response: responseSchemas({ 200: queuesSchema }) },
-    },
+    routeSpec('Durable queues of the cluster', { 200: queuesSchema }),
     async ({ caller }) => {
       let silent: string[] | undefined
       const found = await statuses(caller, names => (silent = names))
@@ -264,52 +261,40 @@ export function addQueueRoutes(
   )
   app.put<{ Params: NameParameter; Body: Omit<QueueOptions, 'name'> }>(
     '/api/v1/queues/:name',
-    {
-      schema: {
-        summary: 'Create a durable queue; responds once every node routes messages to it',
-        params: jsonSchema(nameSchema),
-        body: jsonSchema(z.strictObject(queueOptions)),
-        response: responseSchemas({ 201: queueViewSchema }),
-      },
-    },
+    routeSpec(
+      'Create a durable queue; responds once every node routes messages to it',
+      { 201: queueViewSchema },
+      { params: nameSchema, body: z.strictObject(queueOptions) },
+    ),
     async ({ params: { name }, body, caller }, reply) => {
       // Apply the checks that JSON Schema cannot express, such as valid topic filters.
       const { error } = queueSchema.safeParse({ ...body, name })
       if (error !== undefined) return reply.code(400).send(badRequest(error))
       if (body.deadLetters === name)
-        return reply
-          .code(400)
-          .send(errorBody('BAD_REQUEST', 'deadLetters: a queue cannot be its own dead-letter queue'))
+        return sendError(reply, 'BAD_REQUEST', 'deadLetters: a queue cannot be its own dead-letter queue')
       const outcome = await queues.declare({ ...body, name })
       if (outcome === 'exists')
-        return reply
-          .code(409)
-          .send(
-            errorBody(
-              'QUEUE_EXISTS',
-              'a queue of that name exists; change it with grapevine queues update, or delete it first',
-            ),
-          )
+        return sendError(
+          reply,
+          'QUEUE_EXISTS',
+          'a queue of that name exists; change it with grapevine queues update, or delete it first',
+        )
       if (outcome === 'full')
-        return reply.code(409).send(errorBody('QUEUES_MAX', 'there are too many queues; delete some first'))
+        return sendError(reply, 'QUEUES_MAX', 'there are too many queues; delete some first')
       if (outcome !== 'declared') return reply.code(409).send(partitionsUnknown(outcome))
       const view = await whenRouted(name, caller)
       return view === undefined
-        ? reply.code(404).send(errorBody('QUEUE_UNKNOWN', 'the queue was deleted while it was being created'))
+        ? sendError(reply, 'QUEUE_UNKNOWN', 'the queue was deleted while it was being created')
         : reply.code(201).send(view)
     },
   )
   app.post<{ Params: NameParameter; Body: z.output<typeof updateSchema> }>(
     '/api/v1/queues/:name/update',
-    {
-      schema: {
-        summary:
-          'Change options of a durable queue and keep its messages; responds once its owners have applied them',
-        params: jsonSchema(nameSchema),
-        body: jsonSchema(updateSchema),
-        response: responseSchemas({ 200: queueViewSchema }),
-      },
-    },
+    routeSpec(
+      'Change options of a durable queue and keep its messages; responds once its owners have applied them',
+      { 200: queueViewSchema },
+      { params: nameSchema, body: updateSchema },
+    ),
     async ({ params: { name }, body, caller }, reply) => {
       // JSON Schema cannot validate topic filters and queue names.
       const { error } = updateSchema.safeParse(body)
@@ -321,14 +306,11 @@ export function addQueueRoutes(
         const overflow = overflowOf(declaration, changes.maxBytes, (await statuses(caller)).get(name))
         const advice =
           'try again later, or use --force ("force": true) to drop the oldest messages that do not fit'
-        if (overflow !== undefined)
-          return reply.code(409).send(errorBody('QUEUE_TOO_LARGE', `${overflow}; ${advice}`))
+        if (overflow !== undefined) return sendError(reply, 'QUEUE_TOO_LARGE', `${overflow}; ${advice}`)
       }
       const outcome = await queues.update(name, changes)
-      if (typeof outcome !== 'string') {
-        const [status, code] = UPDATE_REFUSALS[outcome.refusal]
-        return reply.code(status).send(errorBody(code, outcome.message))
-      }
+      if (typeof outcome !== 'string')
+        return sendError(reply, UPDATE_REFUSALS[outcome.refusal], outcome.message)
       return (
         (outcome === 'unknown' ? undefined : await whenRouted(name, caller)) ??
         reply.code(404).send(NOT_DECLARED)
@@ -337,14 +319,11 @@ export function addQueueRoutes(
   )
   app.post<{ Params: NameParameter; Body: Pick<QueueOptions, 'partitions'> }>(
     '/api/v1/queues/:name/resize',
-    {
-      schema: {
-        summary: 'Change the number of partitions; an ordered queue delivers its existing messages first',
-        params: jsonSchema(nameSchema),
-        body: jsonSchema(resizeSchema),
-        response: responseSchemas({ 200: queueViewSchema }),
-      },
-    },
+    routeSpec(
+      'Change the number of partitions; an ordered queue delivers its existing messages first',
+      { 200: queueViewSchema },
+      { params: nameSchema, body: resizeSchema },
+    ),
     async ({ params: { name }, body: { partitions = 1 }, caller }, reply) => {
       const outcome = await queues.resize(name, partitions)
       if (outcome === 'busy') return reply.code(409).send(BUSY)
@@ -356,13 +335,11 @@ export function addQueueRoutes(
   )
   app.get<{ Params: NameParameter }>(
     '/api/v1/queues/:name/here',
-    {
-      schema: {
-        summary: 'The first messages of a queue that this node owns',
-        params: jsonSchema(nameSchema),
-        response: responseSchemas({ 200: lookSchema }),
-      },
-    },
+    routeSpec(
+      'The first messages of a queue that this node owns',
+      { 200: lookSchema },
+      { params: nameSchema },
+    ),
     ({ params: { name } }, reply) => {
       const messages = queues.look(name, PEEK_MAX)
       return messages === undefined
@@ -372,13 +349,7 @@ export function addQueueRoutes(
   )
   app.get<{ Params: NameParameter }>(
     '/api/v1/queues/:name/messages',
-    {
-      schema: {
-        summary: 'The first messages of a queue on any node',
-        params: jsonSchema(nameSchema),
-        response: responseSchemas({ 200: lookSchema }),
-      },
-    },
+    routeSpec('The first messages of a queue on any node', { 200: lookSchema }, { params: nameSchema }),
     async ({ params: { name }, caller }, reply) => {
       const status = (await statuses(caller)).get(name)
       const url = `/api/v1/queues/${name}/here`
@@ -396,13 +367,11 @@ export function addQueueRoutes(
   )
   app.post<{ Params: NameParameter }>(
     '/api/v1/queues/:name/put-back',
-    {
-      schema: {
-        summary: 'Republish the messages of a queue to their original topics, and remove them',
-        params: jsonSchema(nameSchema),
-        response: responseSchemas({ 200: putBackSchema }),
-      },
-    },
+    routeSpec(
+      'Republish the messages of a queue to their original topics, and remove them',
+      { 200: putBackSchema },
+      { params: nameSchema },
+    ),
     async ({ params: { name }, caller }, reply) => {
       const status = (await statuses(caller)).get(name)
       if (status === undefined) return reply.code(404).send(UNKNOWN)
@@ -411,14 +380,11 @@ export function addQueueRoutes(
   )
   app.post<{ Params: NameParameter }>(
     '/api/v1/queues/:name/redrive',
-    {
-      schema: {
-        summary:
-          'Return the dead letters in a queue to their source queues, and to no other queue or subscriber',
-        params: jsonSchema(nameSchema),
-        response: responseSchemas({ 200: redriveSchema }),
-      },
-    },
+    routeSpec(
+      'Return the dead letters in a queue to their source queues, and to no other queue or subscriber',
+      { 200: redriveSchema },
+      { params: nameSchema },
+    ),
     async ({ params: { name }, caller }, reply) => {
       const found = await statuses(caller)
       const status = found.get(name)
@@ -431,13 +397,7 @@ export function addQueueRoutes(
   )
   app.delete<{ Params: NameParameter }>(
     '/api/v1/queues/:name',
-    {
-      schema: {
-        summary: 'Delete a durable queue and its messages',
-        params: jsonSchema(nameSchema),
-        response: responseSchemas({ 200: deletedSchema }),
-      },
-    },
+    routeSpec('Delete a durable queue and its messages', { 200: deletedSchema }, { params: nameSchema }),
     async ({ params: { name } }, reply) =>
       (await queues.delete(name)) ? { nodeId: nodeId(), deleted: name } : reply.code(404).send(UNKNOWN),
   )

@@ -2,7 +2,7 @@ import type { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { GrapevineError } from '../../core/errors.ts'
-import { errorBody, responseSchemas } from '../route-schemas.ts'
+import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 
 /** Operator actions for disaster recovery. Both can reject with COORDINATION_UNAVAILABLE. */
 export interface Recovery {
@@ -33,18 +33,15 @@ export type FencedView = z.output<typeof fencedSchema>
 export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, recovery: Recovery): void {
   app.post(
     '/api/v1/backup',
-    {
-      schema: {
-        summary: 'Download a consistent backup of this node and its workers',
-        response: responseSchemas({ 200: backupSchema }),
-      },
-    },
+    routeSpec('Download a consistent backup of this node and its workers', { 200: backupSchema }),
     async (request, reply) => {
       // The member proxy buffers a whole response in memory, which a backup may not fit in.
       if (request.caller?.through !== undefined)
-        return reply
-          .code(400)
-          .send(errorBody('BAD_REQUEST', 'a backup cannot be forwarded; use the admin address of that node'))
+        return sendError(
+          reply,
+          'BAD_REQUEST',
+          'a backup cannot be forwarded; use the admin address of that node',
+        )
       let bytes: Readable
       try {
         bytes = await recovery.backup()
@@ -58,12 +55,7 @@ export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, re
   )
   app.post(
     '/api/v1/fence',
-    {
-      schema: {
-        summary: 'Declare that the earlier processes of all members have ended',
-        response: responseSchemas({ 200: fencedSchema }),
-      },
-    },
+    routeSpec('Declare that the earlier processes of all members have ended', { 200: fencedSchema }),
     async (): Promise<FencedView> => ({ nodeId: nodeId(), fenced: await recovery.fence() }),
   )
 }

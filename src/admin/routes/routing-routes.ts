@@ -3,7 +3,7 @@ import type { RoutingControl } from '../../core/ports/operator/routing-control.t
 import type { QueueControl } from '../../core/ports/queues.ts'
 import type { QoS } from '../../core/qos.ts'
 import { topicMatches } from '../../core/topic.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
 import {
   explainQuerySchema,
   explanationSchema,
@@ -28,16 +28,14 @@ export function addRoutingRoutes(
 ): void {
   app.get<{ Querystring: ExplainParameters }>(
     '/api/v1/explain',
-    {
-      schema: {
-        summary: 'Explain how a message would be routed, without publishing it',
-        querystring: jsonSchema(explainQuerySchema),
-        response: responseSchemas({ 200: explanationSchema }),
-      },
-    },
+    routeSpec(
+      'Explain how a message would be routed, without publishing it',
+      { 200: explanationSchema },
+      { querystring: explainQuerySchema },
+    ),
     ({ query: { topic, qos, publisher } }, reply) => {
       const fault = routing.topicFault(topic)
-      if (fault !== undefined) return reply.code(400).send(errorBody('TOPIC_INVALID', `the topic ${fault}`))
+      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
       const connectors = queues.declared().flatMap(({ name, connector, filters }) => {
         const filter = filters.find(one => topicMatches(one, topic))
         return connector === undefined || filter === undefined ? [] : [{ name, type: connector.type, filter }]
@@ -48,28 +46,24 @@ export function addRoutingRoutes(
   )
   app.get<{ Querystring: RoutesParameters }>(
     '/api/v1/routes',
-    {
-      schema: {
-        summary: 'Show the known interest of each node, with its wildcard filters paginated',
-        querystring: jsonSchema(routesQuerySchema),
-        response: responseSchemas({ 200: routesSchema }),
-      },
-    },
+    routeSpec(
+      'Show the known interest of each node, with its wildcard filters paginated',
+      { 200: routesSchema },
+      { querystring: routesQuerySchema },
+    ),
     ({ query: { node, offset, limit } }) =>
       routesView(nodeId(), offset, routing.routes({ nodeId: node, offset, limit })),
   )
   app.get<{ Querystring: HoldersParameters }>(
     '/api/v1/routes/holders',
-    {
-      schema: {
-        summary: 'List the nodes that subscribe to a given filter',
-        querystring: jsonSchema(holdersQuerySchema),
-        response: responseSchemas({ 200: holdersSchema }),
-      },
-    },
+    routeSpec(
+      'List the nodes that subscribe to a given filter',
+      { 200: holdersSchema },
+      { querystring: holdersQuerySchema },
+    ),
     ({ query: { filter } }, reply) => {
       const fault = routing.filterFault(filter)
-      if (fault !== undefined) return reply.code(400).send(errorBody('TOPIC_INVALID', `the filter ${fault}`))
+      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
       return holdersView(nodeId(), filter, routing.holders(filter))
     },
   )

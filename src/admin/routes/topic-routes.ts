@@ -7,7 +7,7 @@ import type { TopicSamples, TopicSampling } from '../../core/ports/operator/topi
 import { isSharedFilter } from '../../core/topic.ts'
 import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
 import type { AskMember } from '../member-proxy.ts'
-import { errorBody, jsonSchema, responseSchemas } from '../route-schemas.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 
 const PREVIEW_BYTES = 80
@@ -79,15 +79,11 @@ export function addTopicRoutes(
   })
   const checkFilter = async ({ query: { filter } }: TopicsRequest, reply: FastifyReply): Promise<void> => {
     const fault = isSharedFilter(filter) ? 'must not begin with $share/' : routing.filterFault(filter)
-    if (fault !== undefined) await reply.code(400).send(errorBody('TOPIC_INVALID', `the filter ${fault}`))
+    if (fault !== undefined) await sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
   }
   const options = (summary: string) => ({
     preHandler: checkFilter,
-    schema: {
-      summary,
-      querystring: jsonSchema(querySchema),
-      response: responseSchemas({ 200: topicsSchema }),
-    },
+    ...routeSpec(summary, { 200: topicsSchema }, { querystring: querySchema }),
   })
   app.get(
     '/api/v1/topics/here',

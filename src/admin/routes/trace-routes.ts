@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { RoutingControl } from '../../core/ports/operator/routing-control.ts'
 import type { TraceControl } from '../../core/ports/tracing.ts'
-import { responseSchemas, errorBody, jsonSchema } from '../route-schemas.ts'
+import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 import {
   tracePageSchema,
   tracePageView,
@@ -30,33 +30,28 @@ export function addTraceRoutes(
     '/api/v1/traces',
     {
       config: { isReadOnly: true },
-      schema: {
-        summary: 'Start tracing messages that match a filter, on all nodes',
-        body: jsonSchema(traceRequestSchema),
-        response: responseSchemas({ 201: traceStartedSchema }),
-      },
+      ...routeSpec(
+        'Start tracing messages that match a filter, on all nodes',
+        { 201: traceStartedSchema },
+        { body: traceRequestSchema },
+      ),
     },
     ({ body }, reply) => {
       const fault = routing.filterFault(body.filter)
-      if (fault !== undefined) return reply.code(400).send(errorBody('TOPIC_INVALID', `the filter ${fault}`))
+      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
       const name = tracing.start(body)
       return name === undefined
-        ? reply
-            .code(409)
-            .send(errorBody('TRACES_TOO_MANY', 'too many traces are running; wait until one has ended'))
+        ? sendError(reply, 'TRACES_TOO_MANY', 'too many traces are running; wait until one has ended')
         : reply.code(201).send({ nodeId: nodeId(), name })
     },
   )
   app.get<{ Params: TraceName; Querystring: TraceQuery }>(
     '/api/v1/traces/:name',
-    {
-      schema: {
-        summary: 'Read the spans of a trace that was started on this node',
-        params: jsonSchema(tracePathSchema),
-        querystring: jsonSchema(traceQuerySchema),
-        response: responseSchemas({ 200: tracePageSchema }),
-      },
-    },
+    routeSpec(
+      'Read the spans of a trace that was started on this node',
+      { 200: tracePageSchema },
+      { params: tracePathSchema, querystring: traceQuerySchema },
+    ),
     ({ params: { name }, query: { from } }, reply) => {
       const page = tracing.read(name, from)
       return page === undefined ? reply.code(404).send(UNKNOWN) : tracePageView(nodeId(), name, page)
@@ -66,11 +61,7 @@ export function addTraceRoutes(
     '/api/v1/traces/:name',
     {
       config: { isReadOnly: true },
-      schema: {
-        summary: 'Stop a trace',
-        params: jsonSchema(tracePathSchema),
-        response: responseSchemas({ 200: traceStartedSchema }),
-      },
+      ...routeSpec('Stop a trace', { 200: traceStartedSchema }, { params: tracePathSchema }),
     },
     ({ params: { name } }, reply) =>
       tracing.stop(name) ? { nodeId: nodeId(), name } : reply.code(404).send(UNKNOWN),
