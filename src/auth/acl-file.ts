@@ -9,7 +9,7 @@
  */
 import type { Hash } from 'node:crypto'
 import type { Access, AccessClient, RuleSource } from '../core/ports/access-policy.ts'
-import { levelsMatch, topicFilterFault } from '../core/topic.ts'
+import { hasWildcard, levelsMatch, topicFilterFault } from '../core/topic.ts'
 import { forEachAuthLine, lineError } from './auth-file.ts'
 import { allows, TopicRules, type Permission } from './topic-rules.ts'
 
@@ -64,7 +64,7 @@ export class AclFile implements RuleSource {
 
 /** True if the client id or user name contains `+` or `#`, which would widen a pattern to other clients' topics. */
 function hasWildcardInName({ clientId, username = '' }: AccessClient): boolean {
-  return /[+#]/.test(clientId) || /[+#]/.test(username)
+  return hasWildcard(clientId) || hasWildcard(username)
 }
 
 /** Substitutes %c and %u. Returns undefined if the pattern does not apply to the client. */

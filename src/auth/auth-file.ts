@@ -83,6 +83,25 @@ export async function forEachAuthLine(
   file.digest?.update(']')
 }
 
+/** Reads a file with one user per line. `parse` returns a line's user and entry, or an error message that quotes no secret. */
+export async function readUsers<Entry>(
+  file: AuthFile,
+  parse: (text: string) => readonly [username: string, entry: Entry] | string,
+): Promise<ReadonlyMap<string, Entry>> {
+  const entries = new Map<string, Entry>()
+  const lineOf = new Map<string, number>()
+  await forEachAuthLine(file, (text, number) => {
+    const parsed = parse(text)
+    if (typeof parsed === 'string') throw lineError(file, number, parsed)
+    const [username, entry] = parsed
+    const earlier = lineOf.get(username)
+    if (earlier !== undefined) throw lineError(file, number, `the user is on line ${earlier} already`)
+    lineOf.set(username, number)
+    entries.set(username, entry)
+  })
+  return entries
+}
+
 /** The error for an invalid line. `fault` must not quote secrets. */
 export function lineError({ path }: AuthFile, line: number, fault: string): GrapevineError {
   return new GrapevineError(

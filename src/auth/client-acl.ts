@@ -10,7 +10,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Access, AccessClient, FilterVerdict, PerClientAcl } from '../core/ports/access-policy.ts'
 import type { QoS } from '../core/qos.ts'
-import { levelsMatch, topicFilterFault } from '../core/topic.ts'
+import { hasWildcard, levelsMatch, topicFilterFault } from '../core/topic.ts'
 import { covers, overlap } from './filter-relations.ts'
 
 /** Values for placeholders such as `${client_attrs.site}`. */
@@ -95,7 +95,7 @@ export class ClientAcl implements PerClientAcl {
     const first = this.#rules.find(rule => appliesToFilter(rule, filter) && covers(rule.levels, levels))
     if (first !== undefined) return first.isAllowed ? 'accepted' : 'refused'
     // No single rule matches all of this filter's topics. A wildcard filter that overlaps a denied `eq` filter could bypass the denial.
-    if (/[+#]/.test(filter) && exact.some(rule => !rule.isAllowed)) return 'refused'
+    if (hasWildcard(filter) && exact.some(rule => !rule.isAllowed)) return 'refused'
     return exact.some(rule => rule.isAllowed) ? 'if-readable' : 'accepted'
   }
 
@@ -169,7 +169,7 @@ function parseRule(entry: unknown, values: ReadonlyMap<string, string>): AclRule
     if (filter === undefined) return []
     const filterFault = topicFilterFault(filter, Infinity)
     if (filterFault !== undefined) throw fault(`has a topic that ${filterFault}`)
-    const exactFilter = isLiteral && /[+#]/.test(filter) ? filter : undefined
+    const exactFilter = isLiteral && hasWildcard(filter) ? filter : undefined
     return { isAllowed, action, levels: filter.split('/'), exactFilter, qos, retain }
   })
 }
@@ -204,7 +204,7 @@ function resolvePlaceholders(
     }
     const value = values.get(part) ?? ''
     // The user a/b must not get access to a subtree of the user a.
-    if (value === '' || /[+#]/.test(value) || (isAllowed && part === 'username' && value.includes('/')))
+    if (value === '' || hasWildcard(value) || (isAllowed && part === 'username' && value.includes('/')))
       return isAllowed ? undefined : `${filter.slice(0, filter.lastIndexOf('/') + 1)}#`
     filter += value
   }

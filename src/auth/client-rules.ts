@@ -15,6 +15,7 @@ import type {
   RuleSource,
 } from '../core/ports/access-policy.ts'
 import type { QoS } from '../core/qos.ts'
+import { hasWildcard } from '../core/topic.ts'
 
 export class ClientRules implements AccessRules {
   readonly #sources: readonly RuleSource[]
@@ -56,8 +57,7 @@ class CachedRights implements ClientRights {
   }
 
   mayReadSome(filter: string): boolean {
-    const hasWildcard = filter.includes('+') || filter.includes('#')
-    if (!hasWildcard) return this.mayRead(filter)
+    if (!hasWildcard(filter)) return this.mayRead(filter)
     return this.#sources.some(source => source.mayReadSome(this.#client, filter))
   }
 

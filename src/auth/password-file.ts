@@ -1,29 +1,21 @@
 import type { Hash } from 'node:crypto'
-import { forEachAuthLine, lineError } from './auth-file.ts'
+import { readUsers } from './auth-file.ts'
 import { parsePasswordHash, type PasswordHash } from './password-hash.ts'
 
 /**
  * Reads `auth.passwordFile`, with `<user name>:<hash>` lines as `mosquitto_passwd` writes them. Rejects with
  * AUTH_FILE_INVALID if the file is unreadable or has an invalid line, which it names without quoting it.
  */
-export async function loadPasswords(path: string, digest?: Hash): Promise<ReadonlyMap<string, PasswordHash>> {
-  const file = { path, what: 'the password file', key: 'auth.passwordFile', digest }
-  const hashes = new Map<string, PasswordHash>()
-  const lineOf = new Map<string, number>()
-  await forEachAuthLine(file, (text, number) => {
-    const colon = text.indexOf(':')
-    if (colon === -1) throw lineError(file, number, 'expected <user name>:<hash of the password>')
-    const username = text.slice(0, colon).trim()
-    const fault = usernameFault(username)
-    if (fault !== undefined) throw lineError(file, number, fault)
-    const hash = parsePasswordHash(text.slice(colon + 1).trim())
-    if (typeof hash === 'string') throw lineError(file, number, hash)
-    const earlier = lineOf.get(username)
-    if (earlier !== undefined) throw lineError(file, number, `the user is on line ${earlier} already`)
-    lineOf.set(username, number)
-    hashes.set(username, hash)
-  })
-  return hashes
+export function loadPasswords(path: string, digest?: Hash): Promise<ReadonlyMap<string, PasswordHash>> {
+  return readUsers({ path, what: 'the password file', key: 'auth.passwordFile', digest }, parseEntry)
+}
+
+function parseEntry(line: string): readonly [username: string, hash: PasswordHash] | string {
+  const colon = line.indexOf(':')
+  if (colon === -1) return 'expected <user name>:<hash of the password>'
+  const username = line.slice(0, colon).trim()
+  const hash = usernameFault(username) ?? parsePasswordHash(line.slice(colon + 1).trim())
+  return typeof hash === 'string' ? hash : [username, hash]
 }
 
 /** Returns why the name cannot be stored in a password file, or undefined if it can. */

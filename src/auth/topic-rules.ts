@@ -1,5 +1,5 @@
 import type { Access } from '../core/ports/access-policy.ts'
-import { levelsMatch } from '../core/topic.ts'
+import { hasWildcard, levelsMatch } from '../core/topic.ts'
 import { covers, overlap } from './filter-relations.ts'
 
 export type Permission = Access | 'readwrite' | 'deny'
@@ -16,7 +16,7 @@ export class TopicRules {
   readonly #wild: TopicRule[] = []
 
   add(filter: string, permission: Permission): void {
-    if (filter.includes('+') || filter.includes('#')) {
+    if (hasWildcard(filter)) {
       this.#wild.push({ levels: filter.split('/'), permission })
       return
     }

@@ -36,7 +36,6 @@ export class ScramSha256 implements AuthenticationMethod {
   readonly name = 'SCRAM-SHA-256'
   readonly #options: ScramOptions
   readonly #known: readonly ScramVerifier[]
-  readonly #find = (username: string): FoundVerifier => this.#verifierOf(username)
 
   constructor(options: ScramOptions) {
     if (options.probeSecret.length < 16) throw new Error('the probe secret is shorter than 16 bytes')
@@ -47,7 +46,7 @@ export class ScramSha256 implements AuthenticationMethod {
   /** Ignores the client id: any user may use any id. */
   begin(): AuthenticationExchange {
     const nonce = Buffer.from(this.#options.random.bytes(NONCE_BYTES)).toString('base64')
-    return new ScramExchange(nonce, this.#find)
+    return new ScramExchange(nonce, username => this.#verifierOf(username))
   }
 
   isProofValid(username: string, proof: unknown): boolean {
