@@ -2,26 +2,18 @@ import { isUtf8 } from 'node:buffer'
 import { isInProcessId } from '../core/in-process.ts'
 import type { ClientEvent } from '../core/ports/operator/client-events.ts'
 import type { WebhookEvent } from '../core/ports/operator/node-events.ts'
+import type { Publication } from '../core/publication.ts'
 
 /** The fields of an event other than `event`, `atMs` and `nodeId`. docs/WEBHOOKS.md has the schemas. */
 export type EventFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
 /** A published message with its own copy of the payload. */
-export interface PublishedMessage {
-  readonly topic: string
-  readonly payload: Uint8Array
-  readonly qos: number
-  readonly retain: boolean
-  readonly publisher: string
-}
+type PublishedMessage = Pick<Publication, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>
 
 /** Returns the webhook event for a client event, or undefined if there is none. */
 export function clientEventView(event: ClientEvent): readonly [WebhookEvent, EventFields] | undefined {
   switch (event.kind) {
-    case 'connected': {
-      const { kind: _, username = null, ...fields } = event
-      return ['client.connected', { ...fields, username }]
-    }
+    case 'connected':
     case 'disconnected':
     case 'taken-over':
     case 'refused': {

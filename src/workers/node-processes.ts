@@ -32,8 +32,7 @@ export interface NodeProcessesOptions {
 export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes {
   const { drainTimeoutMs } = options
   const nodes = new Map<string, NodeEndpoints>()
-  let fail: (error: Error) => void = () => {}
-  const failed = new Promise<never>((_, reject) => (fail = reject))
+  const { promise: failed, reject: fail } = Promise.withResolvers<never>()
   const supervisors = options.orders.map(order => {
     const nodeId = order.config.node.id
     const logger = options.logger.child({ node: nodeId })

@@ -26,29 +26,25 @@ export async function openAcceptors(
   }
   /** The bound ports, by `listenerKey`. */
   const ports = new Map<string, number>()
-  try {
-    for (const options of listenerOptions(config)) {
-      const { host, port, protocol, proxies = [] } = options
-      const key = listenerKey(options)
-      try {
-        if (isHandedOver(options) || !(await canSharePorts(host))) {
-          const acceptor = await Acceptor.open(
-            { host, port, listener: key, isPlain: protocol === 'mqtt', isBehindProxy: proxies.length > 0 },
-            components,
-            onArrival,
-          )
-          acceptors.push(acceptor)
-          ports.set(key, acceptor.address.port)
-        } else {
-          ports.set(key, await reservePort(host, port))
-        }
-      } catch (error) {
-        throw listenError(error, options)
+  for (const options of listenerOptions(config)) {
+    const { host, port, protocol, proxies = [] } = options
+    const key = listenerKey(options)
+    try {
+      if (isHandedOver(options) || !(await canSharePorts(host))) {
+        const acceptor = await Acceptor.open(
+          { host, port, listener: key, isPlain: protocol === 'mqtt', isBehindProxy: proxies.length > 0 },
+          components,
+          onArrival,
+        )
+        acceptors.push(acceptor)
+        ports.set(key, acceptor.address.port)
+      } else {
+        ports.set(key, await reservePort(host, port))
       }
+    } catch (error) {
+      close()
+      throw listenError(error, options)
     }
-  } catch (error) {
-    close()
-    throw error
   }
   return { config: withPorts(config, ports), close }
 }

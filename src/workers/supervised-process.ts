@@ -37,11 +37,6 @@ export class SupervisedProcess {
     this.#events = events
   }
 
-  /** The running process; undefined while there is none. */
-  get current(): ProcessHandle | undefined {
-    return this.#current
-  }
-
   run(): void {
     const startedAt = this.#clock.now()
     const handle = this.#start()
