@@ -62,7 +62,7 @@ export class FlushRounds {
 
   #begin(): void {
     this.#begun = this.#round
-    for (const [nodeId, peer] of this.#peers) this.ask(nodeId, peer)
+    for (const peer of this.#peers.values()) this.ask(peer)
     this.#pause = this.#clock.schedule(this.#peers.size * FLUSH_MS_PER_PEER, () => {
       this.#pause = undefined
       if (this.#begun < this.#round) this.#begin()
@@ -70,7 +70,7 @@ export class FlushRounds {
   }
 
   /** Sends FLUSH if one is due and none is outstanding. Call it again when the peer becomes writable. */
-  ask(nodeId: NodeId, { flush, isResumed }: ForwardPeer): void {
+  ask({ nodeId, flush, isResumed }: ForwardPeer): void {
     const isAwaited = this.#waits.length > 0 || this.#waitsByNode.has(nodeId)
     const isDue = isAwaited && flush.flushed < this.#begun && flush.asked <= flush.flushed
     if (!isDue || !isResumed) return
@@ -78,33 +78,27 @@ export class FlushRounds {
     if (this.#transport.send(nodeId, 'forward', frame)) flush.asked = this.#begun
   }
 
-  /** Cancels the outstanding FLUSH requests in both directions. This node's request is repeated on the next link. */
-  linkDown({ flush }: ForwardPeer): void {
-    flush.asked = Math.min(flush.asked, flush.flushed)
-    flush.token = 0
-  }
-
   /** Handles FLUSHED. Returns false if the token is 0 or above the latest round requested from that peer. */
-  onFlushed(nodeId: NodeId, peer: ForwardPeer, token: number): boolean {
+  onFlushed(peer: ForwardPeer, token: number): boolean {
     const { flush } = peer
     if (token === 0 || token > flush.asked) return false
     flush.flushed = Math.max(flush.flushed, token)
-    this.ask(nodeId, peer)
+    this.ask(peer)
     this.changed()
     return true
   }
 
   /** Handles FLUSH: sends FLUSHED once the peer's current messages have left its queue. Returns false for token 0. */
-  onFlush(nodeId: NodeId, peer: ForwardPeer, token: number): boolean {
+  onFlush(peer: ForwardPeer, token: number): boolean {
     if (token === 0) return false
     peer.flush.token = token
     peer.flush.end = peer.queue.end
-    this.answer(nodeId, peer)
+    this.answer(peer)
     return true
   }
 
   /** Sends FLUSHED if it is due. Call it again when the peer's queue advances or its link drains. */
-  answer(nodeId: NodeId, { flush, queue }: ForwardPeer): void {
+  answer({ nodeId, flush, queue }: ForwardPeer): void {
     if (flush.token === 0 || !queue.hasPassed(flush.end)) return
     const frame = encodePosition(frameKind.flushed, flush.token)
     if (this.#transport.send(nodeId, 'forward', frame)) flush.token = 0
@@ -125,7 +119,7 @@ export class FlushRounds {
       if (presence === 'member') flushed = Math.min(flushed, flush.flushed)
     const open = this.#waits.findIndex(({ round }) => round > flushed)
     for (const wait of this.#waits.splice(0, open < 0 ? Infinity : open)) {
-      wait.unflushed = this.#unflushed(wait.round)
+      wait.unflushed = [...this.#peers.keys()].filter(nodeId => this.#flushedOf(nodeId) < wait.round)
       for (const nodeId of wait.unflushed) {
         const waits = this.#waitsByNode.get(nodeId)
         if (waits === undefined) this.#waitsByNode.set(nodeId, [wait])
@@ -147,11 +141,6 @@ export class FlushRounds {
         wait.onProgress(wait.unflushed)
       }
     }
-  }
-
-  #unflushed(round: number): readonly NodeId[] {
-    const isUnflushed = (nodeId: NodeId): boolean => this.#flushedOf(nodeId) < round
-    return [...this.#peers.keys()].filter(isUnflushed)
   }
 
   /** Returns the latest flush round that the node answered, or Infinity if it was forgotten. */

@@ -63,8 +63,7 @@ export class ForwardPeer {
     if (this.incarnation !== incarnation) {
       this.incarnation = incarnation
       this.isResumed = this.isLeaving = false
-      this.flush.asked = Math.min(this.flush.asked, this.flush.flushed)
-      this.flush.token = 0
+      this.#cancelFlushes()
     }
     if (this.presence === 'member') return false
     this.presence = 'member'
@@ -88,11 +87,6 @@ export class ForwardPeer {
     return count
   }
 
-  /** Called on FORGET: this incarnation is leaving and holds no sessions. */
-  markLeaving(): void {
-    this.isLeaving = true
-  }
-
   /** Called on RESUME: allows sending, and rewinds the queue so that unaccepted publications are sent again. */
   resumed(): void {
     this.queue.rewind()
@@ -102,6 +96,13 @@ export class ForwardPeer {
   unlinked(): void {
     this.isResumed = false
     this.held?.releaseAll()
+    this.#cancelFlushes()
+  }
+
+  /** Cancels the outstanding FLUSH requests in both directions. This node's request is repeated on the next link. */
+  #cancelFlushes(): void {
+    this.flush.asked = Math.min(this.flush.asked, this.flush.flushed)
+    this.flush.token = 0
   }
 
   /** Starts a timer that calls `onLagging` if a memory-only publication waits longer than the accept timeout. */

@@ -8,35 +8,24 @@
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { OutboxJournal } from '../../src/core/ports/storage/outbox-journal.ts'
-import type { Capacity } from '../../src/core/ports/capacity.ts'
 import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
 import { isForGroup, qosOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats, ForwardQueueStatus } from './forwarder-stats.ts'
-import type { LatencyHistogram } from '../../src/core/latency-histogram.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox } from './outbox.ts'
-import { PeerQueue, type OutboxLimits, type Undelivered } from './peer-queue.ts'
+import { PeerQueue, type OutboxLimits, type PeerQueueComponents, type Undelivered } from './peer-queue.ts'
 
-interface PeersComponents {
+interface PeersComponents extends Omit<PeerQueueComponents, 'limits'> {
   readonly outboxJournal: OutboxJournal
-  readonly clock: Clock
-  readonly timeline: Pick<Timeline, 'now'>
-  readonly logger: Logger
-  readonly room: Capacity
   readonly stats: ForwarderStats
-  /** Time from queueing to acceptance, for publications that did not use an outbox. */
-  readonly latency: LatencyHistogram
 }
 
 /** Callbacks to the forwarder, which sends the queued publications. They are called synchronously. */
 export interface ForwardPeersListener {
   /** Called when more of a peer's outbox has been read; some of it may have expired. */
-  onRefilled(nodeId: NodeId, peer: ForwardPeer): void
+  onRefilled(peer: ForwardPeer): void
   /** Called when a queue stops being full. */
   onRoom(): void
   /** Called with a shared-subscription message or queue offer (`QueueOffers`) whose node is offline or unreachable, to reroute it. */
@@ -98,18 +87,18 @@ export class ForwardPeers {
       if (outbox === undefined) outboxes.set(nodeId, (outbox = this.#newOutbox(nodeId)))
       outbox.restore(record)
     }
-    for (const [nodeId, outbox] of outboxes) this.#setOffline(nodeId, this.#add(nodeId, 0, outbox))
+    for (const [nodeId, outbox] of outboxes) this.#setOffline(this.#add(nodeId, 0, outbox))
   }
 
   /** Replaces the members. A departed one is spooled for, unless it sent FORGET and its queue is all in memory. */
   setMembers(members: readonly PeerAddress[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
     this.#members = [...now]
-    for (const [nodeId, peer] of this.#byId) {
-      if (peer.presence === 'member' && !now.has(nodeId)) this.#onGone(nodeId, peer)
+    for (const peer of this.#byId.values()) {
+      if (peer.presence === 'member' && !now.has(peer.nodeId)) this.#onGone(peer)
     }
     for (const { nodeId, incarnation } of members) {
-      const peer = this.#byId.get(nodeId) ?? this.#add(nodeId, incarnation, this.#newOutbox(nodeId))
+      const peer = this.#byId.get(nodeId) ?? this.#add(nodeId, incarnation)
       if (peer.joined(incarnation)) this.#offline.delete(nodeId)
     }
   }
@@ -117,7 +106,7 @@ export class ForwardPeers {
   /** Starts spooling for a node that went offline before this process saw it as a member. Returns false if the node is already known. */
   expectBack(nodeId: NodeId): boolean {
     if (this.#byId.has(nodeId)) return false
-    this.#setOffline(nodeId, this.#add(nodeId, 0, this.#newOutbox(nodeId)))
+    this.#setOffline(this.#add(nodeId, 0))
     return true
   }
 
@@ -125,7 +114,7 @@ export class ForwardPeers {
   forget(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
     if (peer?.presence === 'member') return false
-    if (peer !== undefined) this.#discard(nodeId, peer)
+    if (peer !== undefined) this.#discard(peer)
     return true
   }
 
@@ -150,44 +139,41 @@ export class ForwardPeers {
     return new Outbox(nodeId, this.#components.outboxJournal)
   }
 
-  #add(nodeId: NodeId, incarnation: Incarnation, outbox: Outbox): ForwardPeer {
+  #add(nodeId: NodeId, incarnation: Incarnation, outbox = this.#newOutbox(nodeId)): ForwardPeer {
     const peer = new ForwardPeer(
       nodeId,
       incarnation,
       new PeerQueue({ ...this.#components, limits: this.#limits }, outbox),
-      () => this.#listener.onRefilled(nodeId, peer),
+      () => this.#listener.onRefilled(peer),
       () => this.#listener.onRoom(),
     )
     this.#byId.set(nodeId, peer)
     return peer
   }
 
-  #onGone(nodeId: NodeId, peer: ForwardPeer): void {
+  #onGone(peer: ForwardPeer): void {
+    const { nodeId } = peer
     // An outbox with unread records is kept: its shared-subscription messages are redispatched when the node returns and refuses them.
     if (peer.isLeaving && peer.queue.isInMemory) {
       // Redispatch at any QoS: before FORGET, the node accepted every message that it delivered to a group member.
       const shared = peer.queue.takeBack(({ frame }) => isForGroup(frame))
-      this.#discard(nodeId, peer)
+      this.#discard(peer)
       for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)
       return
     }
     peer.cancelWatch()
     const shared = peer.queue.takeBack(canRedispatch)
-    this.#setOffline(nodeId, peer)
+    this.#setOffline(peer)
     for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)
     this.#components.logger.info(
       'a member is offline: messages for its sessions are spooled until it returns',
-      {
-        event: 'member.offline',
-        nodeId,
-        kept: peer.queue.outboxCount,
-      },
+      { event: 'member.offline', nodeId, kept: peer.queue.outboxCount },
     )
   }
 
-  #setOffline(nodeId: NodeId, peer: ForwardPeer): void {
+  #setOffline(peer: ForwardPeer): void {
     peer.markOffline()
-    this.#offline.add(nodeId)
+    this.#offline.add(peer.nodeId)
     if (this.#offline.size <= limits.offlineNodesMax) return
     const evicted = [...this.#offline].find(other => this.#byId.get(other)?.queue.count === 0)
     if (evicted === undefined) return
@@ -198,7 +184,8 @@ export class ForwardPeers {
     )
   }
 
-  #discard(nodeId: NodeId, peer: ForwardPeer): void {
+  #discard(peer: ForwardPeer): void {
+    const { nodeId } = peer
     this.#offline.delete(nodeId)
     const count = peer.forgotten()
     this.#listener.onForgotten()

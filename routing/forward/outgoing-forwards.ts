@@ -168,12 +168,12 @@ export class OutgoingForwards {
   extract(isWanted: (entry: OutgoingForward) => boolean): OutgoingForward[] {
     const taken: OutgoingForward[] = []
     const kept: OutgoingForward[] = []
-    this.#entries.forEach((entry, index) => {
-      if (index < this.#head) return
-      const isTaken = isWanted(entry)
-      ;(isTaken ? taken : kept).push(entry)
-      if (isTaken) this.byteCount -= entry.frame.length
-    })
+    for (const entry of this.#entries.slice(this.#head)) {
+      if (isWanted(entry)) {
+        taken.push(entry)
+        this.byteCount -= entry.frame.length
+      } else kept.push(entry)
+    }
     const unstored = kept.findIndex(({ position }) => position === 0)
     this.#unstored = unstored === -1 ? kept.length : unstored
     this.#entries = kept

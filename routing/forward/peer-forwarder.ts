@@ -8,11 +8,9 @@
  * counted.
  */
 import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { OutboxJournal } from '../../src/core/ports/storage/outbox-journal.ts'
 import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { PlainPacketReader } from '../../src/core/ports/plain-packet-reader.ts'
 import type { RetainedSink } from '../../src/core/ports/retained.ts'
 import type {
   Acceptance,
@@ -24,7 +22,6 @@ import type {
 import type { Capacity } from '../../src/core/ports/capacity.ts'
 import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
 import type { PlainPacket, Publication } from '../../src/core/publication.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
 import {
   decodePosition,
   decodePublish,
@@ -40,11 +37,10 @@ import type { ForwardPeer } from './forward-peer.ts'
 import { ForwardPeers } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
-import { ForwardReceiver, type ReceiverStats } from './forward-receiver.ts'
+import { ForwardReceiver, type ReceiverComponents, type ReceiverStats } from './forward-receiver.ts'
 import { HeldForwards } from './held-forwards.ts'
 import { ACCEPT_BOUNDS, LatencyHistogram } from '../../src/core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
-import type { LocalRouter } from '../local-router.ts'
 import { isForQueue } from '../queue-offers.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import type { OutboxLimits, Undelivered } from './peer-queue.ts'
@@ -53,16 +49,10 @@ import { PublisherNames } from './publisher-names.ts'
 import type { UndeliveredListener } from '../index/shared-groups.ts'
 import type { TracePoint } from '../trace/trace-point.ts'
 
-export interface ForwarderComponents {
-  /** True if that node knows this node's interest. If omitted, all nodes are assumed to. */
-  readonly isKnownTo?: (nodeId: NodeId) => boolean
+export interface ForwarderComponents extends ReceiverComponents {
   readonly transport: PeerTransport
-  readonly local: LocalRouter
-  readonly packets: PlainPacketReader
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
   readonly outboxJournal: OutboxJournal
-  readonly clock: Clock
-  readonly timeline: Pick<Timeline, 'now'>
   readonly logger: Logger
   readonly room: Capacity
 }
@@ -107,9 +97,9 @@ export class PeerForwarder implements Forwarder {
       { ...components, stats: this.stats, latency: this.acceptLatency },
       options,
       {
-        onRefilled: (nodeId, peer) => {
-          this.#sendWaiting(nodeId, peer)
-          this.#flushes.answer(nodeId, peer)
+        onRefilled: peer => {
+          this.#sendWaiting(peer)
+          this.#flushes.answer(peer)
         },
         onRoom: () => {
           for (const listener of this.#writableListeners) listener()
@@ -126,7 +116,7 @@ export class PeerForwarder implements Forwarder {
     this.#pendingForwards = new PendingForwards(
       { ...components, receiver: this.#receiver, stats: this.stats },
       this.#byId,
-      (nodeId, peer) => this.#added(nodeId, peer, undefined),
+      peer => this.#added(peer, undefined),
     )
     transport.onFrame('forward', (from, frame) => this.#onFrame(from, frame))
     transport.onDrain((nodeId, channel) => {
@@ -250,12 +240,12 @@ export class PeerForwarder implements Forwarder {
         return
       }
       const frame = target === undefined ? this.#encode(publication) : encodePublish(publication, target)
-      this.#forward(nodeId, peer, publication, target, frame, acceptance, attempt)
+      this.#forward(peer, publication, target, frame, acceptance, attempt)
       return
     }
     const traced = current.forward(nodeId, publication, target, acceptance)
     const before = this.stats.sent
-    this.#forward(nodeId, peer, publication, target, traced.frame, traced.acceptance, attempt)
+    this.#forward(peer, publication, target, traced.frame, traced.acceptance, attempt)
     if (publication.qos === 0) traced.done(this.stats.sent > before)
   }
 
@@ -272,7 +262,6 @@ export class PeerForwarder implements Forwarder {
   }
 
   #forward(
-    nodeId: NodeId,
     peer: ForwardPeer,
     { qos, expiresAtMs, publisher }: Publication,
     target: SharedTarget | undefined,
@@ -281,6 +270,7 @@ export class PeerForwarder implements Forwarder {
     attempt: number,
   ): void {
     if (qos === 0) {
+      const { nodeId } = peer
       stampPublish(frame, 0, this.#remainingMs(expiresAtMs))
       if (
         this.publishers.announce(nodeId, publisher) &&
@@ -293,11 +283,11 @@ export class PeerForwarder implements Forwarder {
     // Shared subscriptions are unordered, so their messages do not migrate with the publisher (PROTOCOL 5.5).
     const isOrdered = target === undefined || isForQueue(target)
     peer.queue.add(frame, expiresAtMs, acceptance, attempt, isOrdered ? publisher : '')
-    this.#added(nodeId, peer, acceptance)
+    this.#added(peer, acceptance)
   }
 
-  #added(nodeId: NodeId, peer: ForwardPeer, acceptance: Acceptance | undefined): void {
-    this.#sendWaiting(nodeId, peer)
+  #added(peer: ForwardPeer, acceptance: Acceptance | undefined): void {
+    this.#sendWaiting(peer)
     this.#lagging.watch(peer)
     peer.updateFull()
     if (!peer.isFull) return
@@ -317,10 +307,10 @@ export class PeerForwarder implements Forwarder {
     return expiresAtMs === undefined ? 0 : Math.max(0, expiresAtMs - this.#components.timeline.now())
   }
 
-  #sendWaiting(nodeId: NodeId, peer: ForwardPeer): void {
+  #sendWaiting(peer: ForwardPeer): void {
     if (!peer.isResumed || this.#isStopped) return
     const { transport } = this.#components
-    const { queue } = peer
+    const { nodeId, queue } = peer
     if (queue.isDurable && peer.held?.isPaused === true) return
     for (let next = queue.next; next !== undefined; next = queue.next) {
       if (next.gate !== undefined && !this.#maySend(peer, next)) return
@@ -364,17 +354,16 @@ export class PeerForwarder implements Forwarder {
     const peer = this.#byId.get(nodeId)
     if (peer?.incarnation !== incarnation) return
     peer.unlinked()
-    this.#flushes.linkDown(peer)
   }
 
   #onDrain(nodeId: NodeId): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined) return
     this.#greet(nodeId)
-    this.#sendWaiting(nodeId, peer)
+    this.#sendWaiting(peer)
     this.#receiver.sendAccepts()
-    this.#flushes.ask(nodeId, peer)
-    this.#flushes.answer(nodeId, peer)
+    this.#flushes.ask(peer)
+    this.#flushes.answer(peer)
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
@@ -386,7 +375,7 @@ export class PeerForwarder implements Forwarder {
       ? this.#receiver.takePackets(from.nodeId, frame, this.publishers.of(from.nodeId))
       : isPublish(frame)
         ? this.#receiver.take(from, frame, this.publishers.of(from.nodeId))
-        : this.#onControl(from, peer, frame)
+        : this.#onControl(peer, frame)
     if (isValid) return
     this.stats.rejected++
     const reason =
@@ -396,41 +385,42 @@ export class PeerForwarder implements Forwarder {
     this.#components.transport.disconnect(from.nodeId, reason)
   }
 
-  #onControl(from: PeerAddress, peer: ForwardPeer, frame: Uint8Array): boolean {
-    if (frame[0] === frameKind.trace) return this.#onTrace(from.nodeId, frame)
-    if (frame[0] === frameKind.forget) {
-      peer.markLeaving()
+  #onControl(peer: ForwardPeer, frame: Uint8Array): boolean {
+    const kind = frame[0]
+    if (kind === frameKind.trace) return this.#onTrace(peer.nodeId, frame)
+    if (kind === frameKind.forget) {
+      peer.isLeaving = true
       return frame.length === 1
     }
     const sequence = decodePosition(frame)
-    if (frame[0] === frameKind.refuse && sequence !== undefined) {
+    if (sequence === undefined) return false
+    if (kind === frameKind.refuse) {
       const undelivered = peer.queue.refused(sequence)
-      if (undelivered !== undefined) this.#redispatch(from.nodeId, undelivered, true)
+      if (undelivered !== undefined) this.#redispatch(peer.nodeId, undelivered, true)
       return true
     }
-    if (sequence === undefined) return false
-    if (frame[0] === frameKind.hold) {
+    if (kind === frameKind.hold) {
       const entry = peer.queue.find(sequence)
       peer.held ??= new HeldForwards(this.#components.clock)
       if (entry !== undefined) peer.held.hold(sequence, entry.acceptance, entry.position > 0)
       return true
     }
-    if (frame[0] === frameKind.go) {
+    if (kind === frameKind.go) {
       peer.held?.release(sequence)
-      if (peer.queue.isDurable) this.#sendWaiting(from.nodeId, peer)
+      if (peer.queue.isDurable) this.#sendWaiting(peer)
       return true
     }
-    if (frame[0] === frameKind.flush) return this.#flushes.onFlush(from.nodeId, peer, sequence)
-    if (frame[0] === frameKind.flushed) return this.#flushes.onFlushed(from.nodeId, peer, sequence)
-    if (frame[0] !== frameKind.accept && frame[0] !== frameKind.resume) return false
+    if (kind === frameKind.flush) return this.#flushes.onFlush(peer, sequence)
+    if (kind === frameKind.flushed) return this.#flushes.onFlushed(peer, sequence)
+    if (kind !== frameKind.accept && kind !== frameKind.resume) return false
     if (!peer.queue.accept(sequence)) return false
     this.#lagging.accepted(peer)
-    if (frame[0] === frameKind.resume) {
+    if (kind === frameKind.resume) {
       peer.resumed()
-      this.#flushes.ask(from.nodeId, peer)
+      this.#flushes.ask(peer)
     }
-    this.#sendWaiting(from.nodeId, peer)
-    this.#flushes.answer(from.nodeId, peer)
+    this.#sendWaiting(peer)
+    this.#flushes.answer(peer)
     peer.updateFull()
     return true
   }
@@ -453,9 +443,9 @@ export class PeerForwarder implements Forwarder {
 
   #onCommitted(upTo: number): void {
     this.#receiver.onCommitted(upTo)
-    for (const [nodeId, peer] of this.#byId) {
+    for (const peer of this.#byId.values()) {
       peer.queue.onCommitted(upTo)
-      if (peer.queue.isDurable || peer.isHeldBack) this.#sendWaiting(nodeId, peer)
+      if (peer.queue.isDurable || peer.isHeldBack) this.#sendWaiting(peer)
     }
   }
 }

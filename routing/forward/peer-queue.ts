@@ -55,12 +55,7 @@ export type Undelivered = Pick<
   'frame' | 'expiresAtMs' | 'acceptance' | 'attempt' | 'publisher'
 >
 
-interface Held {
-  readonly frame: Uint8Array
-  readonly expiresAtMs: number | undefined
-  readonly acceptance: Acceptance | undefined
-  readonly publisher: ClientId
-}
+type Held = Omit<Undelivered, 'attempt'>
 
 export class PeerQueue {
   readonly #components: PeerQueueComponents
@@ -122,8 +117,8 @@ export class PeerQueue {
     frame: Uint8Array,
     expiresAtMs: number | undefined,
     acceptance: Acceptance | undefined,
-    attempt = 0,
-    publisher: ClientId = '',
+    attempt: number,
+    publisher: ClientId,
   ): void {
     if (!this.#isDurable) {
       this.#outgoing.add(frame, expiresAtMs, acceptance, this.#components.clock.now(), attempt, publisher)
@@ -292,10 +287,7 @@ export class PeerQueue {
       if (this.#isStopped) return
       this.#components.logger.error(
         'failed to read an outbox: its messages cannot be sent; check the disk and restart this node',
-        {
-          event: 'outbox.read-failed',
-          error: errorMessage(error),
-        },
+        { event: 'outbox.read-failed', error: errorMessage(error) },
       )
       return // leave `#isReading` set: a retry would fail too
     }

@@ -25,13 +25,13 @@ interface PendingForwardsComponents {
 export class PendingForwards {
   readonly #components: PendingForwardsComponents
   readonly #peers: ReadonlyMap<NodeId, ForwardPeer>
-  readonly #onAdded: (nodeId: NodeId, peer: ForwardPeer) => void
+  readonly #onAdded: (peer: ForwardPeer) => void
 
   /** `onAdded` is called after publications are added to a peer's queue. */
   constructor(
     components: PendingForwardsComponents,
     peers: ReadonlyMap<NodeId, ForwardPeer>,
-    onAdded: (nodeId: NodeId, peer: ForwardPeer) => void,
+    onAdded: (peer: ForwardPeer) => void,
   ) {
     this.#components = components
     this.#peers = peers
@@ -43,19 +43,16 @@ export class PendingForwards {
    * exceed the limits or cannot be read.
    */
   of(publisher: ClientId): Promise<readonly PendingForward[]> | undefined {
-    const destinations = [...this.#peers].filter(([, { queue }]) => queue.hasPendingOf(publisher))
+    const destinations = [...this.#peers.values()].filter(({ queue }) => queue.hasPendingOf(publisher))
     return destinations.length === 0 ? undefined : this.#read(publisher, destinations)
   }
 
-  async #read(
-    publisher: ClientId,
-    destinations: readonly (readonly [NodeId, ForwardPeer])[],
-  ): Promise<readonly PendingForward[]> {
+  async #read(publisher: ClientId, destinations: readonly ForwardPeer[]): Promise<readonly PendingForward[]> {
     const { stats, logger } = this.#components
     const forwards: PendingForward[] = []
     let byteCount = 0
     try {
-      for (const [nodeId, { queue }] of destinations) {
+      for (const { nodeId, queue } of destinations) {
         for await (const { expiresAtMs, frame } of queue.pendingForwardsOf(publisher)) {
           byteCount += frame.length
           if (forwards.length >= limits.pendingForwardsMax || byteCount > limits.pendingForwardBytesMax) {
@@ -69,10 +66,7 @@ export class PendingForwards {
     } catch (error) {
       logger.error(
         'failed to read an outbox: the messages of a migrating client may be delivered out of order',
-        {
-          event: 'outbox.migration-read-failed',
-          error: errorMessage(error),
-        },
+        { event: 'outbox.migration-read-failed', error: errorMessage(error) },
       )
       return []
     }
@@ -87,10 +81,8 @@ export class PendingForwards {
     forwards: readonly PendingForward[],
     acceptance: Acceptance,
   ): void {
-    for (const [nodeId, ofNode] of Map.groupBy(
-      forwards.filter(forward => this.#isValid(forward)),
-      forward => forward.nodeId,
-    )) {
+    const valid = forwards.filter(forward => this.#isValid(forward))
+    for (const [nodeId, ofNode] of Map.groupBy(valid, forward => forward.nodeId)) {
       if (nodeId === self) {
         for (const forward of ofNode)
           acceptance.requireCommitted(this.#components.receiver.takePendingForward(forward, publisher))
@@ -116,7 +108,7 @@ export class PendingForwards {
       peer.queue.add(frame, expiresAtMs, acceptance, 0, publisher)
       this.#components.stats.pendingForwardsAdopted++
     }
-    this.#onAdded(nodeId, peer)
+    this.#onAdded(peer)
   }
 
   /** Validates the frame, because a receiver closes the link on a malformed one. */

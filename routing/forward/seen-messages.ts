@@ -46,21 +46,18 @@ export class SeenMessages {
 
   /** Returns each incarnation's highest number that came directly from it, ignoring wills; most recently used incarnation first. */
   highest(): MessageId[] {
-    const ids: MessageId[] = []
-    for (const [incarnation, { highest }] of this.#incarnations) {
-      if (highest > 0) ids.push({ incarnation, number: highest })
-    }
-    return ids.reverse()
+    return this.#idsBy(({ highest }) => highest)
   }
 
   /** Like `highest`, but including the numbers that came from a node other than their origin. */
   highestOfAll(): MessageId[] {
-    const ids: MessageId[] = []
-    for (const [incarnation, { highest, highestRelayed }] of this.#incarnations) {
-      const number = Math.max(highest, highestRelayed)
-      if (number > 0) ids.push({ incarnation, number })
-    }
-    return ids.reverse()
+    return this.#idsBy(({ highest, highestRelayed }) => Math.max(highest, highestRelayed))
+  }
+
+  #idsBy(numberOf: (numbers: SeenNumbers) => number): MessageId[] {
+    return Array.from(this.#incarnations, ([incarnation, seen]) => ({ incarnation, number: numberOf(seen) }))
+      .filter(({ number }) => number > 0)
+      .reverse()
   }
 
   /** Returns the ids above each incarnation's `highest` number, which came from a node other than their origin. */
