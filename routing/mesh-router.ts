@@ -210,8 +210,8 @@ export class MeshRouter implements PublishRouter {
     return this.#shared.self
   }
 
-  takeOver(publisher: ClientId, debts: readonly PendingForward[], acceptance: Acceptance): void {
-    this.#forwarder.takeOver(this.#shared.self, publisher, debts, acceptance)
+  takeOver(publisher: ClientId, forwards: readonly PendingForward[], acceptance: Acceptance): void {
+    this.#forwarder.takeOver(this.#shared.self, publisher, forwards, acceptance)
   }
 
   deliverLocally(publication: Publication): void {
@@ -245,11 +245,12 @@ export class MeshRouter implements PublishRouter {
     }
     const group = this.#matched(publication.topic, target)
     const isLast = attempt >= offersMax
+    const among = target.among ?? eligibility.any
     const known = wasRefused
-      ? this.#shared.chooseAfterRefusal(group, publication, nodeId, target.among ?? eligibility.any, isLast)
+      ? this.#shared.chooseAfterRefusal(group, publication, nodeId, among, isLast)
       : this.#shared.choose(group, publication, undefined, isLast)
     // True if the node refused although any member was eligible, so it has no member of this group.
-    const hasNone = wasRefused && (target.among ?? eligibility.any) === eligibility.any
+    const hasNone = wasRefused && among === eligibility.any
     const unknown = this.#unknownBut(nodeId) ?? (hasNone ? undefined : this.#unknownBut(undefined))
     const chosen = mayTry ? (known ?? unknown) : undefined
     if (chosen === undefined) {

@@ -152,10 +152,9 @@ export class TrieLocalIndex implements LocalIndex {
   unpack(slot: number): readonly LocalSubscription[] {
     return this.#packed.delete(slot).map(({ subscription, isHashed }) => {
       const { filter, subscriber } = subscription
-      if (isHashed) this.#ordinary.set(filter, subscription)
-      return isHashed
-        ? subscription
-        : (subscriptionOf(this.#ordinary.get(filter), subscriber) ?? subscription)
+      if (!isHashed) return subscriptionOf(this.#ordinary.get(filter), subscriber) ?? subscription
+      this.#ordinary.set(filter, subscription)
+      return subscription
     })
   }
 
@@ -257,12 +256,8 @@ export class TrieLocalIndex implements LocalIndex {
   /** Returns true if the filter's last subscription was removed. */
   #removeOrdinary(filter: string, subscriber: LocalDelivery): boolean {
     const held = this.#ordinary.get(filter)
-    if (held === undefined) return false
-    if (held instanceof Map) {
-      if (!held.delete(subscriber)) return false
-    } else if (held.subscriber !== subscriber) {
-      return false
-    }
+    if (subscriptionOf(held, subscriber) === undefined) return false
+    if (held instanceof Map) held.delete(subscriber)
     this.#subscriptionCount--
     invalidate(this.#cache, filter)
     if (held instanceof Map && held.size > 0) return false

@@ -73,12 +73,14 @@ export interface SharedGroupsComponents {
   readonly isResponsive: (nodeId: NodeId) => boolean
 }
 
+/** Nodes that recently refused a message, with the least strict `Eligibility` for which they had no member. */
+type Refusals = Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }>
+
 /** Dispatch state of one shared subscription. */
 interface GroupState {
   /** Round-robin counter. */
   turn: number | undefined
-  /** Nodes that recently refused a message, with the least strict `Eligibility` for which they had no member. */
-  refusals: Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }> | undefined
+  refusals: Refusals | undefined
   /** Cached forwarding targets, indexed by `Eligibility`. */
   readonly targets: SharedTarget[]
 }
@@ -272,11 +274,7 @@ export class SharedGroups {
     state.refusals.set(nodeId, { among: before > among ? before : among, untilMs })
   }
 
-  #isSkipped(
-    refusals: Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }>,
-    nodeId: NodeId,
-    among: Eligibility,
-  ): boolean {
+  #isSkipped(refusals: Refusals, nodeId: NodeId, among: Eligibility): boolean {
     const refusal = refusals.get(nodeId)
     if (refusal === undefined) return false
     if (refusal.untilMs > this.#components.clock.now()) return among <= refusal.among

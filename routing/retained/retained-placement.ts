@@ -165,24 +165,26 @@ export class RetainedPlacement implements RetainedPayloads {
 
   /** Answers FETCH. If the link's queue is full the response is dropped, and the requester tries another node. */
   #answer(to: NodeId, { topic, stamp }: RetainedVersion): void {
-    const replica = this.#replica
-    const entry = replica.entryOf(topic)
-    const isHere =
-      entry !== undefined && isSame(entry.stamp, stamp) && !isAbsent(entry) && !isTombstone(entry)
+    const entry = this.#entryAt(topic, stamp)
     const answer = (payload: Uint8Array | undefined): void => {
       const frame = encodeRetainedFrame({ type: 'payload', topic, stamp, payload })
       this.#components.transport.send(to, 'retained', frame)
     }
-    if (isHere) replica.read(entry, whole => answer(whole?.payload))
-    else answer(this.cache.get(topic, stamp))
+    if (entry === undefined || isAbsent(entry) || isTombstone(entry)) answer(this.cache.get(topic, stamp))
+    else this.#replica.read(entry, whole => answer(whole?.payload))
+  }
+
+  /** Returns the topic's entry, unless it has another version than `stamp`. */
+  #entryAt(topic: string, stamp: RetainedVersion['stamp']): RetainedEntry | undefined {
+    const entry = this.#replica.entryOf(topic)
+    return entry !== undefined && isSame(entry.stamp, stamp) ? entry : undefined
   }
 
   /** Confirms which offered payloads this node holds, so that the sender can release them. */
   #onOffer(from: NodeId, offered: readonly RetainedVersion[]): void {
     const versions = offered.filter(({ topic, stamp }) => {
-      const entry = this.#replica.entryOf(topic)
-      const isHere = entry !== undefined && isSame(entry.stamp, stamp) && !isAbsent(entry)
-      return isHere && this.keepsHere(topic, payloadBytesOf(entry))
+      const entry = this.#entryAt(topic, stamp)
+      return entry !== undefined && !isAbsent(entry) && this.keepsHere(topic, payloadBytesOf(entry))
     })
     if (versions.length === 0) return
     const frame = encodeRetainedFrame({ type: 'held', versions })
@@ -201,14 +203,12 @@ export class RetainedPlacement implements RetainedPayloads {
   }
 
   #onHeld(from: NodeId, versions: readonly RetainedVersion[]): void {
-    const replica = this.#replica
     for (const { topic, stamp } of versions) {
-      const entry = replica.entryOf(topic)
-      const isSurplus = entry !== undefined && isSame(entry.stamp, stamp) && this.#isSurplus(entry)
-      if (!isSurplus || !this.#holders.of(topic).includes(from)) continue
+      const entry = this.#entryAt(topic, stamp)
+      if (entry === undefined || !this.#isSurplus(entry) || !this.#holders.of(topic).includes(from)) continue
       const other = this.#confirmedBy.get(topic)
       if (other === undefined || other === from) this.#confirmedBy.set(topic, from)
-      else replica.release(topic, stamp)
+      else this.#replica.release(topic, stamp)
     }
   }
 

@@ -331,7 +331,7 @@ export class RetainedSync {
   *#entries(peer: Peer, topics: readonly string[]): Iterable<Uint8Array | undefined> {
     for (let first = 0; first < topics.length; first += READ_AHEAD) {
       const read: RetainedEntry[] = []
-      let isReading = 0
+      let pendingReads = 0
       let isWaiting = false
       for (const topic of topics.slice(first, first + READ_AHEAD)) {
         const entry = this.#replica.entryOf(topic)
@@ -340,15 +340,15 @@ export class RetainedSync {
           read.push(entry)
           continue
         }
-        isReading++
+        pendingReads++
         this.#replica.read(entry, whole => {
           // An entry that was replaced meanwhile is left to the next pass.
           if (whole !== undefined) read.push(whole)
-          if (--isReading === 0 && isWaiting) peer.pump.pump()
+          if (--pendingReads === 0 && isWaiting) peer.pump.pump()
         })
       }
       isWaiting = true
-      while (isReading > 0) yield undefined
+      while (pendingReads > 0) yield undefined
       yield* this.#framesOf(read)
     }
   }

@@ -22,7 +22,7 @@ import type {
 } from '../../src/core/ports/tracing.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import { topicMatches } from '../../src/core/topic.ts'
-import { frameKind, traceContextOf } from '../wire/forward-codec.ts'
+import { traceContextOf } from '../wire/forward-codec.ts'
 import { OpenSpan, type SpanStart } from './open-span.ts'
 import { decodeTrace, encodeTrace, type TraceMessage } from '../wire/trace-codec.ts'
 import type { TracePoint } from './trace-point.ts'
@@ -81,14 +81,14 @@ export class PublishTracer implements TraceControl {
 
   read(name: string, from: number): TracePage | undefined {
     const trace = this.#traces.get(name)
-    if (trace?.collector !== undefined || trace === undefined) return undefined
+    if (trace === undefined || trace.collector !== undefined) return undefined
     const spans = trace.spans.slice(from)
     return { spans, next: from + spans.length, isOver: trace.phase === 'over', dropped: trace.dropped }
   }
 
   stop(name: string): boolean {
     const trace = this.#traces.get(name)
-    if (trace?.collector !== undefined || trace === undefined) return false
+    if (trace === undefined || trace.collector !== undefined) return false
     this.#send(this.#components.members(), { type: 'stop', name })
     this.#remove(trace)
     return true
@@ -295,7 +295,7 @@ export class PublishTracer implements TraceControl {
 
   /** Best effort: a frame that the transport refuses is lost. */
   #send(nodes: readonly NodeId[], message: TraceMessage): void {
-    const frame = encodeTrace(frameKind.trace, message)
+    const frame = encodeTrace(message)
     if (frame === undefined) return
     for (const nodeId of nodes) this.#components.transport.send(nodeId, 'forward', frame)
   }

@@ -1,5 +1,6 @@
 /** Encodes and decodes the frames of the "retained" channel (WIRE.md). Input is untrusted: every length is checked. */
 import type { RetainedStamp } from '../../src/core/publication.ts'
+import { decodeText } from './forward-codec.ts'
 
 const VERSION = 1
 const kind = {
@@ -41,7 +42,6 @@ export type RetainedFrame =
   | { readonly type: 'offer' | 'held'; readonly versions: readonly RetainedVersion[] }
 
 const encoder = new TextEncoder()
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 export function encodeRetainedFrame(frame: RetainedFrame): Uint8Array {
   switch (frame.type) {
@@ -245,9 +245,6 @@ function readTopic(
   if (at + 2 > bytes.length) return undefined
   const end = at + 2 + view.getUint16(at)
   if (end > bytes.length) return undefined
-  try {
-    return { topic: decoder.decode(bytes.subarray(at + 2, end)), end }
-  } catch {
-    return undefined
-  }
+  const topic = decodeText(bytes.subarray(at + 2, end))
+  return topic === undefined ? undefined : { topic, end }
 }

@@ -7,6 +7,7 @@
 import type { FinishedSpan, SpanAttributes, SpanEvent, TraceRequest } from '../../src/core/ports/tracing.ts'
 import { limits } from '../../src/core/limits.ts'
 import { topicFilterFault } from '../../src/core/topic.ts'
+import { frameKind } from './forward-codec.ts'
 
 export type TraceMessage =
   | ({ readonly type: 'start'; readonly name: string } & TraceRequest)
@@ -19,11 +20,11 @@ const TRACE_ID = /^[0-9a-f]{32}$/
 const SPAN_NAMES: readonly unknown[] = ['publish', 'forward', 'receive']
 
 /** Returns undefined if the message is too long for a frame. */
-export function encodeTrace(kind: number, message: TraceMessage): Uint8Array | undefined {
+export function encodeTrace(message: TraceMessage): Uint8Array | undefined {
   const text = new TextEncoder().encode(JSON.stringify(message))
   if (text.length >= limits.traceFrameBytesMax) return undefined
   const frame = new Uint8Array(1 + text.length)
-  frame[0] = kind
+  frame[0] = frameKind.trace
   frame.set(text, 1)
   return frame
 }
@@ -36,8 +37,9 @@ export function decodeTrace(frame: Uint8Array): TraceMessage | undefined {
   } catch {
     return undefined
   }
-  if (!isRecord(message) || !matches(NAME, message['name'])) return undefined
-  const name = message['name'] as string
+  if (!isRecord(message)) return undefined
+  const { name } = message
+  if (!matches(NAME, name)) return undefined
   switch (message['type']) {
     case 'start': {
       const request = requestOf(message)
@@ -72,18 +74,14 @@ function spanOf(value: unknown): Omit<FinishedSpan, 'nodeId'> | undefined {
   if (!Array.isArray(events) || events.length > limits.traceEventsMax || !events.every(isEvent))
     return undefined
   return {
-    traceId: traceId as string,
-    spanId: spanId as string,
-    parentSpanId: parentSpanId as string | undefined,
+    traceId,
+    spanId,
+    parentSpanId,
     name: name as FinishedSpan['name'],
     startMs,
     endMs,
     attributes,
-    events: events.map(({ name: event, atMs, attributes: more }) => ({
-      name: event,
-      atMs,
-      attributes: more,
-    })),
+    events: events.map(event => ({ name: event.name, atMs: event.atMs, attributes: event.attributes })),
     isComplete,
   }
 }
@@ -112,6 +110,6 @@ function isNumber(value: unknown): value is number {
   return typeof value === 'number' && Number.isFinite(value)
 }
 
-function matches(pattern: RegExp, value: unknown): boolean {
+function matches(pattern: RegExp, value: unknown): value is string {
   return typeof value === 'string' && pattern.test(value)
 }

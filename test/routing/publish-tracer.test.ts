@@ -258,12 +258,12 @@ describe('a traced PUBLISH frame', () => {
 describe('a TRACE frame', () => {
   it('round-trips', () => {
     const start = { type: 'start', name: '0123456789abcdef', filter: 'a/#', seconds: 0.5, count: 3 } as const
-    assert.deepEqual(decodeTrace(encodeTrace(frameKind.trace, start) ?? new Uint8Array(0)), start)
+    assert.deepEqual(decodeTrace(encodeTrace(start) ?? new Uint8Array(0)), start)
   })
 
   it('is not encoded if it would exceed limits.traceFrameBytesMax', () => {
     const filter = 'x'.repeat(limits.traceFrameBytesMax)
     const start = { type: 'start', name: '0123456789abcdef', filter, seconds: 1, count: 3 } as const
-    assert.equal(encodeTrace(frameKind.trace, start), undefined)
+    assert.equal(encodeTrace(start), undefined)
   })
 })
