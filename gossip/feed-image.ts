@@ -21,18 +21,12 @@ import {
 } from './wire/feed-codec.ts'
 import type { FeedBase } from './wire/feed-codec.ts'
 import { decodeInterestFrame } from './wire/interest-frame-codec.ts'
+import type { InterestSummary } from './wire/interest-frame-codec.ts'
 import { PatternTable } from './pattern-table.ts'
 import { SEGMENT_WORDS } from './counting-bloom.ts'
 
 /** Counts and checksums of a node's interest at one sequence number. */
-export interface FeedState {
-  readonly sequence: number
-  readonly generation: number
-  readonly exactCount: number
-  readonly exactChecksum: number
-  readonly patternCount: number
-  readonly patternChecksum: number
-}
+export type FeedState = Omit<InterestSummary, 'incarnation' | 'bits'>
 
 export class FeedImage {
   readonly #words: Uint32Array

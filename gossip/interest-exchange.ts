@@ -23,7 +23,7 @@ import type { OfflineInterestStore } from './offline-interest-records.ts'
 import { InterestFeeds } from './interest-feeds.ts'
 import { recordedBytes } from './feed-writer.ts'
 import { decodeInterestFrame, encodeApplied, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'
-import type { InterestFrame, InterestPull } from './wire/interest-frame-codec.ts'
+import type { InterestFrame } from './wire/interest-frame-codec.ts'
 import { createInterestStats } from './interest-stats.ts'
 import type { InterestStats } from './interest-stats.ts'
 import { LocalInterest } from './local-interest.ts'
@@ -360,17 +360,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     }
     if (!member.frames.take(bytes.length)) return this.#flooded(from.nodeId, 'interest frames')
     const frame = decodeInterestFrame(bytes)
-    if (frame?.type === 'pull') return this.#onPull(member, frame)
-    const isPull = frame?.type === 'about' && frame.frame.type === 'pull'
+    const isPull = frame?.type === 'pull' || (frame?.type === 'about' && frame.frame.type === 'pull')
     if (isPull && !member.pulls.take(1)) return this.#flooded(from.nodeId, 'interest pulls')
     const fault = frame === undefined ? 'a malformed interest frame' : this.#handle(member, frame)
     if (fault !== undefined) this.#rejected(from.nodeId, fault)
-  }
-
-  #onPull(member: MemberInterest, pull: InterestPull): void {
-    const { nodeId } = member.remote.peer
-    if (member.pulls.take(1)) this.#sender.send(nodeId, this.#local.repairFor(pull))
-    else this.#flooded(nodeId, 'interest pulls')
   }
 
   #rejected(nodeId: NodeId, what: string): void {
@@ -383,12 +376,15 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#components.transport.disconnect(nodeId, `peer exceeded the rate limit for ${what}`)
   }
 
-  #handle(member: MemberInterest, frame: Exclude<InterestFrame, { type: 'pull' }>): string | undefined {
+  #handle(member: MemberInterest, frame: InterestFrame): string | undefined {
     const { remote } = member
     switch (frame.type) {
       case 'digest':
         member.heardInRegistration = this.#components.registration?.()
         return remote.onDigest(frame)
+      case 'pull':
+        this.#sender.send(remote.peer.nodeId, this.#local.repairFor(frame))
+        return undefined
       case 'repair-begin':
       case 'segments':
       case 'patterns':
@@ -434,9 +430,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   #nodesWhere(condition: (member: MemberInterest) => boolean): readonly NodeId[] {
-    const nodes: NodeId[] = []
-    for (const [nodeId, member] of this.#members) if (condition(member)) nodes.push(nodeId)
-    return nodes
+    return [...this.#members.values()].filter(condition).map(({ remote }) => remote.peer.nodeId)
   }
 
   #changed(): void {

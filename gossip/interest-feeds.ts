@@ -188,10 +188,10 @@ export class InterestFeeds implements InterestFeedSwitch {
         this.stats.comparisons++
         if (comparison.verdict === 'different') {
           this.stats.mismatches++
-          const fields = { peer: peer.nodeId, difference: comparison.difference ?? '' }
           logger.error("a peer's interest differs between the gossip and etcd feeds", {
             event: 'interest.feeds-differ',
-            ...fields,
+            peer: peer.nodeId,
+            difference: comparison.difference ?? '',
           })
         }
         this.#reportSoon()
@@ -212,10 +212,10 @@ export class InterestFeeds implements InterestFeedSwitch {
       if (deltas?.every(delta => isOf(member.peer, delta)) !== true) {
         this.stats.recordsRejected++
         member.comparison?.onMalformed()
-        const fields = { peer: member.peer.nodeId, name }
         this.#components.logger.warn('ignoring a malformed interest record of a peer', {
           event: 'interest.record-invalid',
-          ...fields,
+          peer: member.peer.nodeId,
+          name,
         })
         continue
       }

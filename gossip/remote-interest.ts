@@ -366,18 +366,16 @@ export class RemoteInterest {
     this.#ineffectiveRepairs++
     this.#digestsToSkip = Math.min(REPAIR_BACKOFF_DIGESTS_MAX, 2 ** (this.#ineffectiveRepairs - 1)) - 1
     if (this.#ineffectiveRepairs > 1) {
-      const fields = { peer: this.peer.nodeId, repairs: this.#ineffectiveRepairs }
       this.#components.logger.warn(
         "a peer's digests repeatedly contradict its repairs; repairing less often",
-        { event: 'interest.repair-throttled', ...fields },
+        { event: 'interest.repair-throttled', peer: this.peer.nodeId, repairs: this.#ineffectiveRepairs },
       )
     }
     this.#repair('checksums differ')
   }
 
   #repair(reason: string): void {
-    const { nodeId } = this.peer
-    const fields = { peer: nodeId, reason, sequence: this.#sequence }
+    const fields = { peer: this.peer.nodeId, reason, sequence: this.#sequence }
     this.#components.logger.info(REPAIRING, { event: 'interest.repairing', ...fields })
     this.#components.stats.repairs++
     this.#setKnown(false)

@@ -1,5 +1,6 @@
 import { limits } from '../../src/core/limits.ts'
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { RemoteNodeInterest } from '../../src/core/ports/routing.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { decodePatterns, encodePattern, patternBytesMax } from './pattern-codec.ts'
@@ -40,11 +41,7 @@ export class ExactChanges {
   }
 }
 
-/** Receives decoded additions and removals of hashed filters; see `RemoteNodeInterest`. */
-export interface ExactChangeTarget {
-  addExact(low: number, high: number): void
-  removeExact(low: number, high: number, fallen: number): void
-}
+type ExactChangeTarget = Pick<RemoteNodeInterest, 'addExact' | 'removeExact'>
 
 /** Applies encoded changes of hashed filters in order. Returns the net change in the number of filters. */
 export function applyExactChanges(bytes: Uint8Array, target: ExactChangeTarget): number {
@@ -79,14 +76,9 @@ export interface InterestDelta {
 }
 
 /** Encodes the changes, in order, as messages of at most `limits.gossipMessageBytesMax` bytes. */
-export function encodeDeltas(delta: {
-  readonly nodeId: NodeId
-  readonly incarnation: Incarnation
-  readonly firstSequence: number
-  readonly generation: number
-  readonly exact: ExactChanges
-  readonly patterns: readonly Pattern[]
-}): Uint8Array[] {
+export function encodeDeltas(
+  delta: Omit<InterestDelta, 'lastSequence' | 'exact'> & { readonly exact: ExactChanges },
+): Uint8Array[] {
   const { exact, patterns } = delta
   const messages: Uint8Array[] = []
   let exactAt = 0
