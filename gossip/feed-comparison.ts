@@ -31,6 +31,7 @@ const OBSERVED_MS = 1000
 const RELOAD_MS = 250
 /** The `FeedImage` is reloaded after this long without a verdict, since a gossip message may have been lost. */
 const STALE_MS = 3000
+/** Number of recent states kept per side, until the other side reaches the same sequence. */
 const REMEMBERED_MAX = 1024
 
 export class FeedComparison {

@@ -21,7 +21,10 @@ export class ForwardPeer {
   isResumed = false
   /** True if this incarnation announced that it is leaving and holds no sessions. */
   isLeaving = false
-  /** State of the FLUSH exchange with this peer, in both directions; see flush-rounds.ts. */
+  /**
+   * State of the FLUSH exchange (see flush-rounds.ts). `asked` and `flushed` are the latest rounds that this node requested
+   * and the peer answered. `token` is the peer's unanswered request (0 if none), and `end` is `queue.end` when it arrived.
+   */
   readonly flush = { asked: 0, flushed: 0, token: 0, end: 0 }
   /** `queue.isFull` as of the last `updateFull`. */
   isFull = false

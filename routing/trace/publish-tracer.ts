@@ -3,8 +3,8 @@
  * collects all spans on the node that received the request.
  *
  * Tracing does not affect routing or acknowledgement. The number of traces, their duration, publications per node and
- * stored spans are all bounded. Invariant: `TracePoint.tracer` is set exactly while a trace is sampling or has open
- * spans here.
+ * stored spans are all bounded. Invariant: `TracePoint.tracer` is set exactly while some trace is in the phase
+ * `taking` on this node.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -30,6 +30,7 @@ import { TracedPublication } from './traced-publication.ts'
 
 /** How long to wait for remote spans after a trace reaches its time limit. */
 const GATHERING_MS = 1000
+/** How long a finished trace can still be read. */
 const READABLE_MS = 60_000
 const TOPIC_SHOWN_MAX = 256
 
