@@ -5,15 +5,10 @@
  * never counts as lost merely because a replacement store has no record of it.
  */
 import { GrapevineError } from '../../src/core/errors.ts'
-import type { ClientId, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { ClientId } from '../../src/core/ids.ts'
 import type { SessionHolder } from '../../src/core/ports/session-ownership.ts'
 import { pause } from '../../src/core/backoff.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { Presence } from '../members/presence.ts'
 import type { PeerLeases } from '../peer-leases/peer-leases.ts'
 import type { Registration } from '../members/registration.ts'
@@ -22,14 +17,9 @@ import type { SessionClaims } from './session-claims.ts'
 import { findTakenSessions } from './session-lost.ts'
 import { readBack, type OwnedSession, type ReadBack } from './session-readback.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface CheckComponents {
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly nodeId: NodeId
+interface CheckComponents extends CoordinationContext {
   readonly leaseTtlMs: number
   readonly epoch: ClusterEpoch
   readonly registration: Registration

@@ -5,19 +5,12 @@
  * most 1.8 GB. Invariant: it compacts only up to a revision that it saw itself at least five minutes ago.
  */
 import { errorMessage } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore, CoordinationStoreStatus } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
+import type { CoordinationStoreStatus } from '../../src/core/ports/coordination-store.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface CompactionContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-}
+type CompactionContext = Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'>
 
 export interface CompactionStats {
   compactions: number

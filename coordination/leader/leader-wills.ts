@@ -6,28 +6,21 @@
  * later one, under its original message id, by which every node drops duplicates.
  */
 import { errorMessage } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
-  CoordinationStore,
 } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 import { decodeWill } from '../records/will-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 /** Publishes a will, retained or not, under its message id. Resolves when every matching node has accepted it. */
 export type PublishWill = (will: WillRecord) => Promise<void>
 
-interface WillsContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
+interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
   readonly publish: PublishWill
 }
 

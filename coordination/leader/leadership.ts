@@ -6,22 +6,12 @@
  * itself leader only after the watch has reported the key on its own lease, never a key left by an earlier incarnation.
  */
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type {
-  CoordinationEntry,
-  CoordinationStore,
-  CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface LeadershipContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-}
+type LeadershipContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'>
 
 interface Candidate {
   readonly nodeId: NodeId

@@ -7,25 +7,15 @@
  * retirement, this class writes the mark again.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type {
-  CoordinationEntry,
-  CoordinationStore,
-  CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import { Backoff } from '../../src/core/backoff.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface KnownNodesContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
+interface KnownNodesContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   /** Returns the current store epoch. */
   readonly epoch: () => number
 }

@@ -10,6 +10,7 @@ import type { CoordinationStore } from '../../src/core/ports/coordination-store.
 import type { LeaseRenewal, LeaseStandby } from '../../src/core/ports/lease-standby.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import { Deadline } from '../peer-leases/deadline.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface NodeLeaseOptions {
   readonly leaseTtlMs: number
@@ -20,10 +21,7 @@ export interface NodeLeaseOptions {
   readonly standbyMs?: number
 }
 
-interface NodeLeaseContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
+interface NodeLeaseContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger'> {
   readonly leaseStandby?: LeaseStandby | undefined
 }
 

@@ -9,17 +9,15 @@
  */
 import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
 import type { ClientId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
 import type { LeaseStandby } from '../../src/core/ports/lease-standby.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { MemberDescription } from '../../src/core/ports/membership.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
 import { NodeLease, type NodeLeaseOptions } from './node-lease.ts'
 import { leftMeanwhile, type Registration } from './registration.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import { withRetries } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface PresenceListener {
   onSuspended(reason: string): void
@@ -40,12 +38,8 @@ interface PresencePeerLeases {
   drop(): void
 }
 
-interface PresenceContext {
-  readonly store: CoordinationStore
+interface PresenceContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'logger'> {
   readonly leaseStandby?: LeaseStandby | undefined
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
   readonly epoch: Pick<ClusterEpoch, 'settle'>
 }
 

@@ -9,17 +9,15 @@
  * peer lease, or no member can have granted one and the longest peer lease has expired.
  */
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
 import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from '../peer-leases/peer-lease-grantor.ts'
 import { decodeWitnesses } from '../peer-leases/witness-list.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface UnseenIncarnationsContext {
+interface UnseenIncarnationsContext extends Pick<CoordinationContext, 'clock' | 'keys' | 'nodeId'> {
   readonly store: Pick<CoordinationStore, 'range'>
-  readonly clock: Clock
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
   /** Maximum peer lease duration. */
   readonly promiseMs: number
   members(): readonly IncarnationRef[]

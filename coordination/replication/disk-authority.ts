@@ -6,13 +6,8 @@
  */
 import { GrapevineError } from '../../src/core/errors.ts'
 import type { NodeId } from '../../src/core/ids.ts'
-import type {
-  CoordinationCompare,
-  CoordinationOperation,
-  CoordinationStore,
-} from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationCompare, CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
 import type { PrimaryDiskMark, EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import {
   type ReplicaRecord,
   decodeReplicaRecord,
@@ -21,14 +16,10 @@ import {
   withDisk,
 } from '../records/replica-record.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, newNonce } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface DiskAuthorityContext {
-  readonly store: CoordinationStore
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface DiskAuthorityContext extends Pick<CoordinationContext, 'store' | 'random' | 'keys' | 'nodeId'> {
   /** Id of this node's data directory; undefined if it has none, and so nothing to lose. */
   readonly disk: string | undefined
   /** True if the data on disk belongs to another node id, under which this node last joined. */

@@ -1,20 +1,10 @@
 import { pause } from '../../src/core/backoff.ts'
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, newNonce, withRetries } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface FailoverRequestContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-}
+type FailoverRequestContext = Omit<CoordinationContext, 'nodeId'>
 
 const POLL_MS = 250
 const STORE_RETRY_MS = 10_000

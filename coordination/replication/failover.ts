@@ -7,26 +7,17 @@
  */
 import { errorMessage } from '../../src/core/errors.ts'
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
+import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
 import type { HostedReplica, PromotedReplicas } from '../../src/core/ports/replication/store-replication.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { type ReplicaRecord, decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import { isAbsent, isAtRevision, newNonce } from '../store/store-calls.ts'
 import { postponesFailover } from './restart-notice.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-export interface FailoverContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-  /** The id of this node, which hosts the replicas. */
-  readonly nodeId: NodeId
+export interface FailoverContext extends CoordinationContext {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'isCurrent'>
   readonly isMember: (nodeId: NodeId) => boolean
   /** True if the node's machine has joined under another member id, and so will not return under this one. */

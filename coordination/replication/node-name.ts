@@ -1,22 +1,14 @@
 import { isNodeId, type NodeId } from '../../src/core/ids.ts'
 import { pause } from '../../src/core/backoff.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../src/core/ports/storage/epoch-memory.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { decodeReplicaRecord, predatesDiskMark } from '../records/replica-record.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeMember } from '../records/member-record.ts'
 import { nodeIdTaken } from '../members/registration.ts'
 import { withRetries } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface NodeNameContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-}
+type NodeNameContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'>
 
 interface Subject {
   /** The configured node id. */

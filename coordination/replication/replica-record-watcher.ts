@@ -1,14 +1,11 @@
 import type { NodeId } from '../../src/core/ids.ts'
-import type { CoordinationStore, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import { type ReplicaRecord, decodeReplicaRecord } from '../records/replica-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface ReplicaRecordWatcherContext {
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
+interface ReplicaRecordWatcherContext extends Pick<CoordinationContext, 'store' | 'keys' | 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'saveDiskMark'>
-  readonly nodeId: NodeId
 }
 
 /** Longest time by which a pending failover postpones delayed wills and the expiry of persistent sessions. */

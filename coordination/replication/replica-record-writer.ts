@@ -7,26 +7,19 @@
  */
 import { Backoff } from '../../src/core/backoff.ts'
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type { ReplicaLedger, NamedReplica } from '../../src/core/ports/replication/replica-ledger.ts'
-import type { CoordinationCompare, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { CoordinationCompare } from '../../src/core/ports/coordination-store.ts'
 import {
   type ReplicaRecord,
   decodeReplicaRecord,
   encodeReplicaRecord,
   withDisk,
 } from '../records/replica-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import { isAtRevision, newNonce } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface ReplicaRecordWriterContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface ReplicaRecordWriterContext extends Omit<CoordinationContext, 'logger'> {
   readonly disk: string
   /** Set if this broker is a promoted replica: the member that hosts it. */
   readonly standIn?: NodeId | undefined

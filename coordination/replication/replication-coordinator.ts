@@ -1,12 +1,6 @@
 /** Replication state in the coordination store: the authoritative disk, the in-sync replicas, and failover. */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
 import type { EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import type { HostedReplica } from '../../src/core/ports/replication/store-replication.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { Registration } from '../members/registration.ts'
 import { withRetries } from '../store/store-calls.ts'
@@ -14,14 +8,9 @@ import { ReplicaRecordWriter } from './replica-record-writer.ts'
 import { ReplicaRecordWatcher } from './replica-record-watcher.ts'
 import { DiskAuthority } from './disk-authority.ts'
 import { Failover, type FailoverContext } from './failover.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface ReplicationContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface ReplicationContext extends CoordinationContext {
   readonly dataDirId: string | undefined
   readonly isRenamed: boolean
   readonly epoch: ClusterEpoch

@@ -9,26 +9,17 @@
  */
 import type { FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type {
-  CoordinationEntry,
-  CoordinationStore,
-  CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest, type HandoffAnswer } from '../records/handoff-record.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionTransfer } from './session-transfer.ts'
 import type { ConsentAnswer } from './session-transfer-claimant.ts'
 import { withRetries, resultOf } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-export interface HandoffContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+export interface HandoffContext extends Omit<CoordinationContext, 'logger'> {
   readonly transport: Pick<PeerTransport, 'isUp' | 'addPeerListener'>
   ownIncarnation(): Incarnation
   /** This node's lease id; undefined while it may not act. */

@@ -1,0 +1,17 @@
+import type { NodeId } from '../src/core/ids.ts'
+import type { Clock } from '../src/core/ports/clock.ts'
+import type { CoordinationStore } from '../src/core/ports/coordination-store.ts'
+import type { Logger } from '../src/core/ports/logger.ts'
+import type { Random } from '../src/core/ports/random.ts'
+import type { CoordinationKeys } from './records/keys.ts'
+
+/** The dependencies that most of a node's coordination components share. Each component picks those that it uses. */
+export interface CoordinationContext {
+  readonly store: CoordinationStore
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly keys: CoordinationKeys
+  /** The id of this node. */
+  readonly nodeId: NodeId
+}
