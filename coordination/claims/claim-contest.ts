@@ -7,9 +7,7 @@
  * member key to be absent.
  */
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type { CoordinationTransaction } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import type { ClaimAnswer, ClaimRefusal, ClaimRequest } from '../../src/core/ports/session-ownership.ts'
 import { Backoff } from '../../src/core/backoff.ts'
 import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
@@ -17,17 +15,14 @@ import type { ClaimPolicy } from './claim-policy.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'
 import type { ClaimStats } from './claim-stats.ts'
 import { swapTransaction, type ClaimKind } from './claim-swap.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
-import type { ConsentAnswer } from '../transfer/session-transfer-claimant.ts'
+import type { IncarnationRef } from '../records/keys.ts'
+import type { TransferClaimant } from '../transfer/session-transfer-claimant.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import { newNonce } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-export interface ContestContext {
+export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'random' | 'keys' | 'nodeId'> {
   readonly batcher: ClaimBatcher
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
   readonly policy: ClaimPolicy
   readonly stats: ClaimStats
   isActive(): boolean
@@ -55,12 +50,8 @@ export interface ContestContext {
   isNearlyFull(): boolean
   /** True if the session's complete state has arrived from its owner and is stored here, but not yet activated. */
   isStaged(clientId: ClientId): boolean
-  ask(
-    owner: IncarnationRef,
-    request: { readonly clientId: ClientId; readonly cleanStart: boolean },
-    token: FencingToken,
-    withinMs: number,
-  ): Promise<ConsentAnswer>
+  /** Asks a live owner to consent to the takeover. */
+  readonly ask: TransferClaimant['ask']
 }
 
 /** The session state that becomes usable on this node if a swap succeeds. */

@@ -10,8 +10,8 @@ import { NEVER_EXPIRES } from '../../src/core/limits.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import { parseRecord } from '../records/member-record.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
+import { parseRecord } from '../records/json-record.ts'
 
 /** `wait`: refuse until the owner returns or the session expires. `fresh`: drop the state after the grace period if no failover is pending. */
 export type OwnerLostPolicy = 'wait' | 'fresh'
@@ -31,7 +31,7 @@ export class ClaimPolicy {
   readonly #clock: Clock
   readonly #onOwnerLost: OwnerLostPolicy
   readonly #graceMs: number
-  #live = new Map<string, IncarnationRef>()
+  #live = new Set<string>()
   /** When each incarnation was found missing, by `Clock.now`. */
   readonly #noticed = new Map<string, number>()
 
@@ -42,9 +42,9 @@ export class ClaimPolicy {
   }
 
   onMembersChanged(members: readonly IncarnationRef[]): void {
-    const live = new Map(members.map(member => [incarnationName(member.nodeId, member.incarnation), member]))
-    for (const key of this.#live.keys()) if (!live.has(key)) this.#notice(key, this.#clock.now())
-    for (const key of live.keys()) this.#noticed.delete(key)
+    const live = new Set(members.map(member => incarnationName(member.nodeId, member.incarnation)))
+    for (const key of this.#live) if (!live.has(key)) this.#notice(key, this.#clock.now())
+    for (const key of live) this.#noticed.delete(key)
     this.#live = live
   }
 

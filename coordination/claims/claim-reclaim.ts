@@ -4,25 +4,22 @@
  * The owner is unchanged, so the token is copied and everything stored under it stays valid. Invariant: a record with a
  * newer token is another node's claim in the new epoch and is left alone.
  */
-import { compareTokens, type ClientId, type Incarnation, type NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationTransaction } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import { compareTokens, type ClientId } from '../../src/core/ids.ts'
+import type {
+  CoordinationTransaction,
+  CoordinationTransactionResult,
+} from '../../src/core/ports/coordination-store.ts'
 import { GrapevineError } from '../../src/core/errors.ts'
-import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { toObservation } from './record-observation.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { putOwnership } from '../records/session-record.ts'
-import { isAtRevision, newNonce } from '../store/store-calls.ts'
+import { entryOf, isAtRevision, newNonce } from '../store/store-calls.ts'
+import type { ContestContext } from './claim-contest.ts'
 
-export interface ReclaimContext {
-  readonly batcher: ClaimBatcher
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
-  self(): { readonly incarnation: Incarnation }
+export interface ReclaimContext extends Pick<
+  ContestContext,
+  'batcher' | 'clock' | 'random' | 'keys' | 'nodeId' | 'self'
+> {
   /** Returns the encoded will of an owned session, or undefined if it has none. */
   willOf(clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined
   /** True if the session has migrated away. It may have ended there, so a missing record is not recreated. */
@@ -58,9 +55,7 @@ async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: Ow
   const key = keys.session(clientId)
   const willKey = keys.will(nodeId, context.self().incarnation, clientId)
   const get = [key, willKey].map(name => ({ type: 'get' as const, key: name }))
-  const submit = async (
-    transaction: CoordinationTransaction,
-  ): Promise<Extract<BatchedOutcome, { outcome: 'done' }>['result']> => {
+  const submit = async (transaction: CoordinationTransaction): Promise<CoordinationTransactionResult> => {
     const outcome = await batcher.submit(clientId, () => transaction, clock.now() + WAIT_MS)
     if (outcome.outcome === 'done') return outcome.result
     throw new GrapevineError(
@@ -77,8 +72,7 @@ async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: Ow
     if (owner === undefined && context.isGiven(clientId)) return true
     const { incarnation } = context.self()
     const isOwn = order === 0 && owner?.node === nodeId && owner.incarnation === incarnation
-    const [, keptWill] = found.results
-    const hasOldWill = keptWill?.type === 'get' && keptWill.entry !== undefined
+    const hasOldWill = entryOf(found.results[1]) !== undefined
     if (isOwn && will === undefined && (owned.hasWill || !hasOldWill)) {
       owned.modRevision = modRevision
       return true

@@ -5,31 +5,22 @@
  * compares the record's revision, so a migrated session is not touched. An awaited change times out; a background
  * change is retried while the session is owned. Never rejects.
  */
-import { compareTokens, type ClientId, type Incarnation, type NodeId } from '../../src/core/ids.ts'
+import { compareTokens, type ClientId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationOperation,
   CoordinationTransaction,
 } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
-import type { ClaimBatcher } from './claim-batcher.ts'
-import { toObservation } from './record-observation.ts'
-import type { ClaimStats } from './claim-stats.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { OwnedRecord } from './claim-owned.ts'
-import { putOwnership, type StoredOwnership } from '../records/session-record.ts'
-import { isAtRevision } from '../store/store-calls.ts'
+import { putOwnership, type StoredOwnership, ownershipOf } from '../records/session-record.ts'
+import { isAtRevision, readOnly } from '../store/store-calls.ts'
+import type { ContestContext } from './claim-contest.ts'
 
-export interface RewriteContext {
-  readonly batcher: ClaimBatcher
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
-  readonly stats: ClaimStats
-  self(): { readonly incarnation: Incarnation }
+export interface RewriteContext extends Pick<
+  ContestContext,
+  'batcher' | 'clock' | 'random' | 'keys' | 'nodeId' | 'stats' | 'self'
+> {
   /** Returns the session's cached record: the same object for as long as the same ownership lasts. */
   owned(clientId: ClientId): OwnedRecord | undefined
 }
@@ -207,11 +198,10 @@ export class ClaimRewrites {
     owned: OwnedRecord,
   ): Promise<StoredOwnership | 'not-owned' | 'unavailable'> {
     const { batcher, clock, keys } = this.#context
-    const success = [{ type: 'get', key: keys.session(clientId) }] as const
-    const read = { compare: [], success, failure: [] }
+    const read = readOnly([keys.session(clientId)])
     const outcome = await batcher.submit(clientId, () => read, clock.now() + WAIT_MS)
     if (outcome.outcome !== 'done') return 'unavailable'
-    const { owner } = toObservation(undefined, outcome.result)
+    const owner = ownershipOf(outcome.result.results[0])
     if (owner === undefined || compareTokens(owner.token, owned.token) !== 0) return 'not-owned'
     owned.modRevision = owner.modRevision
     return owner

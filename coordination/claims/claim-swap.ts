@@ -9,6 +9,7 @@ import {
   type StoredOwnership,
 } from '../records/session-record.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
+import { encodeRecord } from '../records/json-record.ts'
 
 /**
  * The previous owner of a claimed record: none, this node (in any incarnation), an owner that consented, or a dead
@@ -123,5 +124,5 @@ function originOf(kind: ClaimKind, cleanStart: boolean): OwnershipOrigin {
 
 /** Returns the value of a `lost/` key. It is informational; only the key's existence matters. */
 function lostNote({ self, sinceMs }: Swap): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify({ to: self.nodeId, atMs: sinceMs })).slice()
+  return encodeRecord({ to: self.nodeId, atMs: sinceMs }).slice()
 }

@@ -31,8 +31,7 @@ export class FailoverWaits {
   of(nodeId: NodeId, withinMs: number): Promise<void> {
     const known = this.#waits.get(nodeId)
     if (known !== undefined) return known.over
-    let resolve = (): void => undefined
-    const over = new Promise<void>(done => (resolve = done))
+    const { promise: over, resolve } = Promise.withResolvers<void>()
     const end = (): void => {
       timer.cancel()
       this.#waits.delete(nodeId)

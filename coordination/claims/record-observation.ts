@@ -1,12 +1,12 @@
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type {
-  CoordinationEntry,
   CoordinationOperation,
   CoordinationTransactionResult,
 } from '../../src/core/ports/coordination-store.ts'
 import { decodeStoredDeath, type StoredDeath } from './claim-policy.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
+import { entryOf } from '../store/store-calls.ts'
 
 /** The last observation of a session record, with its owner's status from the same read. */
 export interface RecordObservation {
@@ -63,8 +63,4 @@ export function toObservation(
     isOwnerRegistered: isOwnerKnown && member !== undefined,
     deathRecord: isOwnerKnown && note !== undefined ? decodeStoredDeath(note.value) : undefined,
   }
-}
-
-function entryOf(result: CoordinationTransactionResult['results'][number]): CoordinationEntry | undefined {
-  return result.type === 'get' ? result.entry : undefined
 }

@@ -11,12 +11,13 @@ import {
   type NodeId,
 } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
-import type { ClaimAnswer, ClaimRequest, SessionHolder } from '../../src/core/ports/session-ownership.ts'
+import type {
+  ClaimAnswer,
+  ClaimRequest,
+  SessionHolder,
+  ClaimRefusal,
+} from '../../src/core/ports/session-ownership.ts'
 import { Admission } from './admission.ts'
 import { ClaimBatcher } from './claim-batcher.ts'
 import { ClaimContest, type ContestContext, type UnsettledWrites } from './claim-contest.ts'
@@ -26,7 +27,6 @@ import { reclaim } from './claim-reclaim.ts'
 import { ClaimRewrites } from './claim-rewrites.ts'
 import { countWrites, type ClaimStats } from './claim-stats.ts'
 import { firstClaim } from './claim-swap.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import type { Membership } from '../members/membership.ts'
 import type { Presence } from '../members/presence.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
@@ -34,14 +34,10 @@ import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
 import { FailoverWaits } from './failover-waits.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface ClaimsContext extends Pick<ContestContext, 'ask' | 'isStaged' | 'mayTakeFrom' | 'isNearlyFull'> {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface ClaimsContext
+  extends CoordinationContext, Pick<ContestContext, 'ask' | 'isStaged' | 'mayTakeFrom' | 'isNearlyFull'> {
   readonly owned: OwnedSessions
   readonly held: SessionHolder
   readonly presence: Pick<Presence, 'isActive' | 'generation'>
@@ -213,9 +209,7 @@ export class SessionClaims {
   ): Promise<boolean> {
     const owned = this.#owned.under(clientId, token)
     if (owned === undefined) return Promise.resolve(false)
-    this.#owned.wills.refund(owned.willBytes)
-    const value = this.#owned.wills.take(will, dueAtMs)
-    owned.willBytes = value?.length ?? 0
+    const value = this.#chargeWill(owned, will, dueAtMs)
     if (value !== undefined) return this.#rewrites.putWill(clientId, owned, value)
     if (owned.hasWill) this.#rewrites.deleteWill(clientId, owned)
     return Promise.resolve(true)
@@ -305,7 +299,7 @@ export class SessionClaims {
     return kept.filter(clientId => !stored.has(clientId))
   }
 
-  #refused(reason: Extract<ClaimAnswer, { status: 'refused' }>['reason']): ClaimAnswer {
+  #refused(reason: ClaimRefusal): ClaimAnswer {
     this.stats.refused[reason]++
     return { status: 'refused', reason }
   }
@@ -322,9 +316,13 @@ export class SessionClaims {
   /** Re-encodes an owned session's stored will, if it has one, and updates the will budget. */
   #willOf(clientId: ClientId, owned: OwnedRecord): Uint8Array | undefined {
     const kept = owned.hasWill ? this.#held.willOf(clientId) : undefined
-    if (kept === undefined) return undefined
+    return kept && this.#chargeWill(owned, kept.will, kept.dueAtMs)
+  }
+
+  /** Encodes the will and charges it to the will budget in place of the session's previous will. */
+  #chargeWill(owned: OwnedRecord, will: WillRecord | undefined, dueAtMs?: number): Uint8Array | undefined {
     this.#owned.wills.refund(owned.willBytes)
-    const value = this.#owned.wills.take(kept.will, kept.dueAtMs)
+    const value = this.#owned.wills.take(will, dueAtMs)
     owned.willBytes = value?.length ?? 0
     return value
   }

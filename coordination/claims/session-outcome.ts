@@ -1,16 +1,15 @@
-import type { ClientId, FencingToken, NodeId } from '../../src/core/ids.ts'
-import { compareTokens } from '../../src/core/ids.ts'
-import type { CoordinationEntry, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
+import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
 import type { StagedOrigin } from '../../src/core/ports/storage/session-journal.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import {
-  decodeOwnership,
   encodeOwnership,
   type OwnershipOrigin,
   type StoredOwnership,
+  ownershipOf,
 } from '../records/session-record.ts'
-import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
+import { isAtRevision, newNonce, readOnly, resultOf } from '../store/store-calls.ts'
 
 /**
  * Outcome of an outgoing migration. `kept`: no node took the session, and any swap still in flight will fail. `moved`:
@@ -49,9 +48,8 @@ export class SessionOutcomes {
 
   /** Revokes this node's consent to a takeover, or reports that the claimant has already used it. Never rejects. */
   async settle(clientId: ClientId, token: FencingToken): Promise<MigrationOutcome> {
-    const read = await this.#read(clientId)
-    if (read === 'unknown') return { outcome: read }
-    const { entry, record } = read
+    const record = await this.#read(clientId)
+    if (record === 'unknown') return { outcome: 'unknown' }
     if (record?.node !== this.#nodeId || compareTokens(record.token, token) !== 0)
       return outcomeOf(record, this.#nodeId)
     const value = encodeOwnership({
@@ -61,49 +59,34 @@ export class SessionOutcomes {
     })
     const key = this.#keys.session(clientId)
     const written = await this.#ports.store.transact({
-      compare: [isAtRevision(key, entry?.modRevision ?? 0)],
+      compare: [isAtRevision(key, record.modRevision)],
       success: [{ type: 'put', key, value }],
       failure: [{ type: 'get', key }],
     })
     if (written.outcome !== 'done' || this.#ports.isSettling?.() === true) return { outcome: 'unknown' }
     if (written.result.succeeded) return { outcome: 'kept' }
-    const [found] = written.result.results
-    const changed =
-      found?.type === 'get' && found.entry !== undefined ? decodeOwnership(found.entry) : undefined
-    return outcomeOf(changed, this.#nodeId)
+    return outcomeOf(ownershipOf(written.result.results[0]), this.#nodeId)
   }
 
   /** Reads the current owner without writing. Never returns `kept`. */
   async find(clientId: ClientId): Promise<MigrationOutcome> {
-    const read = await this.#read(clientId)
-    return read === 'unknown' ? { outcome: read } : outcomeOf(read.record, this.#nodeId)
+    const record = await this.#read(clientId)
+    return record === 'unknown' ? { outcome: 'unknown' } : outcomeOf(record, this.#nodeId)
   }
 
   /** Returns this node's token for a staged session if the record shows it migrated here from `from`. May reject. */
   async tokenOfStaged(clientId: ClientId, from: StagedOrigin): Promise<FencingToken | undefined> {
-    const key = this.#keys.session(clientId)
-    const get = { compare: [], success: [{ type: 'get', key } as const], failure: [] }
-    const [found] = resultOf(await this.#ports.store.transact(get)).results
-    const record =
-      found?.type === 'get' && found.entry !== undefined ? decodeOwnership(found.entry) : undefined
+    const outcome = await this.#ports.store.transact(readOnly([this.#keys.session(clientId)]))
+    const record = ownershipOf(resultOf(outcome).results[0])
     const isOwn =
       record?.node === this.#nodeId && RESUMED_ORIGINS.has(record.how) && record.from === from.nodeId
     return isOwn && compareTokens(record.token, from.token) > 0 ? record.token : undefined
   }
 
-  async #read(
-    clientId: ClientId,
-  ): Promise<{ entry: CoordinationEntry | undefined; record: StoredOwnership | undefined } | 'unknown'> {
-    const key = this.#keys.session(clientId)
-    const outcome = await this.#ports.store.transact({
-      compare: [],
-      success: [{ type: 'get', key }],
-      failure: [],
-    })
+  async #read(clientId: ClientId): Promise<StoredOwnership | undefined | 'unknown'> {
+    const outcome = await this.#ports.store.transact(readOnly([this.#keys.session(clientId)]))
     if (outcome.outcome !== 'done' || this.#ports.isSettling?.() === true) return 'unknown'
-    const [found] = outcome.result.results
-    const entry = found?.type === 'get' ? found.entry : undefined
-    return { entry, record: entry && decodeOwnership(entry) }
+    return ownershipOf(outcome.result.results[0])
   }
 }
 

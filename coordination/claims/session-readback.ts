@@ -1,18 +1,14 @@
-import type { ClientId, FencingToken } from '../../src/core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
 import { GrapevineError } from '../../src/core/errors.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationOperation,
-  CoordinationStore,
   CoordinationTransactionResult,
 } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { compareTokens } from '../../src/core/ids.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
-import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
+import { type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, isPresent, resultOf, withRetries } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface OwnedSession {
   readonly clientId: ClientId
@@ -32,11 +28,7 @@ export interface ReadBack {
   readonly renewed: readonly OwnedSession[]
 }
 
-interface ReadBackContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
+interface ReadBackContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   /**
    * This incarnation's member key. Every read requires it to exist, since otherwise the store may have been emptied.
    */
@@ -108,9 +100,7 @@ async function readRecords(
       'COORDINATION_UNAVAILABLE',
       'this node is not currently registered as a cluster member',
     )
-  return results.map(found =>
-    found.type === 'get' && found.entry ? decodeOwnership(found.entry) : undefined,
-  )
+  return results.map(ownershipOf)
 }
 
 /** Reads one page with its own retries, so that one timeout does not discard the pages already verified. */

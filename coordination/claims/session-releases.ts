@@ -15,7 +15,7 @@ import type {
 import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff, pause } from '../../src/core/backoff.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
-import { decodeOwnership } from '../records/session-record.ts'
+import { ownershipOf } from '../records/session-record.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 
 export interface Release {
@@ -162,9 +162,7 @@ export class SessionReleases {
   /** Retries a failed delete at the new revision if the record was rewritten under the same token. Any other token is a new owner's. */
   #onAnswer(clientId: ClientId, release: Release, answer: CoordinationOperationResult | undefined): void {
     if (answer?.type !== 'transaction' || answer.result.succeeded) return
-    const [found] = answer.result.results
-    const record =
-      found?.type === 'get' && found.entry !== undefined ? decodeOwnership(found.entry) : undefined
+    const record = ownershipOf(answer.result.results[0])
     if (record === undefined || compareTokens(record.token, release.token) !== 0) return
     this.#addAgain(clientId, { ...release, modRevision: record.modRevision })
   }

@@ -18,6 +18,7 @@ import { CommitQueue, type CommitFailure } from './commit-queue.ts'
 import { DiskImage } from './disk-image.ts'
 import { KeyValueState } from './key-value-state.ts'
 import { WatchHub } from './watch-hub.ts'
+import { storeClosed } from '../store/store-calls.ts'
 
 /** The embedded store writes under `coordination/` in `store`, which may be shared, and never closes it. */
 export interface EmbeddedCoordinationOptions {
@@ -153,7 +154,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   }
 
   async status(): Promise<CoordinationStoreStatus> {
-    if (this.#closed) throw closedError()
+    if (this.#closed) throw storeClosed()
     const { sizeBytes } = this.#state
     return {
       sizeBytes,
@@ -222,7 +223,7 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
     return new Promise((resolve, reject) => {
       this.#whenCommitted(failure => {
         if (failure === undefined) resolve()
-        else if (failure === 'closed') reject(closedError())
+        else if (failure === 'closed') reject(storeClosed())
         else reject(new GrapevineError('COORDINATION_UNAVAILABLE', failureText(failure)))
       })
     })
@@ -275,13 +276,9 @@ export class EmbeddedCoordinationStore implements CoordinationStore {
   }
 
   #assertServing(): void {
-    if (this.#closed) throw closedError()
+    if (this.#closed) throw storeClosed()
     if (this.#fault !== undefined) throw new GrapevineError('COORDINATION_UNAVAILABLE', this.#fault)
   }
-}
-
-function closedError(): GrapevineError {
-  return new GrapevineError('COORDINATION_CLOSED', 'the coordination store was closed; this node is stopping')
 }
 
 function failureText(failure: CommitFailure): string {

@@ -12,7 +12,8 @@ import type {
 } from '../../src/core/ports/coordination-store.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import { MessageChannel } from './message-channel.ts'
-import type { StoreAnswer, StoreCall, StoreRequest } from './store-messages.ts'
+import type { StoreAnswer, StoreCall, StoreRequest, StoreFault } from './store-messages.ts'
+import { storeClosed } from '../store/store-calls.ts'
 
 interface Waiting {
   readonly resolve: (value: unknown) => void
@@ -117,12 +118,12 @@ export class HostedCoordinationStore implements CoordinationStore {
     this.#isClosed = true
     this.#watchers.clear()
     this.#channel?.close()
-    this.#failAll(closed())
+    this.#failAll(storeClosed())
     return Promise.resolve()
   }
 
   #fault(): GrapevineError | undefined {
-    if (this.#isClosed) return closed()
+    if (this.#isClosed) return storeClosed()
     return this.#channel === undefined ? gone() : undefined
   }
 
@@ -173,17 +174,9 @@ export class HostedCoordinationStore implements CoordinationStore {
   }
 }
 
-function errorOf({
-  code,
-  message,
-  isRefusal,
-}: Extract<StoreAnswer, { readonly fault: unknown }>['fault']): Error {
+function errorOf({ code, message, isRefusal }: StoreFault): Error {
   if (isRefusal) return new StoreRefusal(message)
   return code === undefined ? new Error(message) : new GrapevineError(code, message)
-}
-
-function closed(): GrapevineError {
-  return new GrapevineError('COORDINATION_CLOSED', 'the coordination store was closed; this node is stopping')
 }
 
 function gone(): GrapevineError {

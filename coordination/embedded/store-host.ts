@@ -3,7 +3,7 @@ import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
 import type { CoordinationStore, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import { MessageChannel } from './message-channel.ts'
-import type { StoreAnswer, StoreCall, StoreRequest } from './store-messages.ts'
+import type { StoreAnswer, StoreCall, StoreRequest, StoreFault } from './store-messages.ts'
 
 /** Serves a coordination store to other processes on this machine. */
 export interface StoreHost {
@@ -65,7 +65,7 @@ function serve(store: CoordinationStore, socket: Socket): void {
   )
 }
 
-function faultOf(error: unknown): Extract<StoreAnswer, { readonly fault: unknown }>['fault'] {
+function faultOf(error: unknown): StoreFault {
   const code = error instanceof GrapevineError ? error.code : undefined
   return { code, message: errorMessage(error), isRefusal: error instanceof StoreRefusal }
 }

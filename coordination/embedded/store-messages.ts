@@ -20,15 +20,16 @@ export type StoreRequest =
   | { readonly id: number; readonly call: 'watch'; readonly prefix: string }
   | { readonly id: number; readonly call: 'unwatch' }
 
+/** The error with which a call was rejected. */
+export interface StoreFault {
+  readonly code: ErrorCode | undefined
+  readonly message: string
+  readonly isRefusal: boolean
+}
+
 export type StoreAnswer = { readonly id: number } & (
   | { readonly value: unknown }
-  | {
-      readonly fault: {
-        readonly code: ErrorCode | undefined
-        readonly message: string
-        readonly isRefusal: boolean
-      }
-    }
+  | { readonly fault: StoreFault }
   | { readonly events: readonly CoordinationEvent[]; readonly revision: number }
   | { readonly reset: readonly CoordinationEntry[]; readonly revision: number }
 )

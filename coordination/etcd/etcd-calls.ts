@@ -1,4 +1,3 @@
-import { GrapevineError } from '../../src/core/errors.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Random } from '../../src/core/ports/random.ts'
@@ -7,6 +6,7 @@ import type { EtcdClient } from './etcd-client.ts'
 import type { EtcdEndpoint, EtcdEndpoints } from './etcd-endpoints.ts'
 import { etcdFault, NEEDS_OPERATOR, type EtcdFault, type EtcdFaultName } from './etcd-faults.ts'
 import type { OneCluster } from './one-cluster.ts'
+import { storeClosed } from '../store/store-calls.ts'
 
 const RETRY_PAUSE_FIRST_MS = 100
 const RETRY_PAUSE_MAX_MS = 500
@@ -60,10 +60,7 @@ export class EtcdCalls {
   async repeat<T>(call: Call<T>): Promise<Answer<T>> {
     const answer = this.#isClosed ? 'closed' : await this.#unlessClosed(this.#attempt(call, 'unknown'))
     if (answer !== 'closed') return answer
-    throw new GrapevineError(
-      'COORDINATION_CLOSED',
-      'the coordination store was closed; this node is stopping',
-    )
+    throw storeClosed()
   }
 
   /** Runs a write. Returns `closed` if the store was closed while it was in flight. */

@@ -7,18 +7,13 @@
  * until `graceEndMs`. A drained node writes its own record, while it is still a member.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type {
-  CoordinationEntry,
-  CoordinationStore,
-  CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import type { LeaderTerm } from './leader-term.ts'
-import { parseRecord } from '../records/member-record.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
+import { encodeRecord, parseRecord } from '../records/json-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
 export interface DeathRecord extends IncarnationRef {
   readonly key: string
@@ -42,12 +37,8 @@ export interface Liveness {
   isAwaited(nodeId: NodeId): boolean
 }
 
-interface DeathsContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
+interface DeathsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
   readonly liveness: Liveness
   /** Time after a death up to which a pending failover extends `graceEndMs`; default 0. See also `FAILOVER_GRACE_MS`. */
   readonly failoverGraceMs?: number
@@ -160,7 +151,7 @@ export class LeaderDeaths {
   async #note(term: LeaderTerm, key: string, { nodeId, incarnation }: IncarnationRef): Promise<void> {
     const { keys, clock, logger } = this.#context
     const note = { atMs: clock.wallNow(), drained: false }
-    const value = new TextEncoder().encode(JSON.stringify(note))
+    const value = encodeRecord(note)
     const compare = [isAbsent(keys.member(nodeId, incarnation)), isAbsent(key)]
     const result = await term.write(compare, [{ type: 'put', key, value }])
     if (result === undefined) return
@@ -232,5 +223,5 @@ export function willDueMs(
 
 /** Encodes the death record that a drained node writes for itself. */
 export function encodeDrained(atMs: number): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify({ atMs, drained: true }))
+  return encodeRecord({ atMs, drained: true })
 }

@@ -7,28 +7,21 @@
  */
 import { Backoff } from '../../src/core/backoff.ts'
 import { errorMessage } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { LeaderCensus } from '../../src/core/ports/operator/node-control.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { LeaderCompaction, type CompactionStats } from './leader-compaction.ts'
 import { type DeathRecord, LeaderDeaths, type Liveness } from './leader-deaths.ts'
 import { LeaderHousekeeping, type HousekeepingStats } from './leader-housekeeping.ts'
 import { LeaderLeftovers } from './leader-leftovers.ts'
 import { LeaderSweep, type Census, type SweepStats } from './leader-sweep.ts'
-import { isTransient, LeaderTerm, TermOver } from './leader-term.ts'
+import { LeaderTerm, TermOver } from './leader-term.ts'
 import { LeaderWills, type LeaderWillStats, type PublishWill } from './leader-wills.ts'
+import { isTransient } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface DutiesContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
+interface DutiesContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly timeline: Pick<Timeline, 'now' | 'pastAt'>
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
   readonly liveness: Liveness
   readonly publish: PublishWill
   readonly failoverGraceMs?: number

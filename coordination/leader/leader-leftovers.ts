@@ -12,7 +12,7 @@ import { willDueMs, type DeathRecord } from './leader-deaths.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { VERDICTS_MAX, type LeaderWills, type Verdict } from './leader-wills.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
-import { isAbsent, isAtRevision, resultOf } from '../store/store-calls.ts'
+import { entryOf, isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
 import { decodeWill } from '../records/will-record.ts'
 
 interface LeftoversContext {
@@ -60,12 +60,8 @@ export class LeaderLeftovers {
     page: readonly CoordinationEntry[],
   ): Promise<(CoordinationEntry | undefined)[]> {
     const { store, keys } = this.#context
-    const success = page.map(({ key }) => ({
-      type: 'get' as const,
-      key: keys.session(this.#clientOf(note, key)),
-    }))
-    const outcome = await term.read(store.transact({ compare: [], success, failure: [] }))
-    return resultOf(outcome).results.map(answer => (answer.type === 'get' ? answer.entry : undefined))
+    const read = readOnly(page.map(({ key }) => keys.session(this.#clientOf(note, key))))
+    return resultOf(await term.read(store.transact(read))).results.map(entryOf)
   }
 
   #clientOf({ nodeId, incarnation }: DeathRecord, key: string): ClientId {
@@ -94,6 +90,7 @@ export class LeaderLeftovers {
     if (!isInTime) return { compare, operations: [], will }
     return { compare, operations: [{ type: 'delete', key: will.key }], will: undefined }
   }
+
   /** When the client reconnected, by `Timeline.now`, estimated from the wall clock times of the death and of the new claim. */
   #returnedMs({ atMs, sinceMs }: DeathRecord, record: StoredOwnership): number {
     return Math.min(this.#context.timeline.now(), sinceMs + record.sinceMs - atMs)

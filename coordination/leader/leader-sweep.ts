@@ -10,24 +10,19 @@
 import { NEVER_EXPIRES } from '../../src/core/limits.ts'
 import type { ClientId } from '../../src/core/ids.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import { SESSION_BUCKETS, sessionBucket, type CoordinationKeys } from '../records/keys.ts'
+import { SESSION_BUCKETS, sessionBucket } from '../records/keys.ts'
 import { willDueMs, type DeathRecord, type LeaderDeaths, type Liveness } from './leader-deaths.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { VERDICTS_MAX, type LeaderWills, type Verdict } from './leader-wills.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'
-import { isAbsent, isAtRevision, resultOf } from '../store/store-calls.ts'
+import { entryOf, isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
 import { decodeWill } from '../records/will-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface SweepContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
+interface SweepContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   readonly timeline: Pick<Timeline, 'now'>
-  readonly random: Random
-  readonly keys: CoordinationKeys
   readonly liveness: Liveness
   readonly deaths: LeaderDeaths
   readonly wills: LeaderWills
@@ -276,12 +271,8 @@ export class LeaderSweep {
     page: readonly DeadSession[],
   ): Promise<(CoordinationEntry | undefined)[]> {
     const { store, keys } = this.#context
-    const success = page.map(({ clientId, record }) => ({
-      type: 'get' as const,
-      key: keys.will(record.node, record.incarnation, clientId),
-    }))
-    const outcome = await term.read(store.transact({ compare: [], success, failure: [] }))
-    return resultOf(outcome).results.map(answer => (answer.type === 'get' ? answer.entry : undefined))
+    const willKeys = page.map(({ clientId, record }) => keys.will(record.node, record.incarnation, clientId))
+    return resultOf(await term.read(store.transact(readOnly(willKeys)))).results.map(entryOf)
   }
 
   /** Returns the verdict due now for a session, if any, and schedules its bucket for a later expiry or will. */

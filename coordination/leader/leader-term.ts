@@ -4,23 +4,16 @@
  * Invariant: every write is fenced by the revision of the leader key, so a deposed leader's in-flight writes are never
  * applied. After the term ends, every call throws TermOver, which stops the duty.
  */
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationOperation,
-  CoordinationStore,
   CoordinationTransactionResult,
 } from '../../src/core/ports/coordination-store.ts'
 import { pause } from '../../src/core/backoff.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface TermContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly keys: CoordinationKeys
-}
+type TermContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys'>
 
 /** Thrown by `LeaderTerm`'s methods once the term has ended. */
 export class TermOver extends Error {}
@@ -87,9 +80,4 @@ export class LeaderTerm {
   #check(): void {
     if (this.#isOver) throw new TermOver('the leadership term has ended')
   }
-}
-
-/** True if the error means that the coordination store is unavailable, so the operation should be retried later. */
-export function isTransient(error: unknown): boolean {
-  return error instanceof GrapevineError && error.code === 'COORDINATION_UNAVAILABLE'
 }

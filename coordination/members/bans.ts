@@ -5,24 +5,18 @@
  * Invariant: every change that may affect connected clients calls `disconnect` with a predicate that matches them.
  */
 import type { BanCandidate, Ban, BanControl, BanTarget } from '../../src/core/ports/operator/bans.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationOperation,
-  CoordinationStore,
   CoordinationWatch,
 } from '../../src/core/ports/coordination-store.ts'
 import { limits } from '../../src/core/limits.ts'
-import { parseRecord } from '../records/member-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import { nameOf, namesOf, networkOf, networksWith, parseName, type Network } from './ban-targets.ts'
+import { encodeRecord, parseRecord } from '../records/json-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface BansContext {
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
-  readonly clock: Clock
-}
+type BansContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys'>
 
 export class Bans implements BanControl {
   readonly #context: BansContext
@@ -96,7 +90,7 @@ export class Bans implements BanControl {
     const name = nameOf(ban)
     const over = [...this.#bans].filter(([other, old]) => other !== name && !this.#isInForce(old))
     if (this.#bans.size - over.length >= limits.bansMax && !this.#bans.has(name)) return false
-    const value = new TextEncoder().encode(JSON.stringify({ untilMs: ban.untilMs ?? null }))
+    const value = encodeRecord({ untilMs: ban.untilMs ?? null })
     const forgotten = over.slice(0, EXPIRED_DELETES_MAX)
     const { revision } = resultOf(
       await store.transact({

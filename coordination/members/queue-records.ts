@@ -5,6 +5,7 @@
  * knows it, so emptying or restoring the store does not lose a queue's messages.
  */
 import type {
+  CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
   CoordinationStore,
@@ -14,9 +15,9 @@ import { limits } from '../../src/core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../src/core/ports/queues.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 import { partsOf, sumCounters } from '../../src/core/queue-partitions.ts'
-import { parseRecord } from '../records/member-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
+import { encodeRecord, isFields, parseRecord, type Fields } from '../records/json-record.ts'
 
 interface QueueRecordsContext {
   readonly store: CoordinationStore
@@ -246,11 +247,11 @@ export class QueueRecords {
     record: object,
     atRevision: number,
     others: readonly CoordinationOperation[] = [],
-    conditions: readonly ReturnType<typeof isAtRevision>[] = [],
+    conditions: readonly CoordinationCompare[] = [],
   ): Promise<boolean> {
     const { store, keys } = this.#context
     const key = keys.queues + name
-    const value = new TextEncoder().encode(JSON.stringify(storedForm(record)))
+    const value = encodeRecord(storedForm(record))
     const put = { type: 'put', key, value } as const
     const compare = [isAtRevision(key, atRevision), ...conditions]
     return resultOf(await store.transact({ compare, success: [put, ...others], failure: [] })).succeeded
@@ -301,16 +302,13 @@ function storedForm(record: object): object {
   return partitions > 1 || growth > 0 ? { name, partitioned: record } : record
 }
 
-function readable(record: ReturnType<typeof parseRecord>): ReturnType<typeof parseRecord> {
+function readable(record: Fields | undefined): Fields | undefined {
   const whole = record?.['partitioned']
-  return typeof whole === 'object' && whole !== null ? (whole as typeof record) : record
+  return isFields(whole) ? whole : record
 }
 
 function isDeclaration(record: object): record is QueueDeclaration {
-  const { name, id, filters, maxBytes, inflightMax, answerMs, attemptsMax } = record as Record<
-    string,
-    unknown
-  >
+  const { name, id, filters, maxBytes, inflightMax, answerMs, attemptsMax } = record as Fields
   const numbers = [maxBytes, inflightMax, answerMs, attemptsMax]
   return (
     typeof name === 'string' &&
@@ -322,6 +320,6 @@ function isDeclaration(record: object): record is QueueDeclaration {
 }
 
 function isTombstone(record: object): record is Omit<Tombstone, 'atRevision'> {
-  const { former, id } = record as Record<string, unknown>
+  const { former, id } = record as Fields
   return id === undefined && Array.isArray(former) && former.every(one => typeof one === 'string')
 }

@@ -8,16 +8,13 @@
  */
 import { GrapevineError } from '../../src/core/errors.ts'
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
-  CoordinationStore,
+  CoordinationTransactionResult,
 } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { MemberDescription } from '../../src/core/ports/membership.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff, pause } from '../../src/core/backoff.ts'
 import {
   decodeIncarnation,
@@ -26,20 +23,15 @@ import {
   type IncarnationRecord,
 } from '../records/incarnation-record.ts'
 import type { StartWrites, DiskAuthority } from '../replication/disk-authority.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeMember, encodeMember } from '../records/member-record.ts'
-import { isAtRevision, isPresent, newNonce, resultOf } from '../store/store-calls.ts'
+import { entryOf, isAtRevision, isPresent, newNonce, resultOf } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface RegistrationContext {
+interface RegistrationContext extends CoordinationContext {
   /** Decides whether an incarnation may start from the data on this disk. */
   readonly title: Pick<DiskAuthority, 'begin'>
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
   /** Id of the data directory this process has locked, if any. */
   readonly dataDirId?: string | undefined
 }
@@ -240,7 +232,7 @@ export class Registration {
   }
 
   #noteWrite(
-    { succeeded, revision, results }: ReturnType<typeof resultOf>,
+    { succeeded, revision, results }: CoordinationTransactionResult,
     expected: number,
     description: MemberDescription,
   ): void {
@@ -250,8 +242,7 @@ export class Registration {
       this.#writtenDescription = description
     } else {
       // An earlier write of unknown outcome was applied after all.
-      const [found] = results
-      if (found?.type === 'get' && found.entry !== undefined) this.#revision = found.entry.modRevision
+      this.#revision = entryOf(results[0])?.modRevision ?? expected
     }
   }
 

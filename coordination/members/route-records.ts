@@ -6,12 +6,10 @@
  * is gone and the next write returns `lost`.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
-  CoordinationStore,
 } from '../../src/core/ports/coordination-store.ts'
 import type {
   InterestRecord,
@@ -19,18 +17,11 @@ import type {
   InterestRecords,
   InterestRecordWatcher,
 } from '../../src/core/ports/interest-records.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
-import { isTransient } from '../leader/leader-term.ts'
-import { isAbsent, isAtRevision, isPresent, newNonce } from '../store/store-calls.ts'
+import { entryOf, isAbsent, isAtRevision, isPresent, isTransient, newNonce } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface RecordsContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface RecordsContext extends Omit<CoordinationContext, 'logger'> {
   /** This process's incarnation; 0 before it is allocated. */
   readonly incarnation: () => Incarnation
   /** The lease to attach writes to; undefined while the node has none or is suspended. */
@@ -185,8 +176,7 @@ export class RouteRecords implements InterestRecords {
       this.#wrote(changes, result.revision)
       return 'done'
     }
-    const [found] = result.results
-    const entry = found?.type === 'get' ? found.entry : undefined
+    const entry = entryOf(result.results[0])
     if (entry !== undefined && new TextDecoder().decode(entry.value).startsWith(`${nonce} `)) {
       this.#wrote(changes, entry.modRevision)
       return 'done'

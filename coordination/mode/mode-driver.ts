@@ -7,24 +7,14 @@
  * that joins in between must acknowledge first.
  */
 import { errorMessage } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
-import { isTransient, LeaderTerm, TermOver } from '../leader/leader-term.ts'
+import { LeaderTerm, TermOver } from '../leader/leader-term.ts'
 import { judgePhase } from './mode-judgement.ts'
-import { decodeAck, encodeMode } from '../records/mode-record.ts'
-import type { ModeAck, ModeRecord } from '../records/mode-record.ts'
-import { isAtRevision } from '../store/store-calls.ts'
+import { decodeAck, encodeMode, type ModeAck, type ModeRecord } from '../records/mode-record.ts'
+import { isAtRevision, isTransient } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface DriverContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
+interface DriverContext extends Omit<CoordinationContext, 'nodeId'> {
   readonly follower: { readonly record: ModeRecord | undefined; readonly revision: number }
   /** True if the coordination store is too full for new persistent data. */
   readonly isStoreFull: () => boolean

@@ -6,43 +6,43 @@
  * after the store was emptied, the mode it last followed. Invariant: an epoch is acknowledged only with the progress
  * that the feeds reported for that epoch's plan.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Incarnation } from '../../src/core/ids.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
-  CoordinationStore,
   CoordinationWatch,
 } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { incarnationName } from '../../src/core/ports/subscription-mode.ts'
-import type {
-  FeedProgress,
-  InterestFeedSwitch,
-  ModeAnswer,
-  ModeStatus,
-  SubscriptionMode,
+import {
+  incarnationName,
+  type FeedProgress,
+  type InterestFeedSwitch,
+  type ModeAnswer,
+  type ModeStatus,
+  type SubscriptionMode,
 } from '../../src/core/ports/subscription-mode.ts'
 import { Backoff } from '../../src/core/backoff.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
-import { beginSwitch, decodeAck, decodeMode, encodeAck, encodeMode, planOf } from '../records/mode-record.ts'
-import type { ModeAck, ModeRecord } from '../records/mode-record.ts'
+import type { IncarnationRef } from '../records/keys.ts'
+import {
+  beginSwitch,
+  decodeAck,
+  decodeMode,
+  encodeAck,
+  encodeMode,
+  planOf,
+  type ModeAck,
+  type ModeRecord,
+} from '../records/mode-record.ts'
 import { isAtRevision, isPresent, resultOf } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface FollowerContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface FollowerContext extends CoordinationContext {
   /** This process's incarnation; 0 before it is allocated. */
   readonly incarnation: () => Incarnation
   /** The lease to attach acknowledgements to; undefined while the node may not act. */
   readonly leaseId: () => string | undefined
   /** Last known live members, including this node. */
-  readonly members: () => readonly { readonly nodeId: NodeId; readonly incarnation: Incarnation }[]
+  readonly members: () => readonly IncarnationRef[]
   /** The mode to propose if the cluster has none and this process has not followed one before. */
   readonly initialMode: SubscriptionMode
 }

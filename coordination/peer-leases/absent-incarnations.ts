@@ -7,18 +7,13 @@
  * refuses it, or a witness is dead and the longest peer lease it can have granted has expired.
  */
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName, type PeerLeaseGrantor } from './peer-lease-grantor.ts'
 import { decodeWitnesses } from './witness-list.ts'
+import { entryOf, readOnly } from '../store/store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface AbsentIncarnationsContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
+interface AbsentIncarnationsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
   readonly grantor: PeerLeaseGrantor
   readonly peerLeaseMs: number
   /** This process's incarnation. */
@@ -101,16 +96,13 @@ export class AbsentIncarnations {
     const seenMs = clock.now()
     const witnessesKey = keys.relies(absent.nodeId, absent.incarnation)
     const member = keys.member(absent.nodeId, absent.incarnation)
-    const success = [member, witnessesKey].map(name => ({ type: 'get' as const, key: name }))
-    const outcome = await store.transact({ compare: [], success, failure: [] })
+    const outcome = await store.transact(readOnly([member, witnessesKey]))
     this.#checking.delete(key)
     const previous = this.#observations.get(key)
     this.#observations.delete(key)
     if (outcome.outcome !== 'done') return
     const { revision, results } = outcome.result
-    const [registered, witnessEntry] = results.map(result =>
-      result.type === 'get' ? result.entry : undefined,
-    )
+    const [registered, witnessEntry] = results.map(entryOf)
     if (registered !== undefined) return
     // An unreadable list was written by another version, so the incarnation may have any witnesses.
     const witnesses = witnessEntry === undefined ? [] : decodeWitnesses(witnessEntry.value)

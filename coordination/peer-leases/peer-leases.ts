@@ -9,28 +9,20 @@
  * unless an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Member } from '../../src/core/ports/membership.ts'
 import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { AbsentIncarnations } from './absent-incarnations.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { PeerLeaseGrantor } from './peer-lease-grantor.ts'
 import { PeerLeaseRequester } from './peer-lease-requester.ts'
 import { WitnessList } from './witness-list.ts'
 import type { Registration } from '../members/registration.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
-import { isCount, type SessionChannel } from '../transfer/session-channel.ts'
+import type { SessionChannel } from '../transfer/session-channel.ts'
+import { isCount, type Fields } from '../records/json-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface PeerLeasesContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
+interface PeerLeasesContext extends CoordinationContext {
   readonly channel: SessionChannel
   /**
    * The current store epoch. A requester in another epoch is refused: after a store restore, other nodes may own its
@@ -72,8 +64,6 @@ export interface PeerLeaseStats {
   /** Requests of other nodes that this node refused. */
   denied: number
 }
-
-type Fields = Readonly<Record<string, unknown>>
 
 export class PeerLeases {
   readonly stats: PeerLeaseStats = { asked: 0, promised: 0, refused: 0, given: 0, denied: 0 }

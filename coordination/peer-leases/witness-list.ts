@@ -9,21 +9,14 @@
  * incarnation of the node has registered. A node that never returns leaves one key of about 30 B per member.
  */
 import { isNodeId, type NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'
 import { isPresent } from '../store/store-calls.ts'
+import { encodeRecord } from '../records/json-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface WitnessListContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
-}
+type WitnessListContext = Omit<CoordinationContext, 'logger'>
 
 const CLEAR_BATCH_MAX = 100
 
@@ -121,7 +114,7 @@ export class WitnessList {
 }
 
 export function encodeWitnesses(witnesses: readonly IncarnationRef[]): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(witnesses.map(incarnationName)))
+  return encodeRecord(witnesses.map(incarnationName))
 }
 
 /** Returns undefined if the value is malformed. */

@@ -1,6 +1,5 @@
 import { isNodeId, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
-import { parseRecord } from './member-record.ts'
-import { isCount } from '../transfer/session-channel.ts'
+import { encodeRecord, isCount, parseRecord } from './json-record.ts'
 
 /**
  * Request that a node claiming a session writes to `handoff/<owner>/…` when it has no link to the session's owner:
@@ -30,7 +29,7 @@ const REACHES_MAX = 64
 export function encodeHandoffRequest({ clientId, token, cleanStart, reaches }: HandoffRequest): Uint8Array {
   const { epoch, revision } = token
   const fields = { clientId, epoch, revision, cleanStart, reaches: reaches.slice(0, REACHES_MAX) }
-  return new TextEncoder().encode(JSON.stringify(fields)).slice()
+  return encodeRecord(fields).slice()
 }
 
 /** Returns undefined if the value is not a request: an answer, or another version's format. */
@@ -42,7 +41,7 @@ export function decodeHandoffRequest(value: Uint8Array): HandoffRequest | undefi
 }
 
 export function encodeHandoffAnswer(answer: HandoffAnswer): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify({ answer })).slice()
+  return encodeRecord({ answer }).slice()
 }
 
 /** Returns undefined if the value is not an answer. */

@@ -1,6 +1,6 @@
 import type { Incarnation } from '../../src/core/ids.ts'
 import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
-import { parseRecord } from './member-record.ts'
+import { encodeRecord, parseRecord } from './json-record.ts'
 
 /** Value of a node's incarnation key: describes the node's newest incarnation. */
 export interface IncarnationRecord {
@@ -32,7 +32,7 @@ export function incarnationAt(epoch: number, revision: number): Incarnation {
 }
 
 export function encodeIncarnation(record: IncarnationRecord): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify({ ...record, mindsCopies: true }))
+  return encodeRecord({ ...record, mindsCopies: true })
 }
 
 /** Returns undefined if the value is malformed. `epoch` is the store's, used for records that have none. */

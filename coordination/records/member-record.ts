@@ -6,13 +6,16 @@ import type {
   MemberLoad,
   MemberState,
 } from '../../src/core/ports/membership.ts'
+import { encodeRecord, isFields, parseRecord } from './json-record.ts'
+
+export { parseRecord }
 
 const STATES: readonly MemberState[] = ['joining', 'ready', 'draining']
 const ADDRESSES_MAX = 64
 
 /** Encodes a member key's value as JSON, so that it is readable with `etcdctl get`. */
 export function encodeMember(description: MemberDescription): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(description))
+  return encodeRecord(description)
 }
 
 /** Returns undefined if the value is malformed. Unknown fields are ignored. */
@@ -47,14 +50,14 @@ export function decodeMember(
 }
 
 function isLoad(value: unknown): value is MemberLoad {
-  if (typeof value !== 'object' || value === null) return false
-  const { connections, sessions, subscriptions } = value as Readonly<Record<string, unknown>>
+  if (!isFields(value)) return false
+  const { connections, sessions, subscriptions } = value
   return [connections, sessions, subscriptions].every(count => Number.isSafeInteger(count))
 }
 
 function isMemberReplica(value: unknown): value is MemberReplica {
-  if (typeof value !== 'object' || value === null) return false
-  const { at, behindSinceMs } = value as Readonly<Record<string, unknown>>
+  if (!isFields(value)) return false
+  const { at, behindSinceMs } = value
   return (
     (at === undefined || (typeof at === 'string' && isNodeId(at))) &&
     (behindSinceMs === undefined || Number.isSafeInteger(behindSinceMs))
@@ -65,14 +68,4 @@ function isAddressList(value: unknown): value is string[] {
   return (
     Array.isArray(value) && value.length <= ADDRESSES_MAX && value.every(item => typeof item === 'string')
   )
-}
-
-/** Parses a JSON object; returns undefined for anything else. */
-export function parseRecord(value: Uint8Array): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const parsed: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(value))
-    return typeof parsed === 'object' && parsed !== null ? (parsed as Record<string, unknown>) : undefined
-  } catch {
-    return undefined
-  }
 }

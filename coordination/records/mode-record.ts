@@ -11,7 +11,7 @@ import type {
   SubscriptionMode,
   SwitchPhase,
 } from '../../src/core/ports/subscription-mode.ts'
-import { parseRecord } from './member-record.ts'
+import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 export const SWITCH_PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']
 const MODES: readonly SubscriptionMode[] = ['gossip', 'etcd']
@@ -45,11 +45,11 @@ export interface ModeAck {
 }
 
 export function encodeMode(record: ModeRecord): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(record))
+  return encodeRecord(record)
 }
 
 export function encodeAck(ack: ModeAck): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(ack))
+  return encodeRecord(ack)
 }
 
 /** Returns undefined if the value is malformed. Unknown fields are ignored. */
@@ -149,10 +149,6 @@ function decodePast(value: unknown): PastSwitch | undefined {
   if (outcome !== 'switched' && outcome !== 'aborted') return undefined
   const why = typeof reason === 'string' ? reason : undefined
   return { epoch, from, to, outcome, reason: why, startedAtMs, endedAtMs }
-}
-
-function isFields(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null
 }
 
 function isMode(value: unknown): value is SubscriptionMode {

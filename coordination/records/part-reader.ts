@@ -147,8 +147,7 @@ export class PartReader {
 
   ids(): MessageId[] {
     const ids: MessageId[] = []
-    for (let left = this.uint16(); left > 0; left--)
-      ids.push({ incarnation: this.count(), number: this.count() })
+    for (let left = this.uint16(); left > 0; left--) ids.push(this.#id())
     return ids
   }
 

@@ -118,10 +118,7 @@ export class PartWriter {
   /** Writes a count and the message ids. Throws if there are more than 65,535. */
   ids(ids: readonly MessageId[]): void {
     this.uint16(ids.length)
-    for (const { incarnation, number } of ids) {
-      this.number(incarnation)
-      this.number(number)
-    }
+    for (const id of ids) this.#id(id)
   }
 
   /** Writes a count and the node ids. Throws if there are more than 65,535. */

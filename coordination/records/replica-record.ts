@@ -2,7 +2,7 @@ import { isNodeId, type NodeId } from '../../src/core/ids.ts'
 import type { NamedReplica } from '../../src/core/ports/replication/replica-ledger.ts'
 import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../src/core/ports/storage/epoch-memory.ts'
-import { parseRecord } from './member-record.ts'
+import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 /** Which disk holds a node's current data, and which replicas are eligible for failover (PROTOCOL 16). Not leased. */
 export interface ReplicaRecord {
@@ -23,7 +23,7 @@ export interface ReplicaRecord {
 }
 
 export function encodeReplicaRecord(record: ReplicaRecord): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(record))
+  return encodeRecord(record)
 }
 
 /** Returns undefined if the value is malformed. */
@@ -57,7 +57,7 @@ export function withDisk(disks: readonly string[], disk: string): readonly strin
 }
 
 function isNamedReplica(value: unknown): value is NamedReplica {
-  if (typeof value !== 'object' || value === null) return false
-  const { nodeId, name } = value as Readonly<Record<string, unknown>>
+  if (!isFields(value)) return false
+  const { nodeId, name } = value
   return typeof nodeId === 'string' && isNodeId(nodeId) && typeof name === 'string'
 }

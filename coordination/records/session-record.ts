@@ -1,13 +1,20 @@
 import type { FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { CoordinationEntry, CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
-import { parseRecord } from './member-record.ts'
+import type {
+  CoordinationEntry,
+  CoordinationOperation,
+  CoordinationOperationResult,
+} from '../../src/core/ports/coordination-store.ts'
+import { entryOf } from '../store/store-calls.ts'
+import { isCount, parseRecord } from './json-record.ts'
+
+const ORIGINS = ['new', 'reconnect', 'moved', 'clean', 'owner-lost', 'reclaimed'] as const
 
 /**
  * How the owner acquired the session. `new`: it had no owner. `reconnect`: the same node owned it and it resumes.
  * `moved`: it migrated from the previous owner. `clean`: Clean Start discarded the earlier state. `owner-lost`: the
  * previous owner is dead. `reclaimed`: the coordination store had lost the record.
  */
-export type OwnershipOrigin = 'new' | 'reconnect' | 'moved' | 'clean' | 'owner-lost' | 'reclaimed'
+export type OwnershipOrigin = (typeof ORIGINS)[number]
 
 /**
  * A session's ownership record in the coordination store: about 150 B of JSON. It is not leased, so it outlives its
@@ -36,15 +43,6 @@ export interface StoredOwnership extends OwnershipRecord {
   readonly modRevision: number
   readonly token: FencingToken
 }
-
-const ORIGINS: ReadonlySet<unknown> = new Set<OwnershipOrigin>([
-  'new',
-  'reconnect',
-  'moved',
-  'clean',
-  'owner-lost',
-  'reclaimed',
-])
 
 export function encodeOwnership(record: OwnershipRecord): Uint8Array {
   const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs } = record
@@ -75,10 +73,12 @@ export function decodeOwnership({ value, modRevision }: CoordinationEntry): Stor
   return { ...record, modRevision, token }
 }
 
-function isOrigin(value: unknown): value is OwnershipOrigin {
-  return ORIGINS.has(value)
+/** Decodes the record that a `get` found; undefined if it is absent or malformed. */
+export function ownershipOf(result: CoordinationOperationResult | undefined): StoredOwnership | undefined {
+  const entry = entryOf(result)
+  return entry && decodeOwnership(entry)
 }
 
-function isCount(value: unknown): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
+function isOrigin(value: unknown): value is OwnershipOrigin {
+  return (ORIGINS as readonly unknown[]).includes(value)
 }

@@ -8,20 +8,14 @@
  */
 import { errorMessage } from '../../src/core/errors.ts'
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
+import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
-import { parseRecord } from '../records/member-record.ts'
 import { resultOf } from '../store/store-calls.ts'
+import { encodeRecord, parseRecord } from '../records/json-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface RestartNoticeContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly keys: CoordinationKeys
-}
+type RestartNoticeContext = Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'>
 
 /** The notice is ignored once it counts more than this many starts that never reached serving. */
 const STARTS_MAX = 3
@@ -33,7 +27,7 @@ export function postponesFailover(entry: CoordinationEntry | undefined): boolean
 }
 
 export function encodeRestartNotice(starts: number): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify({ starts }))
+  return encodeRecord({ starts })
 }
 
 export class RestartNotice {

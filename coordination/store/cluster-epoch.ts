@@ -7,22 +7,15 @@
  * reclaims. Invariant: `current` only increases, and only in `settle`. `settle` does not notify the listener, so only code that goes on
  * to register and reclaim may call it; other code calls `isCurrent`.
  */
-import type {
-  CoordinationEntry,
-  CoordinationStore,
-  CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
 import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
 import type { AwaitedOwners } from '../members/awaited-owners.ts'
-import { isAtRevision, resultOf } from './store-calls.ts'
+import { entryOf, isAtRevision, readOnly, resultOf } from './store-calls.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-interface ClusterEpochContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly logger: Logger
+interface ClusterEpochContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger'> {
   readonly memory: EpochMemory
   readonly owners: AwaitedOwners
   /** The key that holds the epoch. */
@@ -147,7 +140,7 @@ export class ClusterEpoch {
   /** Reads the epoch, creating or raising it if necessary. Throws COORDINATION_UNAVAILABLE. */
   async settle(): Promise<void> {
     const { entry, revision } = await this.#read()
-    const stored = entry === undefined ? 0 : decodeEpoch(entry)
+    const stored = decodeEpoch(entry)
     const known = Math.max(this.#current, this.#remembered?.epoch ?? 0)
     const isBehind = stored < known || (stored === known && known > 0 && this.#isBehind(revision))
     if (stored > 0 && !isBehind)
@@ -174,7 +167,7 @@ export class ClusterEpoch {
     this.#watch = store.watch(key, {
       onReset: (entries, revision) => {
         const entry = entries.find(({ key: found }) => found === key)
-        const isOlder = (entry === undefined ? 0 : decodeEpoch(entry)) < this.#current
+        const isOlder = decodeEpoch(entry) < this.#current
         // This is a different store, not a lagging watch. Remember that even if another node raises its epoch first.
         if (isOlder && revision >= this.#currentAtRevision) this.#hasRegressed = true
         this.#observe(entry)
@@ -203,10 +196,8 @@ export class ClusterEpoch {
 
   async #read(): Promise<{ readonly entry: CoordinationEntry | undefined; readonly revision: number }> {
     const { store, key } = this.#context
-    const success = [{ type: 'get' as const, key }]
-    const { results, revision } = resultOf(await store.transact({ compare: [], success, failure: [] }))
-    const [found] = results
-    return { entry: found?.type === 'get' ? found.entry : undefined, revision }
+    const { results, revision } = resultOf(await store.transact(readOnly([key])))
+    return { entry: entryOf(results[0]), revision }
   }
 
   #isBehind(revision: number): boolean {
@@ -214,7 +205,7 @@ export class ClusterEpoch {
   }
 
   #observe(entry: CoordinationEntry | undefined): void {
-    const stored = entry === undefined ? 0 : decodeEpoch(entry)
+    const stored = decodeEpoch(entry)
     if (stored === this.#current) return
     this.#announce(
       stored > this.#current
@@ -297,8 +288,10 @@ function contentOf({ epoch, claimedEpoch = epoch, owners = [], title, growth = 0
   return JSON.stringify([epoch, claimedEpoch, owners, title?.epoch, title?.generation, growth])
 }
 
-/** Throws if the value is not an epoch, which means something else uses the key. */
-function decodeEpoch({ key, value }: CoordinationEntry): number {
+/** Returns 0 if there is no entry. Throws if the value is not an epoch, which means something else uses the key. */
+function decodeEpoch(entry: CoordinationEntry | undefined): number {
+  if (entry === undefined) return 0
+  const { key, value } = entry
   const epoch = Number(new TextDecoder().decode(value))
   if (!Number.isSafeInteger(epoch) || epoch < 1) throw new Error(`the value of ${key} is not an epoch`)
   return epoch

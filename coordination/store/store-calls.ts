@@ -1,12 +1,24 @@
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../src/core/errors.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
+  CoordinationEntry,
+  CoordinationOperationResult,
   CoordinationOutcome,
+  CoordinationTransaction,
   CoordinationTransactionResult,
 } from '../../src/core/ports/coordination-store.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
+
+/** True if the error means that the coordination store is unavailable, so the operation should be retried later. */
+export function isTransient(error: unknown): boolean {
+  return error instanceof GrapevineError && error.code === 'COORDINATION_UNAVAILABLE'
+}
+
+export function storeClosed(): GrapevineError {
+  return new GrapevineError('COORDINATION_CLOSED', 'the coordination store was closed; this node is stopping')
+}
 
 /** Retries a call that fails with COORDINATION_UNAVAILABLE for up to `withinMs`, then rethrows the last error. */
 export async function withRetries<T>(
@@ -20,8 +32,7 @@ export async function withRetries<T>(
     try {
       return await call()
     } catch (error) {
-      const isTransient = error instanceof GrapevineError && error.code === 'COORDINATION_UNAVAILABLE'
-      if (!isTransient || clock.now() >= endMs) throw error
+      if (!isTransient(error) || clock.now() >= endMs) throw error
       await backoff.pause()
     }
   }
@@ -32,8 +43,18 @@ export function resultOf(outcome: CoordinationOutcome): CoordinationTransactionR
   if (outcome.outcome === 'done') return outcome.result
   throw new GrapevineError(
     'COORDINATION_UNAVAILABLE',
-    `a coordination store request failed: ${errorMessage(outcome.reason)}`,
+    `a coordination store request failed: ${outcome.reason}`,
   )
+}
+
+/** Returns a transaction that reads the keys at one revision. Its results are in the order of `keys`. */
+export function readOnly(keys: readonly string[]): CoordinationTransaction {
+  return { compare: [], success: keys.map(key => ({ type: 'get', key })), failure: [] }
+}
+
+/** Returns the entry that a `get` found; undefined if the key is absent or the result is not that of a `get`. */
+export function entryOf(result: CoordinationOperationResult | undefined): CoordinationEntry | undefined {
+  return result?.type === 'get' ? result.entry : undefined
 }
 
 export function isAbsent(key: string): CoordinationCompare {

@@ -8,11 +8,7 @@
  */
 import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
-import type {
-  CoordinationEntry,
-  CoordinationStore,
-  CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { SessionHolder } from '../../src/core/ports/session-ownership.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
@@ -28,7 +24,6 @@ import type { SessionTransfer } from './session-transfer.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 
 interface OwnerContext extends HandoffContext {
-  readonly store: CoordinationStore
   readonly logger: Logger
 }
 

@@ -10,7 +10,7 @@ import { limits } from '../../src/core/limits.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import { RateLimit } from '../../src/core/rate-limit.ts'
-import { parseRecord } from '../records/member-record.ts'
+import { encodeRecord, parseRecord, type Fields } from '../records/json-record.ts'
 
 /** A control frame to send; `send` adds the version. */
 export interface SessionFrame {
@@ -19,7 +19,7 @@ export interface SessionFrame {
 }
 
 /** Receives the unvalidated fields of a control frame. Returns false if they are invalid for its type. */
-export type SessionFrameHandler = (from: PeerAddress, fields: Readonly<Record<string, unknown>>) => boolean
+export type SessionFrameHandler = (from: PeerAddress, fields: Fields) => boolean
 
 /**
  * Receives the bytes after the type byte, valid only during the call. Returns false if they are malformed, or `asked`
@@ -71,7 +71,7 @@ export class SessionChannel {
 
   /** Returns false when `PeerTransport.send` does. Throws if the frame exceeds `limits.sessionFrameBytesMax`. */
   send(nodeId: NodeId, frame: SessionFrame): boolean {
-    const bytes = new TextEncoder().encode(JSON.stringify({ v: VERSION, ...frame }))
+    const bytes = encodeRecord({ v: VERSION, ...frame })
     if (bytes.length > limits.sessionFrameBytesMax) throw new Error(`a ${frame.type} frame is too long`)
     return this.#transport.send(nodeId, 'session', bytes)
   }
@@ -124,9 +124,4 @@ export class SessionChannel {
     if (leadingByte === undefined) return false
     return this.#bytesHandlers.get(leadingByte)?.(from, frame.subarray(1)) ?? false
   }
-}
-
-/** True if a frame field is an integer ≥ 0. */
-export function isCount(value: unknown): value is number {
-  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 }

@@ -13,8 +13,9 @@ import type { ArrivingSessions } from '../../src/core/ports/session-ownership.ts
 import type { TailMark } from '../../src/core/ports/storage/session-journal.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import { isCount, type SessionChannel } from './session-channel.ts'
+import type { SessionChannel } from './session-channel.ts'
 import { type PartReader, readAll } from '../records/part-reader.ts'
+import { isCount, type Fields } from '../records/json-record.ts'
 
 /**
  * `consent`: the owner has stopped serving the session, and its state, if held and wanted, is staged here. `retry`: the
@@ -104,7 +105,7 @@ export class TransferClaimant {
     }
   }
 
-  #onAnswer(from: PeerAddress, { id, answer }: Readonly<Record<string, unknown>>): boolean {
+  #onAnswer(from: PeerAddress, { id, answer }: Fields): boolean {
     if (!isCount(id) || (answer !== 'consent' && answer !== 'retry')) return false
     // Only the node that was asked may answer.
     if (this.#requests.get(id)?.nodeId === from.nodeId) this.#settle(id, answer)

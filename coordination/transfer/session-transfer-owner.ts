@@ -6,8 +6,7 @@
  * that the session holder no longer knows is dropped. Invariant: a session is thawed only after its record is
  * rewritten, and its state is deleted only when the new owner has it on disk or no node can need it.
  */
-import type { ClientId, FencingToken, NodeId } from '../../src/core/ids.ts'
-import { compareTokens } from '../../src/core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../src/core/ports/peer-transport.ts'
@@ -20,13 +19,13 @@ import type {
 } from '../../src/core/ports/session-ownership.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
-import { isCount } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import type { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartWriter } from '../records/part-writer.ts'
 import { SNAPSHOT_BYTE } from './session-transfer-claimant.ts'
 import { TailTurns } from './tail-turns.ts'
 import { isJoin, TransferTail, type TailPorts } from './session-transfer-tail.ts'
+import { isCount, type Fields } from '../records/json-record.ts'
 
 interface Migration {
   readonly clientId: ClientId
@@ -65,15 +64,7 @@ export class TransferOwner {
   readonly #tailPorts: TailPorts
 
   constructor(
-    ports: {
-      channel: SessionChannel
-      transport: PeerTransport
-      clock: Clock
-      timeline: Pick<Timeline, 'now'>
-      outcomes: SessionOutcomes
-      routedSenders: ReadonlySet<NodeId>
-      hasSeen: TailPorts['hasSeen']
-    },
+    ports: Omit<TailPorts, 'turns' | 'done'> & { readonly transport: PeerTransport },
     owned: OwnedSessions,
     { held, departures }: Pick<SessionPorts, 'held' | 'departures'>,
   ) {
@@ -258,7 +249,7 @@ export class TransferOwner {
       if (move.to === nodeId && move.isBlocked) this.#send(move)
   }
 
-  #onMoved(from: PeerAddress, { clientId, epoch, revision }: Readonly<Record<string, unknown>>): boolean {
+  #onMoved(from: PeerAddress, { clientId, epoch, revision }: Fields): boolean {
     if (typeof clientId !== 'string' || !isCount(epoch) || !isCount(revision)) return false
     const move = this.#migrations.get(clientId)
     const isCurrent = move?.to === from.nodeId && compareTokens(move.token, { epoch, revision }) === 0
@@ -266,7 +257,7 @@ export class TransferOwner {
     return true
   }
 
-  #onRouted(from: PeerAddress, fields: Readonly<Record<string, unknown>>): boolean {
+  #onRouted(from: PeerAddress, fields: Fields): boolean {
     const { clientId, epoch, revision, lastJoin } = fields
     if (typeof clientId !== 'string' || !isCount(epoch) || !isCount(revision) || !isJoin(lastJoin))
       return false
@@ -274,7 +265,7 @@ export class TransferOwner {
     return true
   }
 
-  #onTailAnswer(from: PeerAddress, fields: Readonly<Record<string, unknown>>): boolean {
+  #onTailAnswer(from: PeerAddress, fields: Fields): boolean {
     const { clientId } = fields
     if (typeof clientId !== 'string') return false
     return this.#tails.get(clientId)?.onAnswer(from, fields) ?? true

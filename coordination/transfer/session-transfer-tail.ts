@@ -8,8 +8,7 @@
  * confirmed that it is on disk or unwanted, or the session has ended; duplicates are detected by position; the old routes are
  * withdrawn only when nothing more can arrive by them.
  */
-import type { ClientId, FencingToken, NodeId } from '../../src/core/ids.ts'
-import { compareTokens } from '../../src/core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
@@ -17,10 +16,11 @@ import type { QueuedRecord } from '../../src/core/ports/storage/session-journal.
 import type { DepartingSessions, TailFrame } from '../../src/core/ports/session-ownership.ts'
 import type { MessageId } from '../../src/core/publication.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import { isCount, type SessionChannel } from './session-channel.ts'
+import type { SessionChannel } from './session-channel.ts'
 import type { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartWriter } from '../records/part-writer.ts'
 import type { TailTurns, WaitingTail } from './tail-turns.ts'
+import { isCount, isFields, type Fields } from '../records/json-record.ts'
 
 /** Leading byte of a tail frame. */
 export const TAIL_BYTE = 2
@@ -163,7 +163,7 @@ export class TransferTail implements WaitingTail {
   }
 
   /** Handles the new owner's answer to a tail frame. Returns false if the answer is malformed. */
-  onAnswer(from: PeerAddress, fields: Readonly<Record<string, unknown>>): boolean {
+  onAnswer(from: PeerAddress, fields: Fields): boolean {
     const { epoch, revision, position, state, isRouted, end, lastJoin } = fields
     if (!isCount(epoch) || !isCount(revision) || !isJoin(lastJoin)) return false
     if (from.nodeId !== this.#to || compareTokens({ epoch, revision }, this.#subject.token) !== 0) return true
@@ -308,9 +308,7 @@ export class TransferTail implements WaitingTail {
 /** Validates a frame's `lastJoin`: the epoch and revision of the latest member join that the sender has seen. Older releases omit it. */
 export function isJoin(value: unknown): value is FencingToken | undefined {
   if (value === undefined) return true
-  if (typeof value !== 'object' || value === null) return false
-  const { epoch, revision } = value as Partial<Record<keyof FencingToken, unknown>>
-  return isCount(epoch) && isCount(revision)
+  return isFields(value) && isCount(value['epoch']) && isCount(value['revision'])
 }
 
 /** Returns how many messages go into one frame. The last of them may take it beyond `limits.tailFrameBytes`. */

@@ -6,31 +6,26 @@
  */
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { Timer } from '../../src/core/ports/clock.ts'
 import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { Random } from '../../src/core/ports/random.ts'
 import type { QueuedRecord, StagedOrigin } from '../../src/core/ports/storage/session-journal.ts'
 import type { ArrivingTails, SessionPorts } from '../../src/core/ports/session-ownership.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
-import { isCount, type SessionChannel } from './session-channel.ts'
+import type { IncarnationRef } from '../records/keys.ts'
+import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { SessionOutcomes } from '../claims/session-outcome.ts'
 import { readAll } from '../records/part-reader.ts'
 import { TransferClaimant, type ConsentAnswer } from './session-transfer-claimant.ts'
 import { TransferOwner } from './session-transfer-owner.ts'
 import { TAIL_BYTE, tailEnds } from './session-transfer-tail.ts'
+import { isCount, type Fields } from '../records/json-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 
-export interface TransferContext {
-  readonly store: CoordinationStore
+export interface TransferContext extends Omit<CoordinationContext, 'logger'> {
   readonly transport: PeerTransport
   readonly channel: SessionChannel
-  readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
-  readonly random: Random
-  readonly keys: CoordinationKeys
-  readonly nodeId: NodeId
   ownIncarnation(): Incarnation
   /** True if this node may currently accept sessions. */
   isActive(): boolean
@@ -74,14 +69,12 @@ export class SessionTransfer {
     this.#claimant = new TransferClaimant({ channel, clock, timeline }, sessions.arrivals)
     this.#owner = new TransferOwner(
       {
-        ...{
-          channel,
-          clock,
-          timeline,
-          transport,
-          outcomes: this.outcomes,
-          routedSenders: this.#routedSenders,
-        },
+        channel,
+        clock,
+        timeline,
+        transport,
+        outcomes: this.outcomes,
+        routedSenders: this.#routedSenders,
         hasSeen: join => context.hasSeen(join),
       },
       owned,
@@ -168,7 +161,7 @@ export class SessionTransfer {
     this.#settleOffers(undefined)
   }
 
-  #onRequest(from: PeerAddress, fields: Readonly<Record<string, unknown>>): boolean {
+  #onRequest(from: PeerAddress, fields: Fields): boolean {
     const { id, owner, clientId, epoch, revision, cleanStart } = fields
     if (!isCount(id) || !isCount(owner) || !isCount(epoch) || !isCount(revision)) return false
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
@@ -209,7 +202,7 @@ export class SessionTransfer {
     return true
   }
 
-  #onOffer(from: PeerAddress, fields: Readonly<Record<string, unknown>>): boolean {
+  #onOffer(from: PeerAddress, fields: Fields): boolean {
     const { id, clientId, expiryIntervalSeconds } = fields
     if (!isCount(id) || typeof clientId !== 'string' || !isCount(expiryIntervalSeconds)) return false
     const answer = (isTaken: boolean): void => {
@@ -221,7 +214,7 @@ export class SessionTransfer {
     return true
   }
 
-  #onOfferAnswer(from: PeerAddress, { id, isTaken }: Readonly<Record<string, unknown>>): boolean {
+  #onOfferAnswer(from: PeerAddress, { id, isTaken }: Fields): boolean {
     if (!isCount(id) || typeof isTaken !== 'boolean') return false
     if (this.#offers.get(id)?.nodeId === from.nodeId) this.#settleOffer(id, isTaken)
     return true

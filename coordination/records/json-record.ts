@@ -1,0 +1,27 @@
+/** The JSON objects that most values in the coordination store, and the control frames of the `session` channel, consist of. */
+
+/** The unvalidated fields of a JSON object. */
+export type Fields = Readonly<Record<string, unknown>>
+
+export function encodeRecord(record: object): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(record))
+}
+
+/** Parses a JSON object or array; returns undefined for anything else. */
+export function parseRecord(value: Uint8Array): Fields | undefined {
+  try {
+    const parsed: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(value))
+    return isFields(parsed) ? parsed : undefined
+  } catch {
+    return undefined
+  }
+}
+
+export function isFields(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null
+}
+
+/** True if the value is a safe integer ≥ 0. */
+export function isCount(value: unknown): value is number {
+  return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
+}
