@@ -87,6 +87,10 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([...new Set(got.map(([payload]) => payload))], all)
   })
 
+  it('stays with a consumer that is still acknowledging the messages of other partitions', async () => {
+    assert.deepEqual(await play('a slow consumer of several partitions'), { slow: 5, other: 4 })
+  })
+
   it('migrates with its partition to a node that joins', async () => {
     const { before, after, got } = await play('partitions and a joining node')
     assert.deepEqual(before, ['node-0', 'node-0'])

@@ -282,6 +282,7 @@ export interface QueueAttachment {
 
 /** A consumer's connection to a single partition. */
 export interface PartitionAttachment extends QueueAttachment {
+  /** Announces the consumer's credit. If it is unchanged, the partition restarts the consumer's timeout. */
   creditChanged(): void
   /** Deletes from the partition a message that was delivered to this attachment as a stream reader. */
   remove(message: MessageRef): void

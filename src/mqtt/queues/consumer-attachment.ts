@@ -19,6 +19,8 @@ import type {
 import { CreditShare } from './credit-share.ts'
 
 const REBALANCE_MS = 250
+/** Minimum interval between progress reports to the partitions. */
+const PROGRESS_MS = 250
 
 export class ConsumerAttachment implements QueueAttachment {
   readonly #consumer: QueueConsumer
@@ -32,6 +34,7 @@ export class ConsumerAttachment implements QueueAttachment {
   #timer: Timer | undefined
   /** The message that the consumer holds on its final allowed delivery (`Delivery.isLast`), if any. */
   #last: (MessageRef & { readonly sinceMs: number }) | undefined
+  #progressReportedMs = -Infinity
 
   constructor(consumer: QueueConsumer, ports: AttachmentPorts) {
     this.#consumer = consumer
@@ -71,6 +74,7 @@ export class ConsumerAttachment implements QueueAttachment {
     const share = this.#shares.get(delivery.queueId)
     if (share === undefined) return
     share.settle(delivery, outcome)
+    this.#reportProgress(share)
     if (this.#timer !== undefined && share.spare > 0 && this.#isAnyStarved) share.change(-1)
   }
 
@@ -78,6 +82,17 @@ export class ConsumerAttachment implements QueueAttachment {
     this.#timer?.cancel()
     for (const { attachment } of this.#shares.values()) attachment?.close()
     this.#shares.clear()
+  }
+
+  /**
+   * Restarts the consumer's timeout in the other partitions, whose messages may wait behind the one just settled. A
+   * credit announcement without a change serves as the report.
+   */
+  #reportProgress(settled: CreditShare): void {
+    if (settled.usedMs - this.#progressReportedMs < PROGRESS_MS) return
+    this.#progressReportedMs = settled.usedMs
+    for (const share of this.#shares.values())
+      if (share !== settled && share.spare < share.credit) share.change(0)
   }
 
   /** Scales the shares down after an update has lowered `inflightMax`. */

@@ -33,6 +33,8 @@ export interface Consumer {
   readonly consumer: QueueConsumer
   /** The unacknowledged messages that the consumer holds, in delivery order. */
   readonly held: Set<Item>
+  /** The credit that the consumer last announced. */
+  announcedCredit: number
   /** Deliveries without a response, including messages that have since gone to other consumers. */
   unacknowledgedCount: number
   /** Start of the timeout for the oldest held message. */
@@ -57,8 +59,16 @@ export class QueueConsumers {
   }
 
   add(consumer: QueueConsumer): void {
-    const isNew = { hasResponded: false, isSilent: false, isCreditRequested: false, isExclusive: false }
-    this.all = [...this.all, { consumer, held: new Set(), unacknowledgedCount: 0, sinceMs: 0, ...isNew }]
+    const flags = { hasResponded: false, isSilent: false, isCreditRequested: false, isExclusive: false }
+    const counts = { announcedCredit: consumer.credit, unacknowledgedCount: 0, sinceMs: 0 }
+    this.all = [...this.all, { consumer, held: new Set(), ...counts, ...flags }]
+  }
+
+  /** An unchanged credit reports that the consumer has responded to another partition, which restarts its timeout. */
+  creditAnnounced(found: Consumer): void {
+    if (found.announcedCredit === found.consumer.credit) found.hasResponded = true
+    else found.isCreditRequested = false
+    found.announcedCredit = found.consumer.credit
   }
 
   find(consumer: QueueConsumer): Consumer | undefined {

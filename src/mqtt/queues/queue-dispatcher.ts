@@ -121,7 +121,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   creditChanged(consumer: QueueConsumer): void {
     const found = this.#consumers.find(consumer)
     if (found === undefined) this.#readers.creditChanged(consumer)
-    else found.isCreditRequested = false
+    else this.#consumers.creditAnnounced(found)
     this.#wake()
   }
 

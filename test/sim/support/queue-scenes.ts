@@ -174,6 +174,18 @@ const scenes = {
     return { before, after, got: stage.got('w').length }
   },
 
+  /** The consumer holds five of nine messages in three partitions and needs two thirds of `answerMs` for each. */
+  async 'a slow consumer of several partitions'(stage: Stage) {
+    const queue = await stage.declare({ partitions: 3 })
+    await stage.publish(stage.world.node('node-0'), queue, 9)
+    let count = 0
+    stage.client('slow', () => ({ ...done, delayMs: 2000 * ++count }), queue).connect()
+    await stage.pass(1)
+    stage.client('w', () => done, queue).connect()
+    await stage.pass(25)
+    return { slow: stage.got('slow').length, other: stage.got('w').length }
+  },
+
   /** The owner of a partition crashes just after a resize and restarts later. */
   async 'an owner dies while partitions are added'(stage: Stage) {
     const queue = await stage.declare({ partitions: 2, ordered: true })
