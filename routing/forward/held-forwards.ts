@@ -12,13 +12,16 @@ const HOLD_TIMEOUT_MS = 15_000
 
 export class HeldForwards {
   readonly #clock: Clock
+  readonly #onTimeout: () => void
   /** The paused publisher by sequence; undefined for a publication from the outbox. */
   readonly #publishers = new Map<number, Acceptance | undefined>()
   #stored = 0
   #timer: Timer | undefined
 
-  constructor(clock: Clock) {
+  /** `onTimeout` is called after a timeout has released all holds, so that the outbox is sent again. */
+  constructor(clock: Clock, onTimeout: () => void) {
     this.#clock = clock
+    this.#onTimeout = onTimeout
   }
 
   /** True while sending from the outbox must pause. */
@@ -28,7 +31,10 @@ export class HeldForwards {
 
   hold(sequence: number, publisher: Acceptance | undefined, isStored: boolean): void {
     if (this.#publishers.has(sequence) || (publisher === undefined && !isStored)) return
-    this.#timer ??= this.#clock.schedule(HOLD_TIMEOUT_MS, () => this.releaseAll())
+    this.#timer ??= this.#clock.schedule(HOLD_TIMEOUT_MS, () => {
+      this.releaseAll()
+      this.#onTimeout()
+    })
     this.#publishers.set(sequence, publisher)
     if (publisher === undefined) this.#stored++
     publisher?.hold?.()

@@ -100,6 +100,7 @@ export class PeerForwarder implements Forwarder {
         onRefilled: peer => {
           this.#sendWaiting(peer)
           this.#flushes.answer(peer)
+          peer.updateFull()
         },
         onRoom: () => {
           for (const listener of this.#writableListeners) listener()
@@ -401,7 +402,7 @@ export class PeerForwarder implements Forwarder {
     }
     if (kind === frameKind.hold) {
       const entry = peer.queue.find(sequence)
-      peer.held ??= new HeldForwards(this.#components.clock)
+      peer.held ??= new HeldForwards(this.#components.clock, peer.onRefilled)
       if (entry !== undefined) peer.held.hold(sequence, entry.acceptance, entry.position > 0)
       return true
     }

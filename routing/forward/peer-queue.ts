@@ -292,6 +292,9 @@ export class PeerQueue {
       return // leave `#isReading` set: a retry would fail too
     }
     this.#isReading = false
+    // Expired records free space without an ACCEPT.
+    this.#storeWaiting()
+    this.#updateFull()
     onRefilled()
   }
 

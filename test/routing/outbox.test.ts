@@ -168,6 +168,24 @@ describe('the outbox of a peer', () => {
     assert.equal(reborn.kept, 0)
   })
 
+  it('resumes waiting publishers when a full outbox turns out to have expired', async () => {
+    await meet()
+    a.know()
+    for (const text of numbers(1, 4))
+      a.router.publish(publication(text, 1, clock.wallNow() + 5000), undefined)
+    await clock.advance(6000)
+    await a.kill()
+    const reborn = node('a', 3, { outboxMessagesMax: 4 }, a.disk)
+    await reborn.forwarder.peers.restore()
+    reborn.interested = ['b']
+    reborn.know(b)
+    b.know(reborn)
+    const acceptance = new CountedAcceptance()
+    publish(reborn, ['5'], acceptance)
+    await clock.advance(500)
+    assert.deepEqual([b.received, acceptance.outstanding, isFull(reborn)], [['5'], 0, false])
+  })
+
   it('withholds acknowledgements while full, and resumes in order', async () => {
     await meet({ outboxMessagesMax: 4 })
     let woken = 0
