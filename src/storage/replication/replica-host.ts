@@ -146,7 +146,10 @@ export class ReplicaHost {
 
   async #openReplica(nodeId: NodeId): Promise<Replica> {
     const store = await this.#context.places.open(nodeId)
-    const replica = await Replica.open(store, this.#options)
+    const replica = await Replica.open(store, this.#options).catch(async (error: unknown) => {
+      await store.close() // otherwise its lock would make every retry fail
+      throw error
+    })
     if (this.#isClosed) {
       await store.close()
       return replica
