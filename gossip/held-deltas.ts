@@ -26,7 +26,7 @@ export class HeldDeltas {
     this.#byteCount += byteCount
     let at = this.#deltas.length
     while (at > 0 && (this.#deltas[at - 1] as InterestDelta).firstSequence > delta.firstSequence) at--
-    this.#deltas.splice(at, 0, { ...delta, exact: delta.exact.slice() })
+    this.#deltas.splice(at, 0, { ...delta, exact: new Uint8Array(delta.exact) })
     return true
   }
 

@@ -8,8 +8,6 @@ import type {
 } from '../../src/core/ports/membership.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
-export { parseRecord }
-
 const STATES: readonly MemberState[] = ['joining', 'ready', 'draining']
 const ADDRESSES_MAX = 64
 

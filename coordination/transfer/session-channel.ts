@@ -101,7 +101,7 @@ export class SessionChannel {
       bytes: new RateLimit(this.#clock, limits.sessionBytesPerSecondMax, limits.sessionBytesBurstMax),
     }
     const [oldest] = this.#allowances.keys()
-    if (oldest !== undefined && this.#allowances.size >= limits.clusterNodesMax)
+    if (known === undefined && oldest !== undefined && this.#allowances.size >= limits.clusterNodesMax)
       this.#allowances.delete(oldest)
     this.#allowances.set(nodeId, allowance)
     return allowance

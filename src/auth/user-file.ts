@@ -66,7 +66,8 @@ function isEntry(line: string): boolean {
 function userOf(line: string): string | undefined {
   if (!isEntry(line)) return undefined
   const mark = line.lastIndexOf(SCRAM_SEPARATOR)
-  return line.slice(0, mark === -1 ? line.indexOf(':') : mark).trim()
+  const end = mark === -1 ? line.indexOf(':') : mark
+  return end === -1 ? undefined : line.slice(0, end).trim()
 }
 
 async function replaceFile(

@@ -110,7 +110,8 @@ export function invalidConfig(faults: readonly string[]): GrapevineError {
 }
 
 function describeCross({ path, message }: ConfigFault, origins: ReadonlyMap<string, string>): string {
-  return `${path} (${origins.get(path) ?? 'default'}): ${message}`
+  const key = path.replace(/\.\d+(\..*)?$/, '') // an item of a list has the origin of the list
+  return `${path} (${origins.get(key) ?? 'default'}): ${message}`
 }
 
 async function fileValues(

@@ -1,6 +1,6 @@
 /** The records of the coordination store that a backup or a migration copies: bans and queue declarations. */
 import type { CoordinationKeys } from '../../coordination/records/keys.ts'
-import { parseRecord } from '../../coordination/records/member-record.ts'
+import { parseRecord } from '../../coordination/records/json-record.ts'
 import { isAtRevision, resultOf } from '../../coordination/store/store-calls.ts'
 import { GrapevineError } from '../core/errors.ts'
 import type { CoordinationStore } from '../core/ports/coordination-store.ts'

@@ -68,7 +68,7 @@ export function retireWorkers(
         })
         return
       }
-      await rm(dataDir, { recursive: true })
+      await rm(dataDir, { recursive: true }).catch(() => undefined) // the next start retires what is left
       await rmdir(join(config.node.dataDir, WORKERS_DIR)).catch(() => undefined) // fails while other workers' directories remain
       logger.info('a former worker has migrated all its sessions and was removed', {
         event: 'worker.retired',

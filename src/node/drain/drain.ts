@@ -185,6 +185,7 @@ export class Drain {
     this.#confirmation = undefined
     this.#cursor = undefined
     this.#stalledSinceMs = undefined
+    this.#staying = 0
     this.#stayed = Infinity
     this.#notBeforeMs.clear()
     this.#retries.clear()
