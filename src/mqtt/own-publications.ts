@@ -6,12 +6,19 @@
  */
 import type { Acceptance } from '../core/ports/routing.ts'
 import type { Publication } from '../core/publication.ts'
+import type { QoS } from '../core/qos.ts'
 import { isQueueFilter } from '../core/queue-names.ts'
 import type { MqttServices } from './mqtt-services.ts'
 
 const ignoredAcceptance: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }
 
 type OwnServices = Pick<MqttServices, 'router' | 'retained' | 'options' | 'journal'>
+
+/** Returns a message from the broker itself, without properties or expiry. */
+export function brokerMessage(topic: string, text: string, qos: QoS, retain: boolean): Publication {
+  const payload = Buffer.from(text)
+  return { topic, payload, qos, retain, properties: undefined, expiresAtMs: undefined, publisher: '' }
+}
 
 export class OwnPublications {
   readonly #services: OwnServices
@@ -44,7 +51,7 @@ export class OwnPublications {
 
 /** Calls back once, after the peers have accepted and the journal has committed. */
 class ClusterAcceptance implements Acceptance {
-  readonly #journal: Pick<MqttServices['journal'], 'appended' | 'committed'>
+  readonly #journal: OwnServices['journal']
   readonly #done: (isTaken: boolean) => void
   readonly refuse: Acceptance['refuse']
   #isRefused = false
@@ -53,11 +60,7 @@ class ClusterAcceptance implements Acceptance {
   #isRouted = false
   #isDone = false
 
-  constructor(
-    journal: Pick<MqttServices['journal'], 'appended' | 'committed'>,
-    isRefusable: boolean,
-    done: (isTaken: boolean) => void,
-  ) {
+  constructor(journal: OwnServices['journal'], isRefusable: boolean, done: (isTaken: boolean) => void) {
     this.#journal = journal
     this.#done = done
     if (isRefusable)

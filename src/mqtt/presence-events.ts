@@ -12,7 +12,7 @@ import { queueNameOf } from '../core/queue-names.ts'
 import type { ClientConnection } from './connection/client-connection.ts'
 import type { ConnectRequest } from './connection/connect-request.ts'
 import type { MqttServices } from './mqtt-services.ts'
-import type { OwnPublications } from './own-publications.ts'
+import { brokerMessage, type OwnPublications } from './own-publications.ts'
 import { reason } from './reason-codes.ts'
 
 /** Crash reports (`disconnected` events after a restart) per event loop turn, so that lease renewal is not delayed. */
@@ -121,15 +121,8 @@ export class PresenceEvents {
 
   #publish(subtopic: string, fields: object): void {
     const { router, publications } = this.#services
-    publications.publish({
-      topic: `$SYS/brokers/${router.self}/${subtopic}`,
-      payload: Buffer.from(JSON.stringify({ node: router.self, ...fields })),
-      qos: 1,
-      retain: false,
-      properties: undefined,
-      expiresAtMs: undefined,
-      publisher: '',
-    })
+    const text = JSON.stringify({ node: router.self, ...fields })
+    publications.publish(brokerMessage(`$SYS/brokers/${router.self}/${subtopic}`, text, 1, false))
   }
 
   #now(): number {

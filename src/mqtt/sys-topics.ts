@@ -4,21 +4,16 @@
  *
  * Only local subscribers receive them. Unchanged values are not republished.
  */
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { LocalIndex, PublishRouter } from '../core/ports/routing.ts'
-import type { Publication } from '../core/publication.ts'
+import type { Timer } from '../core/ports/clock.ts'
 import { MovingLoad } from './load-average.ts'
-import type { MqttStats } from './mqtt-services.ts'
+import type { MqttServices } from './mqtt-services.ts'
+import { brokerMessage } from './own-publications.ts'
 import type { RetainedMessages } from './retained/retained-messages.ts'
 import type { SessionRegistry } from './session/session-registry.ts'
 
-export interface SysTopicSources {
-  readonly clock: Clock
-  readonly router: Pick<PublishRouter, 'deliverLocally'>
+export interface SysTopicSources extends Pick<MqttServices, 'clock' | 'router' | 'index' | 'stats'> {
   readonly retained: RetainedMessages
   readonly sessions: SessionRegistry
-  readonly index: LocalIndex
-  readonly stats: MqttStats
   /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
   readonly heapBytes?: (() => number) | undefined
 }
@@ -141,15 +136,7 @@ export class SysTopics {
   #announce(name: string, text: string): void {
     if (this.#last.get(name) === text) return
     this.#last.set(name, text)
-    const publication: Publication = {
-      topic: `$SYS/broker/${name}`,
-      payload: Buffer.from(text),
-      qos: 0,
-      retain: true,
-      properties: undefined,
-      expiresAtMs: undefined,
-      publisher: '',
-    }
+    const publication = brokerMessage(`$SYS/broker/${name}`, text, 0, true)
     this.#sources.retained.announce(publication)
     this.#sources.router.deliverLocally(publication)
   }

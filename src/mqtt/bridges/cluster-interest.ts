@@ -7,6 +7,7 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { MqttBroker } from '../mqtt-broker.ts'
+import { brokerMessage } from '../own-publications.ts'
 import { InterestSummary } from './interest-summary.ts'
 import { INTEREST_TOPIC } from './link-protocol.ts'
 import { NodeInterest, REMOVAL_DELAY_MS, type NodeInterestPorts } from './node-interest.ts'
@@ -101,17 +102,13 @@ export class ClusterInterest {
 
   #deleteIfRetired(nodeId: NodeId, announcement: Announcement): void {
     const nowMs = this.#ports.clock.now()
-    announcement.retiredAtMs = !this.#ports.nodes().includes(nodeId)
-      ? (announcement.retiredAtMs ?? nowMs)
-      : undefined
+    if (this.#ports.nodes().includes(nodeId)) announcement.retiredAtMs = undefined
+    else announcement.retiredAtMs ??= nowMs
     const isDue = nowMs - (announcement.retiredAtMs ?? nowMs) >= REMOVAL_DELAY_MS
     if (isDue && this.#ports.isClusterComplete()) this.#publish(nodeId, '')
   }
 
   #publish(nodeId: NodeId, text: string): void {
-    this.#mqtt.publications.publish({
-      ...{ topic: `${INTEREST_TOPIC}/${nodeId}`, payload: Buffer.from(text), qos: 1, retain: true },
-      ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
-    })
+    this.#mqtt.publications.publish(brokerMessage(`${INTEREST_TOPIC}/${nodeId}`, text, 1, true))
   }
 }

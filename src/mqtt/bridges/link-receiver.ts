@@ -3,6 +3,7 @@ import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../core/hybrid-clock.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
+import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
@@ -69,10 +70,7 @@ export class LinkReceiver {
     if (connection.state !== 'connected' || encoded === this.#sentInterest || connection.pendingBytes > 0)
       return
     this.#sentInterest = encoded
-    const message: Publication = {
-      ...{ topic: INTEREST_TOPIC, payload: Buffer.from(encoded), qos: 0, retain: false },
-      ...{ properties: undefined, expiresAtMs: undefined, publisher: '' },
-    }
+    const message = brokerMessage(INTEREST_TOPIC, encoded, 0, false)
     connection.send(connection.services.encoder.encode(message, 5, 0, false, 0).bytes)
   }
 }
