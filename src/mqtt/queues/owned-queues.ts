@@ -216,14 +216,14 @@ export class OwnedQueues {
 
   #serve(session: QueueSession, declaration: QueueDeclaration): void {
     const { name } = declaration
-    const { clock, services, queues, onOpenChanged } = this.#ports
+    const { clock, nodeId, services, queues, onOpenChanged } = this.#ports
     const current = (): QueueDeclaration => queues.parts.get(name) ?? declaration
     const dispatcher = new QueueDispatcher(
       session,
       current,
       {
         clock,
-        nodeId: this.#ports.nodeId,
+        nodeId,
         totals: this.totals,
         mayAcknowledge: () => services.ownership.mayAcknowledge(),
         transfer: (message, queue) => this.#transfer(message, current(), queue),
@@ -304,7 +304,7 @@ export class OwnedQueues {
 
   /** Closes the partition and detaches its dispatcher, because a session that has a client cannot migrate. */
   #detach(name: string, session: QueueSession): void {
-    if (this.#open.has(name)) this.#close(name)
+    this.#close(name)
     if (session.client !== undefined) session.detach()
   }
 

@@ -67,17 +67,16 @@ export class PartitionConnections implements PartitionConnector {
   }
 
   connect(name: string, consumer: QueueConsumer): PartitionAttachment {
-    const number = ++this.#lastNumber
-    const attachment = new Attachment(name, consumer)
-    this.#attachments.set(number, attachment)
-    void this.#attach(number, attachment)
+    const attachment = new Attachment(++this.#lastNumber, name, consumer)
+    this.#attachments.set(attachment.number, attachment)
+    void this.#attach(attachment)
     return {
-      settle: (delivery, outcome) => this.#settle(number, attachment, delivery, outcome),
-      creditChanged: () => this.#creditChanged(number, attachment),
+      settle: (delivery, outcome) => this.#settle(attachment, delivery, outcome),
+      creditChanged: () => this.#creditChanged(attachment),
       remove: delivery => this.#remove(attachment, delivery),
       close: () => {
-        this.#attachments.delete(number)
-        this.#detach(number, attachment)
+        this.#attachments.delete(attachment.number)
+        this.#detach(attachment)
       },
     }
   }
@@ -105,8 +104,8 @@ export class PartitionConnections implements PartitionConnector {
 
   /** Tries to attach every unattached local consumer to its partition's current owner. */
   attachAll(): void {
-    for (const [number, attachment] of this.#attachments)
-      if (attachment.owner === undefined) void this.#attach(number, attachment)
+    for (const attachment of this.#attachments.values())
+      if (attachment.owner === undefined) void this.#attach(attachment)
   }
 
   linkDown(nodeId: NodeId): void {
@@ -123,15 +122,14 @@ export class PartitionConnections implements PartitionConnector {
     this.#attachments.clear()
   }
 
-  async #attach(number: number, attachment: Attachment): Promise<void> {
+  async #attach(attachment: Attachment): Promise<void> {
     if (attachment.isAttaching) return
     attachment.isAttaching = true
     const { nodeId, links, find } = this.#ports
-    const { name, consumer } = attachment
+    const { number, name, consumer } = attachment
     const owner = this.#open.has(name) ? nodeId : await find(name).catch(() => undefined)
     attachment.isAttaching = false
-    if (owner === undefined || attachment.owner !== undefined || this.#attachments.get(number) !== attachment)
-      return
+    if (owner === undefined || attachment.owner !== undefined || !this.#attachments.has(number)) return
     if (owner === nodeId) {
       const partition = this.#open.get(name)
       if (partition === undefined) return
@@ -147,13 +145,13 @@ export class PartitionConnections implements PartitionConnector {
     }
   }
 
-  #detach(number: number, { name, consumer, owner }: Attachment): void {
+  #detach({ number, name, consumer, owner }: Attachment): void {
     if (owner === this.#ports.nodeId) this.#open.get(name)?.detach(consumer)
     else if (owner !== undefined) this.#ports.links.send(owner, { type: 'detach', taker: number })
   }
 
-  #creditChanged(number: number, attachment: Attachment): void {
-    const { name, consumer, owner } = attachment
+  #creditChanged(attachment: Attachment): void {
+    const { number, name, consumer, owner } = attachment
     const { nodeId, links } = this.#ports
     if (owner === nodeId) this.#open.get(name)?.creditChanged(consumer)
     const isAsked =
@@ -165,12 +163,7 @@ export class PartitionConnections implements PartitionConnector {
   }
 
   /** Passes the outcome to the owner. After a link failure only `done` is resent; the owner redelivers the other messages anyway. */
-  #settle(
-    number: number,
-    { name, consumer, owner }: Attachment,
-    delivery: MessageRef,
-    outcome: Outcome,
-  ): void {
+  #settle({ number, name, consumer, owner }: Attachment, delivery: MessageRef, outcome: Outcome): void {
     const { nodeId, links, clock } = this.#ports
     if (owner === nodeId) this.#open.get(name)?.settle(consumer, delivery, outcome)
     else {
@@ -321,6 +314,8 @@ export class PartitionConnections implements PartitionConnector {
 
 /** The attachment of one local consumer to one partition. */
 class Attachment {
+  /** Identifies the attachment in frames, as `taker`. Never reused by this process. */
+  readonly number: number
   readonly name: string
   readonly consumer: QueueConsumer
   /** The node to whose partition the consumer is attached; undefined while it is unattached. */
@@ -329,7 +324,8 @@ class Attachment {
   /** Number of credit changes that the owner has not confirmed. */
   unconfirmedCreditCount = 0
 
-  constructor(name: string, consumer: QueueConsumer) {
+  constructor(number: number, name: string, consumer: QueueConsumer) {
+    this.number = number
     this.name = name
     this.consumer = consumer
   }

@@ -62,9 +62,8 @@ export class PartitionMonitor {
       return { position, attempts: item.holder || item.isParked ? attempt : attempt - 1, state, publication }
     })
     const waiting = this.#session.queue.waitingFrom(0, messagesMax).flatMap(({ position, publication }) => {
-      return publication === undefined
-        ? []
-        : [{ position, attempts: 0, state: 'waiting' as const, publication }]
+      if (publication === undefined) return []
+      return [{ position, attempts: 0, state: 'waiting' as const, publication }]
     })
     const first = [...tried, ...waiting].sort((a, b) => a.position - b.position).slice(0, messagesMax)
     return first.map(message => ({ ...message, deadLetter: originOf(message.publication) }))

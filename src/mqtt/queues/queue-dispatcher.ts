@@ -80,7 +80,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     ports: DispatcherPorts,
     onLost: () => void,
   ) {
-    session.dropOldest = () => this.dropOldest()
+    session.dropOldest = () => this.#dropOldest()
     this.session = session
     this.#declaration = declaration
     this.#ports = ports
@@ -170,7 +170,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   /** Drops the oldest message in flight, even if a consumer holds it. Returns false if none is in flight. */
-  dropOldest(): boolean {
+  #dropOldest(): boolean {
     const [oldest] = this.#items.values()
     if (oldest === undefined) return false
     this.#complete(oldest, 'lost')

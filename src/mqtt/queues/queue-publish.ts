@@ -47,11 +47,8 @@ export function handleTopicAck(
   if (declarations.get(name)?.ackTopics !== true)
     return ack === 'ack' || version < 5 ? reason.success : reason.implementationSpecificError
   const messageId = named(MESSAGE_PROPERTY)
-  if (
-    session?.queueDeliveries instanceof SessionDeliveries &&
-    session.queueDeliveries.settleByTopic(messageId, codes[ack])
-  )
-    return reason.success
+  const held = session?.queueDeliveries
+  if (held instanceof SessionDeliveries && held.settleByTopic(messageId, codes[ack])) return reason.success
   const [, position, queueId] = MESSAGE_ID.exec(messageId) ?? []
   if (ack !== 'ack' || queueId === undefined) return reason.implementationSpecificError
   connector.finished(name, { queueId, position: Number(position) })

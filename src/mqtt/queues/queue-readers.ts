@@ -90,7 +90,7 @@ export class QueueReaders {
     this.#readers.clear()
   }
 
-  list(): readonly { readonly consumer: QueueConsumer; readonly unacknowledgedCount: number }[] {
+  list(): readonly Pick<Reader, 'consumer' | 'unacknowledgedCount'>[] {
     return [...this.#readers.values()]
   }
 
@@ -129,12 +129,8 @@ export class QueueReaders {
       reader.isReading = false
     }
     const { consumer, isCreditRequested, unacknowledgedCount, position } = reader
-    if (
-      isCreditRequested ||
-      unacknowledgedCount < consumer.credit ||
-      this.#session.queue.firstFrom(position) === Infinity
-    )
-      return
+    if (isCreditRequested || unacknowledgedCount < consumer.credit) return
+    if (this.#session.queue.firstFrom(position) === Infinity) return
     reader.isCreditRequested = true
     consumer.requestCredit?.(true)
   }

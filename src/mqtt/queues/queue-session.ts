@@ -48,6 +48,8 @@ const POSITIONS = 1_000_000
 export class QueueSession extends Session {
   readonly #declaration: () => QueueDeclaration | undefined
   readonly #declarations: QueueDeclarations
+  /** The name of the queue that this partition belongs to. */
+  readonly #queueName: string
   readonly #queueServices: MqttServices
   #partitionRoute: string | undefined
   /**
@@ -95,6 +97,7 @@ export class QueueSession extends Session {
     super(clientId, token, isClaimed, { ...services, options })
     this.#declaration = declaration
     this.#declarations = declarations
+    this.#queueName = queueOfPartition(name)
     this.#queueServices = services
     this.times = new EnqueueTimes(services.clock)
   }
@@ -225,7 +228,7 @@ export class QueueSession extends Session {
   override hasRoomFor(publication: Publication): boolean {
     if (isResizeMarkerTopic(publication.topic)) return true
     if (!this.#isForThisPartition(publication)) return true
-    const name = queueOfPartition(queueNameOf(this.clientId) ?? '')
+    const name = this.#queueName
     if (isGroupName(name) && !publication.topic.startsWith(queuePrefix(name))) return true
     return !this.#queueServices.room.isFull && super.hasRoomFor(publication)
   }
@@ -271,7 +274,7 @@ export class QueueSession extends Session {
     if (topicAckOf(publication.topic) !== undefined || !this.#isForThisPartition(publication)) return
     const redrive = parseRedrive(publication)
     // A queue's consumer groups also subscribe to its topic, so ignore a redrive that targets a different queue.
-    if (redrive !== undefined && redrive.target !== queueOfPartition(queueNameOf(this.clientId) ?? '')) return
+    if (redrive !== undefined && redrive.target !== this.#queueName) return
     if (id !== undefined && this.#recentIds.has(id)) {
       // A duplicate. The sender discards the message after this node's next commit, so force one: a row written by a
       // previous incarnation may not be replicated yet.
