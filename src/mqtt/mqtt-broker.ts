@@ -7,15 +7,13 @@ import { limits } from '../core/limits.ts'
 import type { Timer } from '../core/ports/clock.ts'
 import type { AccessPolicy } from '../core/ports/access-policy.ts'
 import type { RetainedIndex, RetainedJournal, RetainedPayloads } from '../core/ports/retained.ts'
-import type { SessionJournal } from '../core/ports/storage/session-journal.ts'
 import { printable } from '../core/logging/printable.ts'
 import type { MessageId } from '../core/publication.ts'
 import { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectionServices } from './connection/connection-services.ts'
 import { ConnectLimits } from './connection/connect-limits.ts'
 import { ConnectMemory } from './connection/connect-memory.ts'
-import type { CurrentAccess, MqttOptions, MqttServices, MqttStats } from './mqtt-services.ts'
-import type { QueuePort } from './queue-port.ts'
+import type { CurrentAccess, MqttOptions, MqttStats } from './mqtt-services.ts'
 import { OwnPublications } from './own-publications.ts'
 import { PresenceEvents } from './presence-events.ts'
 import { QueueReader } from './session/queue-reader.ts'
@@ -30,7 +28,7 @@ import { PublishEncoder } from './wire/publish-encoder.ts'
 
 /** The MQTT layer's dependencies on the rest of the node. */
 export type MqttPorts = Pick<
-  MqttServices,
+  ConnectionServices,
   | 'clock'
   | 'timeline'
   | 'random'
@@ -45,8 +43,10 @@ export type MqttPorts = Pick<
   | 'forwarder'
   | 'bans'
   | 'events'
+  | 'journal'
+  | 'queues'
+  | 'links'
 > & {
-  readonly journal: SessionJournal
   readonly retainedIndex: RetainedIndex
   readonly retainedJournal: RetainedJournal
   readonly retainedPayloads: RetainedPayloads
@@ -54,8 +54,6 @@ export type MqttPorts = Pick<
   readonly access: AccessPolicy
   /** Returns the used size of the V8 heap in bytes; absent if it cannot be measured. */
   readonly heapBytes?: (() => number) | undefined
-  readonly queues?: QueuePort | undefined
-  readonly links?: ConnectionServices['links']
 }
 
 const SWEEP_RETAINED_MS = 60_000
@@ -122,11 +120,7 @@ export class MqttBroker {
     this.slow = new SlowSubscribers(ports)
     this.#reader = new QueueReader(ports)
     this.retained = new RetainedMessages(retainedIndex, retainedJournal, retainedPayloads, {
-      clock: ports.clock,
-      timeline: ports.timeline,
-      room: ports.room,
-      logger: ports.logger,
-      journal: ports.journal,
+      ...shared,
       stats,
       options,
     })
@@ -214,11 +208,8 @@ export class MqttBroker {
   startRetained(incarnation: Incarnation, hasPeers: boolean): void {
     this.retained.start(incarnation)
     const { logger, timeline } = this.#ports
-    if (
-      hasPeers &&
-      timeline.downtimeMs > this.#options.retainedTombstoneTtlMs &&
-      this.retained.entryCount > 0
-    ) {
+    const mayHaveMissedDeletions = hasPeers && timeline.downtimeMs > this.#options.retainedTombstoneTtlMs
+    if (mayHaveMissedDeletions && this.retained.entryCount > 0) {
       logger.info(
         'this node was offline for longer than retained.tombstoneTtlMs; discarding its retained messages and resyncing from peers',
         {
@@ -234,13 +225,10 @@ export class MqttBroker {
   serve(version: string): void {
     this.presence?.start()
     this.sessions.serve()
-    if (this.#options.sysIntervalMs === 0) return
+    const { sysIntervalMs } = this.#options
+    if (sysIntervalMs === 0) return
     const { sessions, retained, stats } = this
-    this.#sys = new SysTopics(
-      { ...this.#ports, sessions, retained, stats },
-      version,
-      this.#options.sysIntervalMs,
-    )
+    this.#sys = new SysTopics({ ...this.#ports, sessions, retained, stats }, version, sysIntervalMs)
   }
 
   /**

@@ -50,7 +50,9 @@ export class BridgeImporter {
     this.#local = new InProcessClient(context, { onLost: error => owner.onLost(error.message) })
     this.#dropped = new ThrottledLog(context.clock, (detail, count) =>
       context.logger.warn('inbound messages of a bridge were dropped', {
-        ...{ event: 'bridge.import-dropped', detail, count },
+        event: 'bridge.import-dropped',
+        detail,
+        count,
       }),
     )
   }

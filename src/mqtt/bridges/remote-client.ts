@@ -58,9 +58,9 @@ export interface RemoteListener {
 export type PublishCallback = (result: number | RemoteError) => void
 
 export class RemoteClient {
-  /** Resolves with the properties of CONNACK; rejects with a `RemoteError`. */
-  readonly connected: Promise<NonNullable<IConnackPacket['properties']>>
   readonly #connack = Promise.withResolvers<NonNullable<IConnackPacket['properties']>>()
+  /** Resolves with the properties of CONNACK; rejects with a `RemoteError`. */
+  readonly connected = this.#connack.promise
   readonly #stream: ByteStream
   readonly #clock: Clock
   readonly #options: RemoteOptions
@@ -90,7 +90,6 @@ export class RemoteClient {
   #error: RemoteError | undefined
 
   constructor(stream: ByteStream, clock: Clock, options: RemoteOptions, listener: RemoteListener) {
-    this.connected = this.#connack.promise
     this.#stream = stream
     this.#clock = clock
     this.#options = options
