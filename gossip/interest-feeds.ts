@@ -34,16 +34,6 @@ export interface InterestFeedsComponents {
   readonly indexed: (nodeId: NodeId) => FeedState | undefined
 }
 
-export interface FeedStats {
-  /** Deltas received through the coordination store. */
-  recordedDeltas: number
-  /** Records that were malformed. */
-  recordsRejected: number
-  /** Completed comparisons of a member's interest between gossip and etcd, whatever their verdict. */
-  comparisons: number
-  mismatches: number
-}
-
 interface Member {
   readonly peer: PeerAddress
   watch: { close(): void } | undefined
@@ -54,7 +44,15 @@ interface Member {
 const GOSSIP_ONLY: FeedPlan = { writes: ['gossip'], reads: ['gossip'], compares: undefined }
 
 export class InterestFeeds implements InterestFeedSwitch {
-  readonly stats: FeedStats = { recordedDeltas: 0, recordsRejected: 0, comparisons: 0, mismatches: 0 }
+  readonly stats = {
+    /** Deltas received through the coordination store. */
+    recordedDeltas: 0,
+    /** Records that were malformed. */
+    recordsRejected: 0,
+    /** Completed comparisons of a member's interest between gossip and etcd, whatever their verdict. */
+    comparisons: 0,
+    mismatches: 0,
+  }
   readonly #components: InterestFeedsComponents
   readonly #writer: FeedWriter | undefined
   readonly #members = new Map<NodeId, Member>()

@@ -5,64 +5,41 @@ export const PROPAGATION_BUCKETS_MS = [
 ] as const
 
 /** Cumulative counters of the interest exchange. */
-export interface InterestStats {
-  /** Deltas published by gossip. */
-  deltasSent: number
-  /** Deltas sent over a link, counted once per peer. */
-  deltasStreamed: number
-  /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
-  deltasReceived: number
-  /** Individual changes applied from deltas. */
-  changesApplied: number
-  /** Waits for a missing delta. Further deltas that arrive during a wait are not counted. */
-  gaps: number
-  /** Repairs sent completely, including initial transfers. */
-  repairsSent: number
-  repairBytesSent: number
-  repairsReceived: number
-  segmentsReceived: number
-  /** Repairs of a known interest, such as after lost changes, a checksum mismatch or a Bloom filter rebuild. Excludes initial pulls. */
-  repairs: number
-  /** Peers' digests that showed no difference and no overdue change; see the metric `gossip_digests_total`. */
-  digestsAgreed: number
-  digestsBehind: number
-  digestsDiffered: number
-  digestsUnknown: number
-  /** Messages and frames that were malformed or inconsistent. */
-  rejected: number
-  /** Messages and frames dropped because a member exceeded a rate limit, which closes its link. */
-  flooded: number
-  /** Messages and frames from non-members, other incarnations or this node itself, and frames before `start`. */
-  ignored: number
-  barriersReached: number
-  barriersTimedOut: number
-  /** Batches per bucket of `PROPAGATION_BUCKETS_MS` (not cumulative), timed from the first change to the last member's acknowledgement. */
-  readonly spreadCounts: number[]
-  spreadSumMs: number
-  spreadMaxMs: number
-}
+export type InterestStats = ReturnType<typeof createInterestStats>
 
-export function createInterestStats(): InterestStats {
+export function createInterestStats() {
   return {
+    /** Deltas published by gossip. */
     deltasSent: 0,
+    /** Deltas sent over a link, counted once per peer. */
     deltasStreamed: 0,
+    /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
     deltasReceived: 0,
+    /** Individual changes applied from deltas. */
     changesApplied: 0,
+    /** Waits for a missing delta. Further deltas that arrive during a wait are not counted. */
     gaps: 0,
+    /** Repairs sent completely, including initial transfers. */
     repairsSent: 0,
     repairBytesSent: 0,
     repairsReceived: 0,
     segmentsReceived: 0,
+    /** Repairs of a known interest, such as after lost changes, a checksum mismatch or a Bloom filter rebuild. Excludes initial pulls. */
     repairs: 0,
+    /** Peers' digests that showed no difference and no overdue change; see the metric `gossip_digests_total`. */
     digestsAgreed: 0,
     digestsBehind: 0,
     digestsDiffered: 0,
     digestsUnknown: 0,
+    /** Messages and frames that were malformed or inconsistent. */
     rejected: 0,
+    /** Messages and frames dropped because a member exceeded a rate limit, which closes its link. */
     flooded: 0,
+    /** Messages and frames from non-members, other incarnations or this node itself, and frames before `start`. */
     ignored: 0,
     barriersReached: 0,
     barriersTimedOut: 0,
+    /** Batches per bucket of `PROPAGATION_BUCKETS_MS` (not cumulative), timed from the first change to the last member's acknowledgement. */
     spreadCounts: new Array<number>(PROPAGATION_BUCKETS_MS.length + 1).fill(0),
     spreadSumMs: 0,
     spreadMaxMs: 0,

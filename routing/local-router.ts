@@ -36,15 +36,13 @@ export interface Sender {
 /** Returned instead of a match count if the publication was already delivered. */
 export const DUPLICATE = -1
 
-export interface LocalRouterStats {
-  /** Publications dropped because their id had already arrived by another path. */
-  duplicateIds: number
-}
-
 type RouterJournal = Pick<SessionJournal, 'appended' | 'atomically'>
 
 export class LocalRouter {
-  readonly stats: LocalRouterStats = { duplicateIds: 0 }
+  readonly stats = {
+    /** Publications dropped because their id had already arrived by another path. */
+    duplicateIds: 0,
+  }
   /** The hook through which publications are traced and sampled. */
   readonly point = new TracePoint()
   /** Shared-subscription members whose sessions are migrating to another node. */

@@ -33,18 +33,11 @@ import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>
 type RouterForwarder = Pick<Forwarder, 'forward' | 'forwardToGroup' | 'members' | 'takeOver' | 'hasQueues'>
 
-/** Publication counts by where non-shared subscribers are known to be: on this node, other nodes, both or none. */
-export interface RoutedCounts {
-  nowhere: number
-  here: number
-  elsewhere: number
-  both: number
-}
-
 const NO_DISPATCHES: readonly SharedDispatch[] = []
 
 export class MeshRouter implements PublishRouter {
-  readonly stats: RoutedCounts = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
+  /** Publication counts by where non-shared subscribers are known to be: on this node, other nodes, both or none. */
+  readonly stats = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
   /** The number of the latest queue resize that this node's routing has switched to; attached to publications. It only increases. */
   growth = 0
   readonly #local: LocalRouter

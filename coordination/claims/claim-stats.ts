@@ -3,38 +3,13 @@ import type { ClaimRefusal } from '../../src/core/ports/session-ownership.ts'
 import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../src/core/latency-histogram.ts'
 
 /** Claim statistics since the process started, for metrics. */
-export interface ClaimStats {
-  /** Latency from the first request to a remote owner until the session was claimed. */
-  readonly takeovers: LatencyHistogram
-  /** Claims of sessions not owned here, except those refused up front (suspension, replaced store). Retries after a failover wait count. */
-  claims: number
-  claimed: number
-  readonly refused: Record<ClaimRefusal, number>
-  /** Attempts that failed because another node had written the record meanwhile. */
-  racesLost: number
-  /** Sessions taken from a dead owner with loss of state (`sessions.onOwnerLost: fresh`). */
-  sessionsLost: number
-  /** Store transactions sent by `ClaimBatcher`. */
-  batches: number
-  batchedOperations: number
-  /** Batches that reached the limit on operations or bytes. */
-  fullBatches: number
-  unknownBatches: number
-  /** Keys put or deleted by successful batched operations and `claimAtOnce`. */
-  writes: number
-  /** Total length of the keys and values counted in `writes`. */
-  bytesWritten: number
-  /** Expiry or will updates dropped because too many were pending or the node was stopping. */
-  rewritesDropped: number
-  /** Bytes of wills that this node currently keeps in the coordination store. */
-  keptWillBytes: number
-  /** Wills stored as a header only, being too large or over the budget. Only this node can publish them. */
-  willsLeftOut: number
-}
+export type ClaimStats = ReturnType<typeof newClaimStats>
 
-export function newClaimStats(): ClaimStats {
+export function newClaimStats() {
   return {
+    /** Latency from the first request to a remote owner until the session was claimed. */
     takeovers: new LatencyHistogram(STORE_CALL_BOUNDS),
+    /** Claims of sessions not owned here, except those refused up front (suspension, replaced store). Retries after a failover wait count. */
     claims: 0,
     claimed: 0,
     refused: {
@@ -44,17 +19,26 @@ export function newClaimStats(): ClaimStats {
       contended: 0,
       suspended: 0,
       quota: 0,
-    },
+    } satisfies Record<ClaimRefusal, number>,
+    /** Attempts that failed because another node had written the record meanwhile. */
     racesLost: 0,
+    /** Sessions taken from a dead owner with loss of state (`sessions.onOwnerLost: fresh`). */
     sessionsLost: 0,
+    /** Store transactions sent by `ClaimBatcher`. */
     batches: 0,
     batchedOperations: 0,
+    /** Batches that reached the limit on operations or bytes. */
     fullBatches: 0,
     unknownBatches: 0,
+    /** Keys put or deleted by successful batched operations and `claimAtOnce`. */
     writes: 0,
+    /** Total length of the keys and values counted in `writes`. */
     bytesWritten: 0,
+    /** Expiry or will updates dropped because too many were pending or the node was stopping. */
     rewritesDropped: 0,
+    /** Bytes of wills that this node currently keeps in the coordination store. */
     keptWillBytes: 0,
+    /** Wills stored as a header only, being too large or over the budget. Only this node can publish them. */
     willsLeftOut: 0,
   }
 }

@@ -12,16 +12,11 @@ import type { CoordinationContext } from '../coordination-context.ts'
 
 type CompactionContext = Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'>
 
-export interface CompactionStats {
-  compactions: number
-  compactionsFailed: number
-}
-
 export const COMPACTION_INTERVAL_MS = 5 * 60_000
 export const KEPT_HISTORY_MS = 5 * 60_000
 
 export class LeaderCompaction {
-  readonly stats: CompactionStats = { compactions: 0, compactionsFailed: 0 }
+  readonly stats = { compactions: 0, compactionsFailed: 0 }
   readonly #context: CompactionContext
   /** Observed revisions with their `Clock.now` times, oldest first; bounded by the retention period. */
   #seen: { readonly atMs: number; readonly revision: number }[] = []

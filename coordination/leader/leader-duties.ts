@@ -10,13 +10,13 @@ import { errorMessage } from '../../src/core/errors.ts'
 import type { LeaderCensus } from '../../src/core/ports/operator/node-control.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
-import { LeaderCompaction, type CompactionStats } from './leader-compaction.ts'
+import { LeaderCompaction } from './leader-compaction.ts'
 import { type DeathRecord, LeaderDeaths, type Liveness } from './leader-deaths.ts'
-import { LeaderHousekeeping, type HousekeepingStats } from './leader-housekeeping.ts'
+import { LeaderHousekeeping } from './leader-housekeeping.ts'
 import { LeaderLeftovers } from './leader-leftovers.ts'
-import { LeaderSweep, type Census, type SweepStats } from './leader-sweep.ts'
+import { LeaderSweep, type Census } from './leader-sweep.ts'
 import { LeaderTerm, TermOver } from './leader-term.ts'
-import { LeaderWills, type LeaderWillStats, type PublishWill } from './leader-wills.ts'
+import { LeaderWills, type PublishWill } from './leader-wills.ts'
 import { isTransient } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
@@ -57,7 +57,7 @@ export class LeaderDuties {
     this.#compaction = new LeaderCompaction(context)
   }
 
-  get stats(): Readonly<SweepStats & LeaderWillStats & HousekeepingStats & CompactionStats> {
+  get stats() {
     return {
       ...this.#sweep.stats,
       ...this.#wills.stats,

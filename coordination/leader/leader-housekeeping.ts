@@ -24,18 +24,16 @@ interface HousekeepingContext {
   readonly leftovers: LeaderLeftovers
 }
 
-export interface HousekeepingStats {
-  /** Number of `lost/`, `relies/` and `dead/` keys deleted. */
-  keysDeleted: number
-}
-
 /** Pause after each transaction of `lost/` deletes, for at most 1,280 keys per second; also the interval for polling `mayTakeFrom`. */
 const PAUSE_MS = 100
 /** Number of times `mayTakeFrom` is polled before the cleanup is left until the next count of the sessions (`Census`). */
 const CHECK_ATTEMPTS = 5
 
 export class LeaderHousekeeping {
-  readonly stats: HousekeepingStats = { keysDeleted: 0 }
+  readonly stats = {
+    /** Number of `lost/`, `relies/` and `dead/` keys deleted. */
+    keysDeleted: 0,
+  }
   readonly #context: HousekeepingContext
 
   constructor(context: HousekeepingContext) {

@@ -39,11 +39,6 @@ export interface Census {
   readonly sessionsOfNode: ReadonlyMap<string, number>
 }
 
-export interface SweepStats {
-  bucketsRead: number
-  sessionsEnded: number
-}
-
 /** A dead incarnation's session, with the death record. */
 interface DeadSession {
   readonly clientId: ClientId
@@ -73,7 +68,7 @@ const ENDED = new TextEncoder().encode('{"by":"leader"}')
 const RECOVERY_MS = 60_000
 
 export class LeaderSweep {
-  readonly stats: SweepStats = { bucketsRead: 0, sessionsEnded: 0 }
+  readonly stats = { bucketsRead: 0, sessionsEnded: 0 }
   readonly #context: SweepContext
   /** Per bucket: the earliest time at which work may be due, by `Timeline.now`. */
   readonly #dueAtMs = new Float64Array(SESSION_BUCKETS)

@@ -24,13 +24,6 @@ interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'lo
   readonly publish: PublishWill
 }
 
-export interface LeaderWillStats {
-  /** Wills of dead nodes' clients published by this node as leader, including retries. */
-  published: number
-  /** Wills in `firing/` that were header-only or unreadable, and so not published. Unreadable ones in `wills/` are not counted. */
-  leftOut: number
-}
-
 /** A decision about one client of a dead node, applied only if the keys it was based on are unchanged. */
 export interface Verdict {
   /** Comparisons on the owner's member key, the will, and the session record if it still names that owner. */
@@ -49,7 +42,12 @@ const ACCEPTANCE_MS = 10_000
 const RECOVER_INTERVAL_MS = 30_000
 
 export class LeaderWills {
-  readonly stats: LeaderWillStats = { published: 0, leftOut: 0 }
+  readonly stats = {
+    /** Wills of dead nodes' clients published by this node as leader, including retries. */
+    published: 0,
+    /** Wills in `firing/` that were header-only or unreadable, and so not published. Unreadable ones in `wills/` are not counted. */
+    leftOut: 0,
+  }
   readonly #context: WillsContext
   #recoverAtMs = 0
 

@@ -40,22 +40,20 @@ export interface LeadershipListener {
   onDeposed(): void
 }
 
-export interface LeadershipStats {
-  /** Terms seen by this node, including its own. */
-  terms: number
-  termsWon: number
-  /** Attempts to become leader. */
-  campaigns: number
-  /** Campaigns whose transaction did not complete. Losing to another node does not count. */
-  campaignsFailed: number
-}
-
 /** Maximum retry delay for campaigning, and for deleting the leader key after stepping down. */
 const RETRY_MS = 2000
 const PAST_TERMS_MAX = 16
 
 export class Leadership {
-  readonly stats: LeadershipStats = { terms: 0, termsWon: 0, campaigns: 0, campaignsFailed: 0 }
+  readonly stats = {
+    /** Terms seen by this node, including its own. */
+    terms: 0,
+    termsWon: 0,
+    /** Attempts to become leader. */
+    campaigns: 0,
+    /** Campaigns whose transaction did not complete. Losing to another node does not count. */
+    campaignsFailed: 0,
+  }
   readonly #context: LeadershipContext
   readonly #listener: LeadershipListener
   #candidate: Candidate | undefined

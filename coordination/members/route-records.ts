@@ -28,20 +28,18 @@ interface RecordsContext extends Omit<CoordinationContext, 'logger'> {
   readonly leaseId: () => string | undefined
 }
 
-export interface RouteRecordStats {
-  /** Transactions that wrote interest records, not counting the deletions by `clear`. */
-  writes: number
-  bytesWritten: number
-  /** Writes refused because the store was full. */
-  refused: number
-}
-
 /** Maximum deletions per transaction of `clear`. */
 const DELETIONS_MAX = 96
 const HEAD = 'head'
 
 export class RouteRecords implements InterestRecords {
-  readonly stats: RouteRecordStats = { writes: 0, bytesWritten: 0, refused: 0 }
+  readonly stats = {
+    /** Transactions that wrote interest records, not counting the deletions by `clear`. */
+    writes: 0,
+    bytesWritten: 0,
+    /** Writes refused because the store was full. */
+    refused: 0,
+  }
   readonly #context: RecordsContext
   readonly #backoff: Backoff
   /** Mod revision of the `head` key, which every write compares, as last written; 0 after `clear`. */

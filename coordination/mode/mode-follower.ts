@@ -47,17 +47,15 @@ interface FollowerContext extends CoordinationContext {
   readonly initialMode: SubscriptionMode
 }
 
-export interface ModeStats {
-  /** Mode switches that this node saw complete. */
-  switched: number
-  aborted: number
-}
-
 /** Maximum fraction of the coordination store's quota that may be in use after a switch to mode `etcd`. */
 const QUOTA_SHARE_MAX = 0.8
 
 export class ModeFollower {
-  readonly stats: ModeStats = { switched: 0, aborted: 0 }
+  readonly stats = {
+    /** Mode switches that this node saw complete. */
+    switched: 0,
+    aborted: 0,
+  }
   readonly #context: FollowerContext
   readonly #backoff: Backoff
   readonly #acks = new Map<string, ModeAck>()

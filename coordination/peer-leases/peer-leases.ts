@@ -51,22 +51,22 @@ export interface PeerLeasesListener {
   onLapsed(): void
 }
 
-/** Counts of the peer lease requests this node sent, and of the responses it received and sent. */
-export interface PeerLeaseStats {
-  /** Requests this node sent while it could not renew its store lease, including retries. */
-  asked: number
-  /** Responses received that granted this node a peer lease. */
-  promised: number
-  /** Responses received that refused this node a peer lease. */
-  refused: number
-  /** Requests of other nodes that this node granted. */
-  given: number
-  /** Requests of other nodes that this node refused. */
-  denied: number
-}
+export type PeerLeaseStats = PeerLeases['stats']
 
 export class PeerLeases {
-  readonly stats: PeerLeaseStats = { asked: 0, promised: 0, refused: 0, given: 0, denied: 0 }
+  /** Counts of the peer lease requests this node sent, and of the responses it received and sent. */
+  readonly stats = {
+    /** Requests this node sent while it could not renew its store lease, including retries. */
+    asked: 0,
+    /** Responses received that granted this node a peer lease. */
+    promised: 0,
+    /** Responses received that refused this node a peer lease. */
+    refused: 0,
+    /** Requests of other nodes that this node granted. */
+    given: 0,
+    /** Requests of other nodes that this node refused. */
+    denied: 0,
+  }
   readonly #context: PeerLeasesContext
   readonly #grantor: PeerLeaseGrantor
   readonly #requester: PeerLeaseRequester

@@ -37,21 +37,6 @@ export interface ReceiverComponents {
   readonly timeline: Pick<Timeline, 'now'>
 }
 
-export interface ReceiverStats {
-  /** Publications received from peers, excluding duplicates. */
-  received: number
-  /** QoS ≥ 1 retransmissions after a link loss, which were not delivered again. */
-  duplicates: number
-  /** Publications that had expired on arrival. */
-  expired: number
-  /** Shared-subscription publications that no local member could take, and publications refused by a full durable queue. */
-  refused: number
-  /** Non-retained publications that matched nothing although the sender knows this node's interest: Bloom false positives, unsubscribes. */
-  unmatched: number
-  /** Non-retained publications that matched nothing, from a sender that does not know this node's interest yet. */
-  unmatchedUnknown: number
-}
-
 /** A sender that is the origin of no message id, so that `LocalRouter.deliverOnce` checks every id for duplicates. */
 const NO_SENDER: Sender = { nodeId: undefined, incarnation: 0 }
 
@@ -68,12 +53,18 @@ interface Source {
 }
 
 export class ForwardReceiver {
-  readonly stats: ReceiverStats = {
+  readonly stats = {
+    /** Publications received from peers, excluding duplicates. */
     received: 0,
+    /** QoS ≥ 1 retransmissions after a link loss, which were not delivered again. */
     duplicates: 0,
+    /** Publications that had expired on arrival. */
     expired: 0,
+    /** Shared-subscription publications that no local member could take, and publications refused by a full durable queue. */
     refused: 0,
+    /** Non-retained publications that matched nothing although the sender knows this node's interest: Bloom false positives, unsubscribes. */
     unmatched: 0,
+    /** Non-retained publications that matched nothing, from a sender that does not know this node's interest yet. */
     unmatchedUnknown: 0,
   }
   /** Back-pressure from local subscribers. If undefined, remote publishers are never paused. */

@@ -1,37 +1,30 @@
 import type { NodeId } from '../../src/core/ids.ts'
-import type { OutboxStats } from './peer-queue.ts'
 
-export interface ForwarderStats extends OutboxStats {
-  /** Publications passed to the transport, including retransmissions. */
-  sent: number
-  /** QoS 0 publications dropped because the link was down or its queue was full. */
-  dropped: number
-  /** QoS ≥ 1 publications discarded because their node left holding no sessions or was forgotten. */
-  abandoned: number
-  /** Malformed frames. */
-  rejected: number
-  /** Times a peer lagged and was switched to its outbox. */
-  lateness: number
-  /** Publications added to a full queue, which paused reading from their publishers. */
-  heldBack: number
-  /** Pending forwards adopted from a migrating publisher's old node, to be sent before its new publications. */
-  pendingForwardsAdopted: number
-  /** Publishers that migrated without their pending forwards because there were too many. These may arrive out of order. */
-  pendingForwardsSkipped: number
-}
+export type ForwarderStats = ReturnType<typeof newForwarderStats>
 
-export function newForwarderStats(): ForwarderStats {
+export function newForwarderStats() {
   return {
+    /** Publications passed to the transport, including retransmissions. */
     sent: 0,
+    /** QoS 0 publications dropped because the link was down or its queue was full. */
     dropped: 0,
+    /** QoS ≥ 1 publications discarded because their node left holding no sessions or was forgotten. */
     abandoned: 0,
+    /** Malformed frames. */
     rejected: 0,
+    /** Times a peer lagged and was switched to its outbox. */
     lateness: 0,
+    /** Publications added to a full queue, which paused reading from their publishers. */
     heldBack: 0,
+    /** Pending forwards adopted from a migrating publisher's old node, to be sent before its new publications. */
     pendingForwardsAdopted: 0,
+    /** Publishers that migrated without their pending forwards because there were too many. These may arrive out of order. */
     pendingForwardsSkipped: 0,
+    /** Publications written to an outbox. */
     stored: 0,
+    /** QoS ≥ 1 publications dropped because an offline node's outbox was full, or this node was short of memory or disk. */
     outboxDropped: 0,
+    /** Publications that expired in an outbox. */
     outboxExpired: 0,
   }
 }

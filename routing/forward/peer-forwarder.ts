@@ -37,7 +37,7 @@ import type { ForwardPeer } from './forward-peer.ts'
 import { ForwardPeers } from './forward-peers.ts'
 import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
-import { ForwardReceiver, type ReceiverComponents, type ReceiverStats } from './forward-receiver.ts'
+import { ForwardReceiver, type ReceiverComponents } from './forward-receiver.ts'
 import { HeldForwards } from './held-forwards.ts'
 import { ACCEPT_BOUNDS, LatencyHistogram } from '../../src/core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
@@ -61,7 +61,7 @@ export type ForwarderOptions = OutboxLimits
 
 export class PeerForwarder implements Forwarder {
   readonly stats = newForwarderStats()
-  readonly receiverStats: ReceiverStats
+  readonly receiverStats: ForwardReceiver['stats']
   /** Time from forwarding a publication to its acceptance, excluding publications that used an outbox. */
   readonly acceptLatency = new LatencyHistogram(ACCEPT_BOUNDS)
   readonly peers: ForwardPeers

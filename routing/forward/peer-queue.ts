@@ -16,6 +16,7 @@ import type { OutboxRecord } from '../../src/core/ports/storage/outbox-journal.t
 import type { Acceptance } from '../../src/core/ports/routing.ts'
 import type { MessageId } from '../../src/core/publication.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
+import type { ForwarderStats } from './forwarder-stats.ts'
 import { Handover } from './handover.ts'
 import type { LatencyHistogram } from '../../src/core/latency-histogram.ts'
 import type { Outbox } from './outbox.ts'
@@ -29,22 +30,13 @@ export interface OutboxLimits {
   readonly outboxBytesMax: number
 }
 
-export interface OutboxStats {
-  /** Publications written to an outbox. */
-  stored: number
-  /** QoS ≥ 1 publications dropped because an offline node's outbox was full, or this node was short of memory or disk. */
-  outboxDropped: number
-  /** Publications that expired in an outbox. */
-  outboxExpired: number
-}
-
 export interface PeerQueueComponents {
   readonly clock: Clock
   readonly timeline: Pick<Timeline, 'now'>
   readonly logger: Logger
   readonly room: Capacity
   readonly limits: OutboxLimits
-  readonly stats: OutboxStats
+  readonly stats: Pick<ForwarderStats, 'stored' | 'outboxDropped' | 'outboxExpired'>
   /** Time from queueing to acceptance, for publications that did not use an outbox. */
   readonly latency: LatencyHistogram
 }

@@ -52,17 +52,6 @@ export interface Prediction {
   readonly node: NodeId | undefined
 }
 
-export interface SharedStats {
-  /** Messages dispatched to local members. */
-  local: number
-  /** Messages forwarded to another node's members. */
-  forwarded: number
-  /** Messages dispatched again because the chosen node refused them or went offline, or the member's session ended. */
-  redispatched: number
-  /** Messages dropped because no member was left, or the limit on dispatch attempts was reached. */
-  nobody: number
-}
-
 export interface SharedGroupsComponents {
   readonly tickets: SharedTickets
   readonly random: Random
@@ -86,7 +75,16 @@ interface GroupState {
 }
 
 export class SharedGroups {
-  readonly stats: SharedStats = { local: 0, forwarded: 0, redispatched: 0, nobody: 0 }
+  readonly stats = {
+    /** Messages dispatched to local members. */
+    local: 0,
+    /** Messages forwarded to another node's members. */
+    forwarded: 0,
+    /** Messages dispatched again because the chosen node refused them or went offline, or the member's session ended. */
+    redispatched: 0,
+    /** Messages dropped because no member was left, or the limit on dispatch attempts was reached. */
+    nobody: 0,
+  }
   /** This node's id; it is a candidate like any other. */
   readonly self: NodeId
   readonly tickets: SharedTickets

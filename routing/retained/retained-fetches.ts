@@ -17,15 +17,6 @@ import { encodeRetainedFrame } from '../wire/retained-frame-codec.ts'
 
 export type FetchDone = (payload: Uint8Array | undefined) => void
 
-export interface FetchStats {
-  /** Payloads received. */
-  found: number
-  /** Payloads that no reachable node had. */
-  missing: number
-  /** Missing payloads that a subscriber was waiting for. */
-  undelivered: number
-}
-
 interface Fetch {
   readonly topic: string
   readonly stamp: RetainedStamp
@@ -45,7 +36,14 @@ interface Fetch {
 }
 
 export class RetainedFetches {
-  readonly stats: FetchStats = { found: 0, missing: 0, undelivered: 0 }
+  readonly stats = {
+    /** Payloads received. */
+    found: 0,
+    /** Payloads that no reachable node had. */
+    missing: 0,
+    /** Missing payloads that a subscriber was waiting for. */
+    undelivered: 0,
+  }
   readonly #transport: Pick<PeerTransport, 'send'>
   readonly #clock: Clock
   readonly #logger: Logger

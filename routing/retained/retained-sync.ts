@@ -28,17 +28,6 @@ import {
 } from '../wire/retained-frame-codec.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
 
-export interface RetainedSyncStats {
-  /** Anti-entropy passes that this node requested because checksums differed. */
-  passes: number
-  /** Newer entries received through anti-entropy. */
-  repaired: number
-  /** Malformed frames. */
-  rejected: number
-  /** Links closed because a member exceeded a rate limit or did not read what it requested. */
-  flooded: number
-}
-
 interface Peer {
   readonly incarnation: number
   readonly pump: FramePump
@@ -71,7 +60,16 @@ const PASS_TIMEOUT_MS = 10_000
 const COMPLAINT_DIGESTS = 3
 
 export class RetainedSync {
-  readonly stats: RetainedSyncStats = { passes: 0, repaired: 0, rejected: 0, flooded: 0 }
+  readonly stats = {
+    /** Anti-entropy passes that this node requested because checksums differed. */
+    passes: 0,
+    /** Newer entries received through anti-entropy. */
+    repaired: 0,
+    /** Malformed frames. */
+    rejected: 0,
+    /** Links closed because a member exceeded a rate limit or did not read what it requested. */
+    flooded: 0,
+  }
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
   readonly #placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
