@@ -1,5 +1,6 @@
 import type { CoordinationEntry, CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
 import type { Store, StoreOperation } from '../../src/core/ports/storage/store.ts'
+import { keyOf } from '../store/store-calls.ts'
 import type { RevisionEvents } from './event-history.ts'
 import { corrupt, decodeEntry, decodeRevision, encodeEntry, encodeRevision } from './persisted-entry.ts'
 
@@ -64,7 +65,7 @@ export class DiskImage {
     const operations: StoreOperation[] = []
     for (const { events } of changes) {
       for (const event of events) {
-        const key = event.type === 'put' ? event.entry.key : event.key
+        const key = keyOf(event)
         if (event.type === 'put' && event.entry.leaseId === '0' && event.isVolatile !== true) {
           this.#keys.add(key)
           operations.push({ type: 'put', key: ENTRY_PREFIX + key, value: encodeEntry(event.entry) })

@@ -3,6 +3,7 @@ import type {
   CoordinationWatch,
   CoordinationWatcher,
 } from '../../src/core/ports/coordination-store.ts'
+import { keyOf } from '../store/store-calls.ts'
 import type { KeyValueState } from './key-value-state.ts'
 
 interface Watching {
@@ -95,8 +96,4 @@ export class WatchHub {
 function hasPrefix(key: string, prefix: string): boolean {
   const last = prefix.length - 1
   return (last < 0 || key[last] === prefix[last]) && key.startsWith(prefix)
-}
-
-function keyOf(event: CoordinationEvent): string {
-  return event.type === 'put' ? event.entry.key : event.key
 }

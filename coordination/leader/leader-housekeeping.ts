@@ -8,17 +8,15 @@
  * deleted only after a complete count of the session records (`Census`) that started after the death.
  */
 import { limits } from '../../src/core/limits.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
+import type { IncarnationRef } from '../records/keys.ts'
 import type { DeathRecord, LeaderDeaths, Liveness } from './leader-deaths.ts'
 import type { LeaderLeftovers } from './leader-leftovers.ts'
 import type { Census } from './leader-sweep.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 
-interface HousekeepingContext {
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
+interface HousekeepingContext extends Pick<CoordinationContext, 'store' | 'keys'> {
   readonly liveness: Liveness
   readonly deaths: LeaderDeaths
   readonly leftovers: LeaderLeftovers

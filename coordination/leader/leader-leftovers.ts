@@ -5,9 +5,9 @@
  * the session [MQTT-3.1.2-8]. Otherwise the client returned in time and the will is discarded [MQTT-3.1.3-9].
  */
 import type { ClientId } from '../../src/core/ids.ts'
-import type { CoordinationEntry, CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import type { CoordinationKeys } from '../records/keys.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 import { willDueMs, type DeathRecord } from './leader-deaths.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { VERDICTS_MAX, type LeaderWills, type Verdict } from './leader-wills.ts'
@@ -15,10 +15,8 @@ import { decodeOwnership, type StoredOwnership } from '../records/session-record
 import { entryOf, isAbsent, isAtRevision, readOnly, resultOf } from '../store/store-calls.ts'
 import { decodeWill } from '../records/will-record.ts'
 
-interface LeftoversContext {
-  readonly store: CoordinationStore
+interface LeftoversContext extends Pick<CoordinationContext, 'store' | 'keys'> {
   readonly timeline: Pick<Timeline, 'now'>
-  readonly keys: CoordinationKeys
   readonly wills: LeaderWills
 }
 

@@ -8,7 +8,7 @@
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Timer } from '../../src/core/ports/clock.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
-import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
+import { isAbsent, isAtRevision, isPresent, keyOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 type LeadershipContext = Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'>
@@ -105,10 +105,8 @@ export class Leadership {
     this.#watch = store.watch(keys.leader, {
       onReset: entries => this.#observe(entries.find(({ key }) => key === keys.leader)),
       onEvents: events => {
-        for (const event of events) {
-          if (event.type === 'put' && event.entry.key === keys.leader) this.#observe(event.entry)
-          if (event.type === 'delete' && event.key === keys.leader) this.#observe(undefined)
-        }
+        for (const event of events)
+          if (keyOf(event) === keys.leader) this.#observe(event.type === 'put' ? event.entry : undefined)
       },
     })
   }

@@ -33,7 +33,7 @@ import {
   type ModeAck,
   type ModeRecord,
 } from '../records/mode-record.ts'
-import { isAtRevision, isPresent, resultOf } from '../store/store-calls.ts'
+import { isAtRevision, isPresent, keyOf, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface FollowerContext extends CoordinationContext {
@@ -187,8 +187,7 @@ export class ModeFollower {
     for (const event of events) {
       if (event.type === 'put') this.#noteAck(event.entry)
       else this.#acks.delete(event.key.slice(keys.modeAcks.length))
-      if (event.type === 'put' && event.entry.key === keys.mode) this.#observe(event.entry)
-      if (event.type === 'delete' && event.key === keys.mode) this.#observe(undefined)
+      if (keyOf(event) === keys.mode) this.#observe(event.type === 'put' ? event.entry : undefined)
     }
     this.#settle()
   }

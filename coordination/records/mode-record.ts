@@ -55,7 +55,7 @@ export function encodeAck(ack: ModeAck): Uint8Array {
 /** Returns undefined if the value is malformed. Unknown fields are ignored. */
 export function decodeMode(value: Uint8Array): ModeRecord | undefined {
   const { mode, epoch, current, last } = parseRecord(value) ?? {}
-  if (!isMode(mode) || !isCount(epoch)) return undefined
+  if (!isMode(mode) || !isEpoch(epoch)) return undefined
   const under = current === undefined ? undefined : decodeSwitch(current)
   if (current !== undefined && (under === undefined || under.from !== mode)) return undefined
   return { mode, epoch, current: under, last: decodePast(last) }
@@ -63,7 +63,7 @@ export function decodeMode(value: Uint8Array): ModeRecord | undefined {
 
 export function decodeAck(value: Uint8Array): ModeAck | undefined {
   const { epoch, compared, fault } = parseRecord(value) ?? {}
-  if (!isCount(epoch) || !isTexts(compared)) return undefined
+  if (!isEpoch(epoch) || !isTexts(compared)) return undefined
   if (fault !== undefined && typeof fault !== 'string') return undefined
   return { epoch, compared, fault }
 }
@@ -144,7 +144,7 @@ function decodeSwitch(value: unknown): RecordedSwitch | undefined {
 function decodePast(value: unknown): PastSwitch | undefined {
   if (!isFields(value)) return undefined
   const { epoch, from, to, outcome, reason, startedAtMs, endedAtMs } = value
-  if (!isCount(epoch) || !isMode(from) || !isMode(to) || !isTime(startedAtMs) || !isTime(endedAtMs))
+  if (!isEpoch(epoch) || !isMode(from) || !isMode(to) || !isTime(startedAtMs) || !isTime(endedAtMs))
     return undefined
   if (outcome !== 'switched' && outcome !== 'aborted') return undefined
   const why = typeof reason === 'string' ? reason : undefined
@@ -155,7 +155,7 @@ function isMode(value: unknown): value is SubscriptionMode {
   return MODES.some(mode => mode === value)
 }
 
-function isCount(value: unknown): value is number {
+function isEpoch(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 1
 }
 

@@ -12,7 +12,7 @@ import type { NodeId } from '../../src/core/ids.ts'
 import type { Timer } from '../../src/core/ports/clock.ts'
 import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
 import type { AwaitedOwners } from '../members/awaited-owners.ts'
-import { entryOf, isAtRevision, readOnly, resultOf } from './store-calls.ts'
+import { entryOf, isAtRevision, keyOf, readOnly, resultOf } from './store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface ClusterEpochContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger'> {
@@ -173,7 +173,7 @@ export class ClusterEpoch {
         this.#observe(entry)
       },
       onEvents: events => {
-        const last = events.findLast(event => (event.type === 'put' ? event.entry.key : event.key) === key)
+        const last = events.findLast(event => keyOf(event) === key)
         if (last !== undefined) this.#observe(last.type === 'put' ? last.entry : undefined)
       },
     })

@@ -3,6 +3,7 @@ import type { Clock } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
+  CoordinationEvent,
   CoordinationOperationResult,
   CoordinationOutcome,
   CoordinationTransaction,
@@ -55,6 +56,10 @@ export function readOnly(keys: readonly string[]): CoordinationTransaction {
 /** Returns the entry that a `get` found; undefined if the key is absent or the result is not that of a `get`. */
 export function entryOf(result: CoordinationOperationResult | undefined): CoordinationEntry | undefined {
   return result?.type === 'get' ? result.entry : undefined
+}
+
+export function keyOf(event: CoordinationEvent): string {
+  return event.type === 'put' ? event.entry.key : event.key
 }
 
 export function isAbsent(key: string): CoordinationCompare {

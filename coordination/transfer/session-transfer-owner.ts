@@ -113,7 +113,7 @@ export class TransferOwner {
     }
     this.#drop(move)
     if (answer === 'busy') this.#answer(from.nodeId, id, 'retry')
-    else this.#surrender(from.nodeId, id, clientId)
+    else this.#answer(from.nodeId, id, this.#surrender(clientId))
   }
 
   /** False if the session is promised to another claimant or `token` is stale; `to` must then reread the record. */
@@ -126,10 +126,7 @@ export class TransferOwner {
    * node or the claimant's token is stale.
    */
   consentClean(clientId: ClientId, token: FencingToken, to: NodeId): 'consent' | 'retry' {
-    if (!this.#mayHandOver(clientId, token, to)) return 'retry'
-    this.#owned.release(clientId)
-    this.#held.surrender(clientId)
-    return 'consent'
+    return this.#mayHandOver(clientId, token, to) ? this.#surrender(clientId) : 'retry'
   }
 
   /** Called when a link goes down: settles each migration to that node from the session's ownership record. */
@@ -146,10 +143,10 @@ export class TransferOwner {
     this.#tails.clear()
   }
 
-  #surrender(to: NodeId, id: number, clientId: ClientId): void {
+  #surrender(clientId: ClientId): 'consent' {
     this.#owned.release(clientId)
     this.#held.surrender(clientId)
-    this.#answer(to, id, 'consent')
+    return 'consent'
   }
 
   /** Answers a session request. If the answer cannot be sent, the claimant retries. */

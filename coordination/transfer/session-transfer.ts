@@ -11,7 +11,6 @@ import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/co
 import type { QueuedRecord, StagedOrigin } from '../../src/core/ports/storage/session-journal.ts'
 import type { ArrivingTails, SessionPorts } from '../../src/core/ports/session-ownership.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { SessionOutcomes } from '../claims/session-outcome.ts'
@@ -106,15 +105,10 @@ export class SessionTransfer {
     this.#owner.resume()
   }
 
-  /** Requests the session owned under `token`. `silenceMaxMs` is the inactivity timeout. Never rejects. */
-  ask(
-    owner: IncarnationRef,
-    request: { readonly clientId: ClientId; readonly cleanStart: boolean },
-    token: FencingToken,
-    silenceMaxMs: number,
-  ): Promise<ConsentAnswer> {
+  /** Like `TransferClaimant.ask`, and counts the request and its answer in `asks`. */
+  ask(...request: Parameters<TransferClaimant['ask']>): Promise<ConsentAnswer> {
     this.asks.asked++
-    return this.#claimant.ask(owner, request, token, silenceMaxMs).then(answer => {
+    return this.#claimant.ask(...request).then(answer => {
       this.asks[answer]++
       return answer
     })
