@@ -9,6 +9,7 @@ import { addConfigFlags, configSources } from '../config-flags.ts'
 import { COMMAND_MISSING, say } from '../errors.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { CONFIG_OPTION, JSON_OPTION } from '../common-options.ts'
+import { printResult } from '../print-result.ts'
 
 interface CheckArguments {
   readonly file: string
@@ -55,9 +56,7 @@ const printCommand: CommandModule<object, PrintArguments> = {
   handler: async argv => {
     const resolved = await resolveConfig(configSources(argv.config, argv)).then(withStoredNodeId)
     const values = effectiveValues(resolved)
-    console.log(
-      argv.json ? JSON.stringify({ values, faults: resolved.crossFaults }, null, 2) : asYaml(values),
-    )
+    printResult(argv, { values, faults: resolved.crossFaults }, () => asYaml(values))
     if (argv.json) return
     for (const fault of resolved.crossFaults) say(`would not start: ${fault}`)
   },

@@ -1,6 +1,6 @@
 import type { ConnectorsView, ConnectorView } from '../../admin/routes/connector-views.ts'
 import { counted } from '../../core/plural.ts'
-import { dateTime, duration, table } from './table.ts'
+import { dateTime, duration, indentedTable, table } from './table.ts'
 
 const HEADER = ['CONNECTOR', 'TYPE', 'STATE', 'BACKLOG', 'OLDEST', 'SENT', 'DROPPED', 'ERROR']
 
@@ -39,11 +39,10 @@ export function renderConnector(view: ConnectorView): string {
     key,
     typeof value === 'string' ? value : JSON.stringify(value),
   ])
-  const indented = (rows: string[][]): string[] => table(rows).map(line => `  ${line}`)
   return [
     `connector ${name}`,
-    ...indented(status),
+    ...indentedTable(status),
     `definition, revision ${revision}`,
-    ...indented(definition),
+    ...indentedTable(definition),
   ].join('\n')
 }

@@ -3,20 +3,20 @@ import { counted } from '../../core/plural.ts'
 
 /** Renders the progress of a drain as one line. */
 export function renderDrainProgress(status: DrainStatusView): string {
-  const { nodeId, connections, sessions, sessionsMoved, clientsAsked, waitingFor } = status
+  const { nodeId, connections, sessions, waitingFor } = status
   return (
     `${nodeId} to drain: ${counted(connections, 'client')} connected, ${counted(sessions, 'session')} left; ` +
-    `${counted(clientsAsked, 'client')} asked to reconnect elsewhere, ${counted(sessionsMoved, 'session')} migrated` +
+    movedText(status) +
     (waitingFor === null ? '' : `; waiting for ${waitingFor}`)
   )
 }
 
 /** Renders the result of `grapevine drain`. */
 export function renderDrain(status: DrainStatusView): string {
-  const { nodeId, state, clientsAsked, sessionsMoved, offersRefused, messagesForGone } = status
+  const { nodeId, state, offersRefused, messagesForGone } = status
   if (state === 'idle') return `${nodeId} is not draining: it accepts clients`
   const done =
-    `${counted(clientsAsked, 'client')} asked to reconnect elsewhere, ${counted(sessionsMoved, 'session')} migrated` +
+    movedText(status) +
     (offersRefused === 0
       ? ''
       : ` (${counted(offersRefused, 'migration offer was', 'migration offers were')} retried)`)
@@ -27,4 +27,8 @@ export function renderDrain(status: DrainStatusView): string {
       ? ''
       : `\nits disk still has ${counted(messagesForGone, 'message')} for offline nodes: keep the disk until they return`)
   )
+}
+
+function movedText({ clientsAsked, sessionsMoved }: DrainStatusView): string {
+  return `${counted(clientsAsked, 'client')} asked to reconnect elsewhere, ${counted(sessionsMoved, 'session')} migrated`
 }

@@ -1,5 +1,5 @@
 import type { ExplanationView } from '../../admin/routes/routing-schemas.ts'
-import { duration, printable, table } from './table.ts'
+import { duration, indentedTable, printable } from './table.ts'
 
 type NodeView = ExplanationView['nodes']['list'][number]
 type ReasonView = NodeView['reasons'][number]
@@ -10,9 +10,9 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
   const lines = [`a message published on ${nodeId} to ${printable(topic)} with QoS ${qos} would go to`, '']
   lines.push(`clients of ${nodeId}: ${local.total}`)
   lines.push(
-    ...table(
+    ...indentedTable(
       local.clients.map(client => [
-        `  ${client.clientId}`,
+        client.clientId,
         `QoS ${client.qos}`,
         client.filters.join(', '),
         client.denied
@@ -49,7 +49,7 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
   lines.push(...rest(groups.list.length, groups.total))
   const { connectors = [] } = view
   if (connectors.length > 0) lines.push('', `connectors: ${connectors.length}`)
-  lines.push(...table(connectors.map(({ name, type, filter }) => [`  ${name}`, type, filter])))
+  lines.push(...indentedTable(connectors.map(({ name, type, filter }) => [name, type, filter])))
   lines.push('', `retained message: ${retained === null ? 'none' : retainedText(retained, nowMs)}`)
   if (qos > 0) {
     lines.push(

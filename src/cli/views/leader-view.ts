@@ -1,6 +1,6 @@
 import type { LeaderView } from '../../admin/routes/control-schemas.ts'
 import { counted } from '../../core/plural.ts'
-import { dateTime, duration, table } from './table.ts'
+import { dateTime, duration, indentedTable, mebibytes } from './table.ts'
 
 type Census = NonNullable<LeaderView['census']>
 
@@ -17,7 +17,7 @@ export function renderLeader(view: LeaderView, nowMs: number): string {
     `${counted(duties.willsPublished, 'will')} published, ${counted(duties.keysDeleted, 'key')} cleaned up, ` +
     `${counted(duties.compactions, 'compaction')} (${duties.compactionsFailed} failed)`
   const rows = previous.map(past => [
-    `  ${past.leader}`,
+    past.leader,
     String(past.term),
     dateTime(past.sinceMs),
     duration(past.untilMs - past.sinceMs),
@@ -25,7 +25,7 @@ export function renderLeader(view: LeaderView, nowMs: number): string {
   const before = [
     '',
     `previous terms seen by ${nodeId}`,
-    ...table([['  LEADER', 'TERM', 'SINCE', 'FOR'], ...rows]),
+    ...indentedTable([['LEADER', 'TERM', 'SINCE', 'FOR'], ...rows]),
   ]
   const found = census === null ? [elsewhere(view)] : renderCensus(census, nowMs)
   return [now, did, ...found, ...(rows.length === 0 ? [] : before)].join('\n')
@@ -49,11 +49,7 @@ function renderCensus({ sessions, countedAtMs, store, dead }: Census, nowMs: num
       `${nodeId} has been down for ${duration(nowMs - atMs)}; cleanup of its sessions and wills is pending`,
   )
   if (sessions === null || countedAtMs === null) return [size, ...gone, 'sessions have not been counted yet']
-  const rows = sessions.map(({ nodeId, sessions: count }) => [`  ${nodeId}`, String(count)])
+  const rows = sessions.map(({ nodeId, sessions: count }) => [nodeId, String(count)])
   const title = `sessions in the store, counted ${duration(nowMs - countedAtMs)} ago`
-  return [size, ...gone, '', title, ...table([['  NODE', 'SESSIONS'], ...rows])]
-}
-
-function mebibytes(bytes: number): string {
-  return `${(bytes / 2 ** 20).toFixed(1)} MiB`
+  return [size, ...gone, '', title, ...indentedTable([['NODE', 'SESSIONS'], ...rows])]
 }

@@ -1,6 +1,6 @@
 import type { NodesView } from '../../admin/routes/control-schemas.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { duration, printable, table } from './table.ts'
+import { duration, markedNodeId, printable, table } from './table.ts'
 
 /** Renders the output of `grapevine nodes`; `*` marks the responding node. */
 export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: number): string {
@@ -10,7 +10,7 @@ export function renderNodes({ cluster, nodeId, nodes, gone }: NodesView, nowMs: 
     ...['UPTIME', 'INCARNATION', 'VERSION', 'MQTT', 'ADMIN'],
   ]
   const rows = nodes.map((node, index) => [
-    node.self ? `${node.nodeId} *` : node.nodeId,
+    markedNodeId(node),
     node.suspended ? `${stateText(node)}, suspended` : stateText(node),
     node.leader ? 'leader' : '',
     node.self ? '-' : node.linkUp ? 'up' : 'down',

@@ -2,7 +2,7 @@ import type { QueuesView, QueueView, RedriveView } from '../../admin/routes/queu
 import type { QueuePause } from '../../core/ports/queues.ts'
 import { sumCounters } from '../../core/queue-partitions.ts'
 import { counted } from '../../core/plural.ts'
-import { table } from './table.ts'
+import { indentedTable, table } from './table.ts'
 
 const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']
 
@@ -93,5 +93,5 @@ export function renderQueue(queue: QueueView): string {
         `${consumer.clientId} on ${consumer.nodeId}: ${consumer.underWay} in flight${consumer.isSilent ? ', unresponsive' : ''}${consumer.isReader ? ', read-only' : ''}`,
       ])
   }
-  return [`queue ${name}`, ...table(lines.map(([key = '', text = '']) => [`  ${key}`, text]))].join('\n')
+  return [`queue ${name}`, ...indentedTable(lines)].join('\n')
 }

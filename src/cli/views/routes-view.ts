@@ -1,6 +1,6 @@
 import type { HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
 import { percent } from './explain-view.ts'
-import { printable, table } from './table.ts'
+import { indentedTable, markedNodeId, printable, table } from './table.ts'
 
 const NODE_HEADER = [
   'NODE',
@@ -22,7 +22,7 @@ export function renderRoutes({ nodeId, nodes, patterns }: RoutesView): string {
   const rows = nodes.map(node => {
     const { table: exact } = node
     return [
-      node.self ? `${node.nodeId} *` : node.nodeId,
+      markedNodeId(node),
       node.self ? 'own' : node.member ? (node.known ? 'known' : 'unknown') : 'kept',
       node.incarnation === null ? '-' : String(node.incarnation),
       node.sequence === null ? '-' : String(node.sequence),
@@ -68,7 +68,7 @@ export function renderRoutes({ nodeId, nodes, patterns }: RoutesView): string {
 /** Renders the output of `grapevine routes FILTER`. */
 export function renderHolders({ nodeId, filter, holders }: HoldersView): string {
   const rows = holders.map(holder => [
-    `  ${holder.self ? `${holder.nodeId} *` : holder.nodeId}`,
+    markedNodeId(holder),
     filter.startsWith('$share/') ? `members: ${holder.members}` : '',
     holder.certain
       ? 'certain'
@@ -76,6 +76,6 @@ export function renderHolders({ nodeId, filter, holders }: HoldersView): string 
   ])
   return [
     `${holders.length === 0 ? 'no node has' : 'nodes with'} ${printable(filter)}, as seen by ${nodeId}`,
-    ...table(rows),
+    ...indentedTable(rows),
   ].join('\n')
 }

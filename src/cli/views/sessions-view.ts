@@ -6,7 +6,7 @@ import type {
   SessionDetailsView,
   SessionPageView,
 } from '../../admin/routes/control-schemas.ts'
-import { dateTime, duration, printable, table } from './table.ts'
+import { dateTime, duration, indentedTable, printable, table } from './table.ts'
 
 const PAYLOAD_CHARACTERS = 60
 const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']
@@ -67,7 +67,7 @@ export function renderSession(
   }
   return [
     `session ${printable(details.clientId)}`,
-    ...table(lines.map(([name = '', text = '']) => [`  ${name}`, text])),
+    ...indentedTable(lines),
     ...(local === null ? [] : contentLines(local, contents)),
     ...(remark === undefined ? [] : ['', remark]),
   ].join('\n')

@@ -1,7 +1,7 @@
 import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 import { counted } from '../../core/plural.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { duration, table } from './table.ts'
+import { duration, indentedTable, markedNodeId, table } from './table.ts'
 
 const EVENTS_SHOWN = 8
 
@@ -25,7 +25,7 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
     'ADMIN',
   ]
   const rows = members.map((member, index) => [
-    member.self ? `${member.nodeId} *` : member.nodeId,
+    markedNodeId(member),
     stateText(member),
     member.leader ? 'leader' : '',
     member.self ? '-' : member.linkUp ? 'up' : 'down',
@@ -43,7 +43,7 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
   const differing = members.filter(({ accessDiffers }) => accessDiffers)
   const events = cluster.events
     .slice(-EVENTS_SHOWN)
-    .map(event => [`  ${clock(event.atMs)}`, event.event, event.nodeId, event.detail])
+    .map(event => [clock(event.atMs), event.event, event.nodeId, event.detail])
   return [
     `cluster ${cluster.cluster}, coordination ${cluster.coordination}, leader ${cluster.leader ?? 'none'}, ` +
       `as seen by ${cluster.nodeId}: ${ready ? 'ready' : 'not ready'}${cluster.suspended ? ', SUSPENDED' : ''}`,
@@ -59,7 +59,7 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
     `${cluster.nodeId}: ${counted(local.connections, 'client')} connected, ${counted(local.sessions, 'session')} with ${counted(local.queued, 'message')}, ` +
       `${counted(local.subscriptions, 'subscription')}, ${counted(local.filters, 'filter')}`,
     ...(silent === undefined ? [] : [`these counts are incomplete: ${silent.join(', ')} did not respond`]),
-    ...(events.length === 0 ? [] : ['', 'recent events', ...table(events)]),
+    ...(events.length === 0 ? [] : ['', 'recent events', ...indentedTable(events)]),
   ].join('\n')
 }
 

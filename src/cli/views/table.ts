@@ -12,6 +12,16 @@ export function table(rows: readonly (readonly string[])[]): string[] {
   )
 }
 
+/** Like `table`, indented by two spaces. */
+export function indentedTable(rows: readonly (readonly string[])[]): string[] {
+  return table(rows.map(([first = '', ...rest]) => [`  ${first}`, ...rest]))
+}
+
+/** Returns a node's id, followed by `*` if it is the responding node. */
+export function markedNodeId({ nodeId, self }: { readonly nodeId: string; readonly self: boolean }): string {
+  return self ? `${nodeId} *` : nodeId
+}
+
 /** Escapes control and bidirectional characters, so that client-supplied text is safe to print on a terminal. */
 export function printable(text: string): string {
   return text.replace(
@@ -36,4 +46,8 @@ export function duration(ms: number): string {
 /** Formats a time as UTC, to the second. */
 export function dateTime(atMs: number): string {
   return new Date(atMs).toISOString().slice(0, 19).replace('T', ' ')
+}
+
+export function mebibytes(bytes: number): string {
+  return `${(bytes / 2 ** 20).toFixed(1)} MiB`
 }

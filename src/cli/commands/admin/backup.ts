@@ -6,6 +6,8 @@ import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import { verifyBackup } from '../../../data-tools/backup-file.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { progressBar } from '../../progress-bar.ts'
+import { printResult } from '../../print-result.ts'
+import { mebibytes } from '../../views/table.ts'
 
 interface BackupArguments extends AdminArguments {
   readonly file: string
@@ -29,26 +31,27 @@ export const backupCommand: CommandModule<object, BackupArguments> = {
     const partial = `${file}.partial`
     const bar = progressBar('backup')
     let bytes = 0
-    const size = (): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
     async function* counted(): AsyncGenerator<Uint8Array> {
       for await (const chunk of body) {
         bytes += chunk.length
-        bar.showText(size())
+        bar.showText(mebibytes(bytes))
         yield chunk
       }
     }
     try {
       await rm(partial, { force: true })
       await pipeline(counted(), createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }))
-      bar.showText(`verifying ${size()}`)
+      bar.showText(`verifying ${mebibytes(bytes)}`)
       const { header, rows } = await verifyBackup(partial)
       await rename(partial, file)
       bar.close()
       const { node: nodeId, members, takenAtMs } = header
-      console.log(
-        argv.json
-          ? JSON.stringify({ nodeId, file, workers: members.length, takenAtMs, rows, bytes }, null, 2)
-          : `saved a backup of ${nodeId}${members.length > 1 ? ` (${members.length} workers)` : ''} to ${file}: ${size()}`,
+      const saved = { nodeId, file, workers: members.length, takenAtMs, rows, bytes }
+      printResult(
+        argv,
+        saved,
+        () =>
+          `saved a backup of ${nodeId}${members.length > 1 ? ` (${members.length} workers)` : ''} to ${file}: ${mebibytes(bytes)}`,
       )
     } catch (error) {
       bar.close()

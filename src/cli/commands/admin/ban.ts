@@ -7,6 +7,7 @@ import { addBan, fetchBans, fetchSession, kick, liftBan } from '../../admin/admi
 import { UsageError } from '../../errors.ts'
 import { duration, printable, table } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface KickArguments extends AdminArguments {
   readonly client?: string | undefined
@@ -32,7 +33,7 @@ export const kickCommand: CommandModule<object, KickArguments> = {
     const outcome = isKnown
       ? `${describe(target)} is disconnected`
       : `no client was disconnected: there is no session ${printable(target.value)}; check the client id`
-    console.log(argv.json ? JSON.stringify(answer, null, 2) : outcome)
+    printResult(argv, answer, () => outcome)
   },
 }
 
@@ -55,9 +56,7 @@ export const banCommand: CommandModule<object, BanArguments> = {
         printable(value),
         untilMs === null ? 'until lifted' : `for ${duration(untilMs - Date.now())}`,
       ])
-      console.log(
-        argv.json ? JSON.stringify(view, null, 2) : rows.length === 0 ? 'no bans' : table(rows).join('\n'),
-      )
+      printResult(argv, view, () => (rows.length === 0 ? 'no bans' : table(rows).join('\n')))
       return
     }
     const seconds = argv.for === undefined ? undefined : secondsOf(argv.for)
@@ -65,7 +64,7 @@ export const banCommand: CommandModule<object, BanArguments> = {
     const outcome = argv.lift
       ? 'is no longer banned'
       : `is banned${argv.for === undefined ? '' : ` for ${argv.for}`}`
-    console.log(argv.json ? JSON.stringify(answer, null, 2) : `${describe(target)} ${outcome}`)
+    printResult(argv, answer, () => `${describe(target)} ${outcome}`)
   },
 }
 

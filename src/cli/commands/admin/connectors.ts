@@ -12,6 +12,7 @@ import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '
 import { say, UsageError } from '../../errors.ts'
 import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface ConnectorsArguments extends AdminArguments {
   readonly action?: string | undefined
@@ -52,12 +53,10 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
       }),
   handler: async argv => {
     const client = adminClient(argv)
-    const { action = 'list', name, json } = argv
-    const print = <View>(view: View, render: (view: View) => string): void =>
-      console.log(json ? JSON.stringify(view, null, 2) : render(view))
+    const { action = 'list', name } = argv
     const timeoutMs = TIMEOUT_MS
     if (action === 'apply')
-      return print(await apply(client, argv), all =>
+      return printResult(argv, await apply(client, argv), all =>
         all
           .map(({ outcome, connector }) => `${connector.name}: ${outcome}, revision ${connector.revision}`)
           .join('\n'),
@@ -65,7 +64,7 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
     if (action === 'test') {
       const results = await test(client, argv)
       if (results.some(({ ok }) => !ok)) process.exitCode = 1
-      return print(results, all =>
+      return printResult(argv, results, all =>
         all
           .map(
             one =>
@@ -76,16 +75,18 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
     }
     if (argv.file !== undefined) throw new UsageError('--file is only for connectors apply and test')
     if (action === 'list')
-      return print(
+      return printResult(
+        argv,
         await client.ask<ConnectorsView>({ path: '/api/v1/connectors', mark: 'connectors', timeoutMs }),
         renderConnectors,
       )
     if (name === undefined) throw new UsageError(`connectors ${action} needs the name of a connector`)
     const path = pathOf(name)
     if (action === 'show')
-      print(await client.ask<ConnectorView>({ path, mark: 'state', timeoutMs }), renderConnector)
+      printResult(argv, await client.ask<ConnectorView>({ path, mark: 'state', timeoutMs }), renderConnector)
     else if (action === 'delete')
-      print(
+      printResult(
+        argv,
         await client.ask({ path, method: 'DELETE', mark: 'deleted' }),
         () => `deleted connector ${name} and its backlog`,
       )
@@ -98,7 +99,7 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
         timeoutMs,
       })
       if (view.partitions === 0) process.exitCode = 1
-      print(view, ({ partitions }) =>
+      printResult(argv, view, ({ partitions }) =>
         partitions === 0
           ? `nothing was started: ${name} is not a bridge or link, or its nodes are unreachable`
           : `resending the retained messages of ${name}; partitions: ${partitions}`,

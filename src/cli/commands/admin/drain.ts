@@ -7,6 +7,7 @@ import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
 import { say } from '../../errors.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface DrainArguments extends AdminArguments {
   readonly node?: string | undefined
@@ -44,7 +45,7 @@ export const drainCommand: CommandModule<object, DrainArguments> = {
     const status = argv.cancel
       ? await cancelDrain(client)
       : await untilDrained(client, await startDrain(client, { ratePerSecond, force: argv.force }), argv.force)
-    console.log(argv.json ? JSON.stringify(status, null, 2) : renderDrain(status))
+    printResult(argv, status, renderDrain)
   },
 }
 

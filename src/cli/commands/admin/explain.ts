@@ -5,6 +5,7 @@ import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface ExplainArguments extends AdminArguments {
   readonly topic?: string | undefined
@@ -42,6 +43,6 @@ export const explainCommand: CommandModule<object, ExplainArguments> = {
     }
     const asked = await fetchExplanation(client, question)
     const explanation = await withRemoteGroupMembers(client, question, asked)
-    console.log(argv.json ? JSON.stringify(explanation, null, 2) : renderExplanation(explanation, Date.now()))
+    printResult(argv, explanation, renderExplanation)
   },
 }

@@ -2,6 +2,7 @@ import type { CommandModule } from 'yargs'
 import { fetchLeader } from '../../admin/admin-requests.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { renderLeader } from '../../views/leader-view.ts'
+import { printResult } from '../../print-result.ts'
 
 export const leaderCommand: CommandModule<object, AdminArguments> = {
   command: 'leader',
@@ -9,6 +10,6 @@ export const leaderCommand: CommandModule<object, AdminArguments> = {
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
     const leader = await fetchLeader(adminClient(argv))
-    console.log(argv.json ? JSON.stringify(leader, null, 2) : renderLeader(leader, Date.now()))
+    printResult(argv, leader, renderLeader)
   },
 }

@@ -7,6 +7,7 @@ import { fetchMemberClients } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
 import { pollWithProgress } from '../../waiting.ts'
+import { printResult } from '../../print-result.ts'
 
 interface ModeArguments extends AdminArguments {
   readonly action: string
@@ -27,7 +28,7 @@ export const modeCommand: CommandModule<object, ModeArguments> = {
     const { action, to } = argv
     if (action === 'get' && to === undefined) {
       const status = await fetchMode(client)
-      console.log(argv.json ? JSON.stringify(status, null, 2) : renderMode(status))
+      printResult(argv, status, renderMode)
     } else if (action === 'set' && (to === 'gossip' || to === 'etcd')) {
       await setMode(client, to, argv.json)
     } else {

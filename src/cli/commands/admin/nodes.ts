@@ -3,6 +3,7 @@ import { fenceEarlierProcesses, fetchNodes, forgetNode } from '../../admin/admin
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
 import { renderNodes } from '../../views/nodes-view.ts'
+import { printResult } from '../../print-result.ts'
 
 interface NodesArguments extends AdminArguments {
   readonly action?: string | undefined
@@ -31,25 +32,21 @@ export const nodesCommand: CommandModule<object, NodesArguments> = {
     const { action, node, force } = argv
     if (action === undefined) {
       const nodes = await fetchNodes(client)
-      console.log(argv.json ? JSON.stringify(nodes, null, 2) : renderNodes(nodes, Date.now()))
+      printResult(argv, nodes, renderNodes)
     } else if (action === 'forget' && node !== undefined) {
       const answer = await forgetNode(client, node, force)
-      console.log(
-        argv.json
-          ? JSON.stringify(answer, null, 2)
-          : answer.hadNothing === true
-            ? `nothing is kept for ${answer.forgotten}: its sessions have migrated to other nodes, or it was already forgotten`
-            : `${answer.forgotten} is forgotten: messages are no longer kept for it, and those not yet delivered to its sessions are lost`,
+      printResult(argv, answer, () =>
+        answer.hadNothing === true
+          ? `nothing is kept for ${answer.forgotten}: its sessions have migrated to other nodes, or it was already forgotten`
+          : `${answer.forgotten} is forgotten: messages are no longer kept for it, and those not yet delivered to its sessions are lost`,
       )
     } else if (action === 'fence' && node === undefined) {
       const answer = await fenceEarlierProcesses(client)
       const nodes = [...new Set(answer.fenced.map(({ nodeId }) => nodeId))].join(', ')
-      console.log(
-        argv.json
-          ? JSON.stringify(answer, null, 2)
-          : nodes === ''
-            ? 'no member has an earlier process to fence'
-            : `fenced the earlier processes of ${nodes}; their sessions can be resumed`,
+      printResult(argv, answer, () =>
+        nodes === ''
+          ? 'no member has an earlier process to fence'
+          : `fenced the earlier processes of ${nodes}; their sessions can be resumed`,
       )
     } else {
       throw new UsageError('expected "nodes" or "nodes forget NODE" or "nodes fence"')

@@ -5,6 +5,7 @@ import { publish } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printable } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface PublishArguments extends AdminArguments {
   readonly topic?: string | undefined
@@ -44,6 +45,6 @@ export const publishCommand: CommandModule<object, PublishArguments> = {
     const encoded = { payload: payload.toString('base64'), encoding: 'base64' }
     const answer = await publish(adminClient(argv), { topic, qos, retain, ...encoded })
     if (!answer.accepted) say('a node is lagging and will receive the message later')
-    console.log(argv.json ? JSON.stringify(answer, null, 2) : `published to ${printable(topic)}`)
+    printResult(argv, answer, () => `published to ${printable(topic)}`)
   },
 }

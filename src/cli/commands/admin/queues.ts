@@ -13,6 +13,7 @@ import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
 import { renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 /** The typed arguments of `grapevine queues`. `optionsOf` reads the remaining flags, which set queue options. */
 interface QueuesArguments extends AdminArguments {
@@ -84,12 +85,10 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       }),
   handler: async argv => {
     const client = adminClient(argv)
-    const { action = 'list', name, json } = argv
-    const print = <View>(view: View, render: (view: View) => string): void =>
-      console.log(json ? JSON.stringify(view, null, 2) : render(view))
+    const { action = 'list', name } = argv
     const list = (): Promise<QueuesView> => client.ask({ path: '/api/v1/queues', mark: 'queues' })
     if (action === 'list') {
-      print(await list(), renderQueues)
+      printResult(argv, await list(), renderQueues)
       return
     }
     if (name === undefined) throw new UsageError(`queues ${action} needs the name of a queue`)
@@ -99,13 +98,13 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
     if (action === 'create') {
       const body = optionsOf({ ...argv }, undefined)
       const request = { path, method: 'PUT', body, mark: 'filters', timeoutMs: ACTION_TIMEOUT_MS } as const
-      print(await client.ask<QueueView>(request), renderQueue)
+      printResult(argv, await client.ask<QueueView>(request), renderQueue)
     } else if (action === 'update') {
       const changes = optionsOf({ ...argv }, null)
       if (Object.values(changes).every(value => value === undefined))
         throw new UsageError('queues update needs an option to change, such as --max-bytes 10GB')
       const view = await post<QueueView>({ ...changes, force: argv.force }, 'filters')
-      print(view, renderQueue)
+      printResult(argv, view, renderQueue)
       if (changes['maxAgeMs'] !== undefined)
         say('the age limit applies to new messages; stored messages keep their expiry time')
       if (view.status?.isRouted !== true)
@@ -113,21 +112,22 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
     } else if (action === 'resize') {
       const { partitions } = optionsOf({ ...argv }, undefined)
       if (partitions === undefined) throw new UsageError('queues resize needs --partitions')
-      print(await post<QueueView>({ partitions }, 'filters'), renderQueue)
+      printResult(argv, await post<QueueView>({ partitions }, 'filters'), renderQueue)
     } else if (action === 'redrive') {
-      print(await post<RedriveView>({}, 'redriven'), renderRedrive)
+      printResult(argv, await post<RedriveView>({}, 'redriven'), renderRedrive)
     } else if (action === 'put-back') {
-      print(
+      printResult(
+        argv,
         await post<PutBackView>({}, 'published'),
         view => `${counted(view.published, 'message was', 'messages were')} republished`,
       )
     } else if (action === 'delete') {
       const view = await client.ask({ path, method: 'DELETE', mark: 'deleted' })
-      print(view, () => `deleted queue ${name} and its messages`)
+      printResult(argv, view, () => `deleted queue ${name} and its messages`)
     } else {
       const view = (await list()).queues.find(queue => queue.name === name)
       if (view === undefined) throw new UsageError(`there is no queue ${name}`)
-      print(view, renderQueue)
+      printResult(argv, view, renderQueue)
     }
   },
 }

@@ -6,6 +6,7 @@ import { Rebalancer } from '../../rebalance/rebalancer.ts'
 import { requestStep, surveyCluster } from '../../rebalance/requests.ts'
 import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface RebalanceArguments extends AdminArguments {
   readonly rate: string
@@ -45,7 +46,7 @@ export const rebalanceCommand: CommandModule<object, RebalanceArguments> = {
     const report = isDryRun
       ? rebalancer.report()
       : await withProgress(progress, rebalancer.run(ratePerSecond))
-    console.log(argv.json ? JSON.stringify(report, null, 2) : renderRebalance(report, isDryRun))
+    printResult(argv, report, () => renderRebalance(report, isDryRun))
     if (!isDryRun && !report.balanced) process.exitCode = 1
   },
 }

@@ -8,6 +8,7 @@ import { UsageError } from '../../errors.ts'
 import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
 import { QUERY_LENGTH_MAX } from './explain.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface RoutesArguments extends AdminArguments {
   readonly filter?: string | undefined
@@ -41,11 +42,11 @@ export const routesCommand: CommandModule<object, RoutesArguments> = {
       const view = await fetchHolders(client, String(filter))
       const holders = view.holders.filter(({ nodeId }) => argv.node === undefined || nodeId === argv.node)
       const shown = { ...view, holders }
-      console.log(argv.json ? JSON.stringify(shown, null, 2) : renderHolders(shown))
+      printResult(argv, shown, renderHolders)
       return
     }
     const routes = await list(client, argv)
-    console.log(argv.json ? JSON.stringify(routes, null, 2) : renderRoutes(routes))
+    printResult(argv, routes, renderRoutes)
   },
 }
 

@@ -12,6 +12,7 @@ import { UsageError } from '../../errors.ts'
 import { renderSession, renderSessions } from '../../views/sessions-view.ts'
 import { printable } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
+import { printResult } from '../../print-result.ts'
 
 interface SessionsArguments extends AdminArguments {
   readonly id?: string | undefined
@@ -48,7 +49,7 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
     const id = argv.id ?? argv._[1]
     if (id !== undefined) {
       const { details, remark } = await lookUp(client, String(id))
-      console.log(argv.json ? JSON.stringify(details, null, 2) : renderSession(details, remark, Date.now()))
+      printResult(argv, details, () => renderSession(details, remark, Date.now()))
       return
     }
     if (argv.connected && argv.disconnected) {
@@ -57,7 +58,7 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
       )
     }
     const page = await list(client, argv)
-    console.log(argv.json ? JSON.stringify(page, null, 2) : renderSessions(page, Date.now()))
+    printResult(argv, page, renderSessions)
   },
 }
 

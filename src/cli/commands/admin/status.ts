@@ -2,6 +2,7 @@ import type { CommandModule } from 'yargs'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchStatus } from '../../admin/admin-requests.ts'
 import { renderStatus } from '../../views/status-view.ts'
+import { printResult } from '../../print-result.ts'
 
 export const statusCommand: CommandModule<object, AdminArguments> = {
   command: 'status',
@@ -9,6 +10,6 @@ export const statusCommand: CommandModule<object, AdminArguments> = {
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
     const status = await fetchStatus(adminClient(argv))
-    console.log(argv.json ? JSON.stringify(status, null, 2) : renderStatus(status, Date.now()))
+    printResult(argv, status, renderStatus)
   },
 }

@@ -4,6 +4,7 @@ import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/a
 import { fetchClientHistory } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { dateTime, printable, table } from '../../views/table.ts'
+import { printResult } from '../../print-result.ts'
 
 interface StoryArguments extends AdminArguments {
   readonly client?: string | undefined
@@ -23,7 +24,7 @@ export const storyCommand: CommandModule<object, StoryArguments> = {
     if (clientId === undefined)
       throw new UsageError('a client id is required; example: grapevine story sensor-7')
     const story = await fetchClientHistory(adminClient(argv), String(clientId))
-    console.log(argv.json ? JSON.stringify(story, null, 2) : render(story))
+    printResult(argv, story, render)
   },
 }
 
