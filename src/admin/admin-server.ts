@@ -120,7 +120,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
   const callers = new Callers(options)
   const { workers = [], source } = options
   const isListening = workers.length === 0 || workers[0] === source.clusterStatus().nodeId
-  const metrics = createMetricsRegistry(options.source)
+  const metrics = createMetricsRegistry(source)
   const stats = new StatsHistory(source.metrics())
   const close = async (): Promise<void> => {
     metrics.close()
@@ -141,21 +141,21 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
       components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
       security: callers.requiresToken ? [{ token: [] }] : [],
     })
-    const nodeId = (): string => options.source.clusterStatus().nodeId
+    const nodeId = (): string => source.clusterStatus().nodeId
     addRoutes(app, options, metrics, openApi)
-    addControlRoutes(app, options.source, options.control)
+    addControlRoutes(app, source, options.control)
     addRebalanceRoutes(app, nodeId, options.rebalancing)
     addAccessRoutes(app, nodeId, options)
     addRecoveryRoutes(app, nodeId, options.recovery)
-    addModeRoutes(app, options.source, options.control)
+    addModeRoutes(app, nodeId, options.control)
     addRoutingRoutes(app, nodeId, options.routing, options.queues)
     addTraceRoutes(app, nodeId, options.routing, options.tracing)
     addMessageRoutes(app, nodeId, options.routing, options.messages)
     const askMember = addMemberProxy(app, nodeId, options.others, callers, options.memberIdOf)
-    addHistoryRoutes(app, options.source, options.stories, askMember)
-    addStatsRoutes(app, options.source, stats, askMember)
-    addTopicRoutes(app, options.source, options.routing, options.topics, askMember)
-    addQueueRoutes(app, options.source, options.queues, askMember)
+    addHistoryRoutes(app, source, options.stories, askMember)
+    addStatsRoutes(app, source, stats, askMember)
+    addTopicRoutes(app, source, options.routing, options.topics, askMember)
+    addQueueRoutes(app, source, options.queues, askMember)
     addConnectorRoutes(app, options, askMember)
     if (isListening && workers.length > 1) mergeWorkerResponses(app, workers, askMember)
     addDashboard(app)

@@ -5,13 +5,14 @@ import { z } from 'zod'
 import { GrapevineError } from '../../core/errors.ts'
 import type { BanControl, BanTarget } from '../../core/ports/operator/bans.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { responderSchema } from './common-schemas.ts'
 
 const VALUE_LENGTH_MAX = 65_535
 const SECONDS_MAX = 10 * 365 * 86_400
 
 const reloadedSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     disconnected: z.number().describe('Clients disconnected because they are no longer authorized.'),
     silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
   })
@@ -36,12 +37,12 @@ const banRequestSchema = banSchema.extend({
 })
 
 const banAnswerSchema = banSchema
-  .extend({ nodeId: z.string().describe('The responding node.') })
+  .extend({ nodeId: responderSchema })
   .describe('The request applies to all nodes.')
 
 const bansSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     bans: z.array(
       banSchema.extend({
         untilMs: z

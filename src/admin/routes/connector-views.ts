@@ -3,8 +3,7 @@ import { z } from 'zod'
 import type { ConnectorDefinition, ConnectorStatus } from '../../core/ports/connectors.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import { partsOf } from '../../core/queue-partitions.ts'
-
-const nodeId = z.string().describe('The responding node.')
+import { responderSchema } from './common-schemas.ts'
 
 const countersShape = {
   messages: z.number().describe('The backlog: messages that the destination has not accepted yet.'),
@@ -39,7 +38,7 @@ const partitionSchema = z.object({
 })
 
 export const hereSchema = z
-  .object({ nodeId, partitions: z.array(partitionSchema) })
+  .object({ nodeId: responderSchema, partitions: z.array(partitionSchema) })
   .describe('The partitions of connectors that the responding node owns.')
 
 export const definitionSchema = z
@@ -62,7 +61,7 @@ export const connectorViewSchema = z
   .describe('A connector, with the totals of its partitions.')
 
 export const connectorsSchema = z
-  .object({ nodeId, connectors: z.array(connectorViewSchema) })
+  .object({ nodeId: responderSchema, connectors: z.array(connectorViewSchema) })
   .describe('Every connector of the cluster.')
 
 export const appliedSchema = z
@@ -70,15 +69,22 @@ export const appliedSchema = z
   .describe('The definition is stored.')
 
 export const testSchema = z
-  .object({ nodeId, ok: z.boolean(), error: z.string().optional().describe('Why the connection failed.') })
+  .object({
+    nodeId: responderSchema,
+    ok: z.boolean(),
+    error: z.string().optional().describe('Why the connection failed.'),
+  })
   .describe('The result of connecting to the destination.')
 
 export const resyncSchema = z
-  .object({ nodeId, partitions: z.number().describe('Partitions that have started to resend.') })
+  .object({
+    nodeId: responderSchema,
+    partitions: z.number().describe('Partitions that have started to resend.'),
+  })
   .describe('The retained messages are being sent again.')
 
 export const deletedSchema = z
-  .object({ nodeId, deleted: z.string() })
+  .object({ nodeId: responderSchema, deleted: z.string() })
   .describe('The connector and its backlog were deleted.')
 
 export type ConnectorPartitionView = z.output<typeof partitionSchema>

@@ -9,12 +9,14 @@ import type {
   SessionContents,
   SessionDetails,
   SessionMessage,
+  SessionOwner,
   SessionPage,
 } from '../../core/ports/operator/node-control.ts'
 import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
 import type { Caller } from '../callers.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 import { goneNodesSchema, memberSchema } from './status-schemas.ts'
+import { responderSchema, timeSchema } from './common-schemas.ts'
 
 const PAGE_SESSIONS_MAX = 1000
 const PAGE_SESSIONS_DEFAULT = 100
@@ -26,12 +28,10 @@ const NEXT_LENGTH_MAX = 4096
 /** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
 const TOPIC_LENGTH_MAX = 1024
 
-const timeSchema = z.number().describe('Unix time in milliseconds.')
-
 export const nodesSchema = z
   .object({
     cluster: z.string(),
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     nodes: z.array(memberSchema),
     gone: goneNodesSchema,
   })
@@ -50,7 +50,7 @@ export const forgetQuerySchema = z.strictObject({
 
 export const forgottenSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     forgotten: z.string().describe('The node that was forgotten.'),
     hadNothing: z
       .boolean()
@@ -63,7 +63,7 @@ export const forgottenSchema = z
 
 export const leaderSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     leader: z.string().nullable().describe('The leader; null if there is none.'),
     term: z.number().nullable().describe('Increases with every change of leader.'),
     sinceMs: timeSchema
@@ -173,7 +173,7 @@ export const sessionPageSchema = z
 
 export const sessionDetailsSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     clientId: z.string(),
     owner: z
       .object({
@@ -213,7 +213,7 @@ export const sessionDetailsSchema = z
 
 export const drainStatusSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     state: z
       .enum(['idle', 'draining', 'drained'])
       .describe(
@@ -293,8 +293,8 @@ export function leaderView(
     leader: leader ?? null,
     term: term ?? null,
     sinceMs: sinceMs ?? null,
-    previous: previous.map(past => ({ ...past })),
-    duties: { ...duties },
+    previous: [...previous],
+    duties,
     census: census === undefined ? null : censusView(census),
   }
 }
@@ -308,7 +308,7 @@ function censusView({ sessionsOfNode, countedAtMs, store, dead }: LeaderCensus):
       store === undefined
         ? null
         : { ...store, quotaBytes: store.quotaBytes ?? null, alarm: store.alarm ?? null },
-    dead: dead.map(life => ({ ...life })),
+    dead: [...dead],
   }
 }
 
@@ -324,24 +324,14 @@ export function sessionDetailsView(
   return {
     nodeId,
     clientId,
-    owner:
-      owner === undefined
-        ? null
-        : {
-            nodeId: owner.nodeId,
-            incarnation: owner.incarnation,
-            live: owner.isLive,
-            adminUrl: owner.adminUrl ?? null,
-            token: owner.token,
-            how: owner.how,
-            from: owner.from ?? null,
-            sinceMs: owner.sinceMs,
-            expiryIntervalSeconds: owner.expiryIntervalSeconds,
-            recordBytes: owner.recordBytes,
-          },
+    owner: owner === undefined ? null : ownerView(owner),
     local: local === undefined ? null : localSessionView(local),
     ...(contents !== undefined && { contents: sessionContentsView(contents, caller) }),
   }
+}
+
+function ownerView({ isLive, adminUrl, from, ...owner }: SessionOwner): SessionDetailsView['owner'] {
+  return { ...owner, live: isLive, adminUrl: adminUrl ?? null, from: from ?? null }
 }
 
 function sessionContentsView(contents: SessionContents, caller: Caller | undefined): SessionContentsView {

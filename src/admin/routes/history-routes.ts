@@ -6,6 +6,7 @@ import { sessionPathSchema } from './control-schemas.ts'
 import { adminNodes, askCluster } from '../ask-cluster.ts'
 import type { AskMember } from '../member-proxy.ts'
 import { responseSchemas, jsonSchema } from '../route-schemas.ts'
+import { responderSchema } from './common-schemas.ts'
 
 const eventSchema = z.object({
   atMs: z.number().describe('Unix time in milliseconds, by the clock of that node.'),
@@ -37,7 +38,7 @@ const eventSchema = z.object({
 
 const clientHistorySchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     clientId: z.string(),
     events: z.array(eventSchema).describe('Oldest first. Each node keeps only recent events.'),
     silent: z.array(z.string()).describe('Members that did not respond, whose events are missing.'),

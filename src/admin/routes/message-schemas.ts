@@ -1,13 +1,12 @@
 import { z } from 'zod'
 import type { RetainedMessage, RetainedPage } from '../../core/ports/operator/message-control.ts'
+import { qosSchema, responderSchema } from './common-schemas.ts'
 
 const TOPIC_LENGTH_MAX = 65_535
 const PAGE_MESSAGES_MAX = 1000
 const PAGE_MESSAGES_DEFAULT = 100
 
-const nodeIdSchema = z.string().describe('The responding node.')
 const topicSchema = z.string().max(TOPIC_LENGTH_MAX)
-const qosSchema = z.union([z.literal(0), z.literal(1), z.literal(2)])
 const encodingSchema = z.enum(['text', 'base64'])
 
 export const publishRequestSchema = z.strictObject({
@@ -23,7 +22,7 @@ export const publishRequestSchema = z.strictObject({
 
 export const publishedSchema = z
   .object({
-    nodeId: nodeIdSchema,
+    nodeId: responderSchema,
     topic: z.string(),
     accepted: z
       .boolean()
@@ -41,7 +40,7 @@ const retainedMessageSchema = z.object({
 
 export const retainedPageSchema = z
   .object({
-    nodeId: nodeIdSchema,
+    nodeId: responderSchema,
     messages: z.array(retainedMessageSchema),
     next: z
       .string()
@@ -52,7 +51,7 @@ export const retainedPageSchema = z
 
 export const retainedWithPayloadSchema = retainedMessageSchema
   .extend({
-    nodeId: nodeIdSchema,
+    nodeId: responderSchema,
     payload: z
       .string()
       .nullable()

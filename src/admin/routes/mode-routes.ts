@@ -1,6 +1,5 @@
 import type { FastifyInstance } from 'fastify'
 import type { NodeControl } from '../../core/ports/operator/node-control.ts'
-import type { NodeStatusSource } from '../../core/ports/operator/node-status.ts'
 import {
   modeAnswerSchema,
   modeRequestSchema,
@@ -19,10 +18,9 @@ const ADVICE = {
 /** Adds the routes that show and switch how subscription changes propagate. */
 export function addModeRoutes(
   app: FastifyInstance,
-  source: NodeStatusSource,
+  nodeId: () => string,
   control: Pick<NodeControl, 'mode' | 'setMode'>,
 ): void {
-  const nodeId = (): string => source.clusterStatus().nodeId
   app.get(
     '/api/v1/mode',
     routeSpec('Show the subscription mode and the progress of a switch', { 200: modeStatusSchema }),

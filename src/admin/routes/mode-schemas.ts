@@ -1,14 +1,14 @@
 import { z } from 'zod'
 import type { ModeStatus } from '../../core/ports/subscription-mode.ts'
+import { responderSchema, timeSchema } from './common-schemas.ts'
 
 const modeSchema = z
   .enum(['gossip', 'etcd'])
   .describe('How subscription changes propagate: by gossip, or through the coordination store.')
-const timeSchema = z.number().describe('Unix time in milliseconds.')
 
 export const modeStatusSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     mode: modeSchema.describe('The mode in force; during a switch, the old one.'),
     epoch: z.number().describe('Increases with every phase of every switch.'),
     switch: z
@@ -41,7 +41,7 @@ export const modeStatusSchema = z
 
 export const modeAnswerSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     to: modeSchema,
     change: z.boolean().describe('False if the cluster is already in that mode.'),
     epoch: z.number().describe('The switch has ended when `last.epoch` of the status is greater.'),

@@ -9,6 +9,7 @@ import { askCluster, coverageShape } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
 import { isComplete, messageViewOf, overflowOf, statusViewOf, sumOf, viewOf } from './queue-views.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { responderSchema } from './common-schemas.ts'
 
 const declarationSchema = z.object(queueSchema.shape)
 
@@ -75,7 +76,7 @@ const silentSchema = coverageShape.silent
 
 const hereSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     queues: z.array(partitionSchema.extend({ name: z.string() })),
     silent: silentSchema,
   })
@@ -94,7 +95,7 @@ const queueViewSchema = declarationSchema.extend({
 
 const queuesSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     queues: z.array(queueViewSchema),
     silent: silentSchema,
   })
@@ -125,14 +126,14 @@ const lookSchema = z
 
 const putBackSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     published: z.number().describe('Messages that were republished and removed from the queue.'),
   })
   .describe('The messages of the queue were republished to their original topics.')
 
 const redriveSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     redriven: z.number().describe('Dead letters that were returned to their source queues and removed.'),
     remaining: z
       .number()
@@ -163,7 +164,7 @@ const updateSchema = z
   .partial()
   .describe('The options to change. Null removes maxAgeMs, deliveriesMax or deadLetters.')
 const deletedSchema = z
-  .object({ nodeId: z.string().describe('The responding node.'), deleted: z.string() })
+  .object({ nodeId: responderSchema, deleted: z.string() })
   .describe('The queue and its messages were deleted.')
 
 export type QueueLookView = z.output<typeof lookSchema>

@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { GrapevineError } from '../../core/errors.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { responderSchema } from './common-schemas.ts'
 
 /** Operator actions for disaster recovery. Both can reject with COORDINATION_UNAVAILABLE. */
 export interface Recovery {
@@ -22,7 +23,7 @@ const backupSchema = z.string().meta({
 
 const fencedSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     fenced: z.array(z.object({ nodeId: z.string(), incarnation: z.number() })),
   })
   .describe('The incarnations whose sessions can now be taken over.')

@@ -3,15 +3,15 @@ import type {
   Explanation,
   FilterHolder,
   NodeRoutes,
-  PeerRoute,
+  RecipientNode,
   RouteTable,
 } from '../../core/ports/operator/routing-control.ts'
+import { qosSchema, responderSchema } from './common-schemas.ts'
 
 const PAGE_PATTERNS_MAX = 1000
 const PAGE_PATTERNS_DEFAULT = 100
 const TEXT_MAX = 65_535
 
-const qosSchema = z.union([z.literal(0), z.literal(1), z.literal(2)])
 const rateSchema = z.number().describe('Measured false positive rate of the Bloom filter of that node.')
 const incarnationSchema = z
   .number()
@@ -163,7 +163,7 @@ export const routesSchema = z
 
 export const holdersSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     filter: z.string(),
     holders: z.array(
       z.object({
@@ -220,20 +220,12 @@ export function explanationView(nodeId: string, explanation: Explanation): Expla
         denied,
       })),
     },
-    nodes: {
-      total: nodes.total,
-      list: nodes.items.map(node => ({
-        ...peerView(node),
-        reasons: [...node.reasons],
-        reasonsLeftOut: node.reasonsLeftOut,
-      })),
-    },
+    nodes: { total: nodes.total, list: nodes.items.map(recipientView) },
     nodesLeftOut,
     groups: {
       total: groups.total,
-      list: groups.items.map(({ group, filter, members, chosenNode, chosenClient, clientHere, because }) => ({
-        group,
-        filter,
+      list: groups.items.map(({ members, chosenNode, chosenClient, clientHere, ...choice }) => ({
+        ...choice,
         members: members.map(({ isLive: live, isConnected: connected, ...rest }) => ({
           ...rest,
           connected,
@@ -242,7 +234,6 @@ export function explanationView(nodeId: string, explanation: Explanation): Expla
         chosenNode: chosenNode ?? null,
         chosenClient: chosenClient ?? null,
         clientHere: clientHere ?? null,
-        because,
       })),
     },
     retained: retained === undefined ? null : { ...retained, expiresAtMs: retained.expiresAtMs ?? null },
@@ -250,19 +241,15 @@ export function explanationView(nodeId: string, explanation: Explanation): Expla
   }
 }
 
-function peerView(peer: PeerRoute) {
-  const { nodeId, incarnation, sequence, isKnown, presence, isLinkUp, isThroughOutbox, waiting } = peer
+function recipientView({ isKnown, isLinkUp, isThroughOutbox, ...node }: RecipientNode) {
   return {
-    nodeId,
-    incarnation: incarnation ?? null,
-    sequence: sequence ?? null,
+    ...node,
+    incarnation: node.incarnation ?? null,
+    sequence: node.sequence ?? null,
     known: isKnown,
-    presence,
     linkUp: isLinkUp,
-    waiting,
-    outboxMessages: peer.outboxMessages,
-    outboxBytes: peer.outboxBytes,
     throughOutbox: isThroughOutbox,
+    reasons: [...node.reasons],
   }
 }
 
@@ -297,12 +284,6 @@ export function holdersView(nodeId: string, filter: string, holders: readonly Fi
   return {
     nodeId,
     filter,
-    holders: holders.map(({ nodeId: holder, isSelf, members, isCertain, falsePositiveRate }) => ({
-      nodeId: holder,
-      self: isSelf,
-      members,
-      certain: isCertain,
-      falsePositiveRate,
-    })),
+    holders: holders.map(({ isSelf: self, isCertain: certain, ...holder }) => ({ ...holder, self, certain })),
   }
 }

@@ -5,10 +5,11 @@ import { STATS_INTERVAL_MS, type StatsHistory } from '../../observability/stats-
 import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
 import type { AskMember } from '../member-proxy.ts'
 import { responseSchemas } from '../route-schemas.ts'
+import { responderSchema } from './common-schemas.ts'
 
 const statsSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     nodes: z
       .array(
         z.object({

@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import type { ClusterStatus, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import { responderSchema, timeSchema } from './common-schemas.ts'
 
 const readinessCheckSchema = z.object({
   name: z.string().describe('Name of the check.'),
@@ -64,7 +65,7 @@ export const memberSchema = z.object({
   version: z.string(),
   mqttAddress: z.string().describe('host:port for clients.'),
   adminUrl: z.string(),
-  startedAtMs: z.number().describe('Unix time in milliseconds.'),
+  startedAtMs: timeSchema,
   load: z
     .object({ connections: z.number(), sessions: z.number() })
     .nullable()
@@ -94,7 +95,7 @@ export const goneNodesSchema = z
   .describe('Offline nodes for whose sessions messages are kept.')
 
 const eventSchema = z.object({
-  atMs: z.number().describe('Unix time in milliseconds.'),
+  atMs: timeSchema,
   event: z.string(),
   nodeId: z.string(),
   detail: z.string(),
@@ -103,7 +104,7 @@ const eventSchema = z.object({
 export const clusterStatusSchema = z
   .object({
     cluster: z.string(),
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     coordination: z.enum(['embedded', 'etcd']),
     suspended: z.boolean().describe('Whether the responding node is unable to renew its lease.'),
     leader: z.string().nullable(),
@@ -134,7 +135,7 @@ export const nodeStatusSchema = z
 
 export const callerSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     name: z
       .string()
       .describe('Name of the token: admin.token for the unnamed token, loopback if no token is required.'),

@@ -9,6 +9,7 @@ import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
 import type { AskMember } from '../member-proxy.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
+import { responderSchema } from './common-schemas.ts'
 
 const PREVIEW_BYTES = 80
 const TOPICS_MAX = 2000
@@ -32,7 +33,7 @@ const querySchema = z.strictObject({
 
 const topicsSchema = z
   .object({
-    nodeId: z.string().describe('The responding node.'),
+    nodeId: responderSchema,
     topics: z.array(
       z.object({
         topic: z.string(),
