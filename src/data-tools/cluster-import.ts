@@ -11,6 +11,7 @@ import type { Logger } from '../core/ports/logger.ts'
 import type { EpochMark } from '../core/ports/storage/epoch-memory.ts'
 import type { StorePage } from '../core/ports/storage/store.ts'
 import { queueNameOf } from '../core/queue-names.ts'
+import { queueOfPartition } from '../core/queue-partitions.ts'
 import { WALL_CLOCK_GAP_MS_MAX } from '../core/timeline.ts'
 import { dataDirId } from '../node/data-dir.ts'
 import { storeJournals } from '../storage/store-journals.ts'
@@ -200,6 +201,6 @@ function withoutConflictingQueues(
   { conflictingQueues }: ImportReport,
 ): SessionRow[] {
   return rows.filter(
-    ({ clientId }) => !conflictingQueues.includes(queueNameOf(clientId)?.split('#')[0] ?? ''),
+    ({ clientId }) => !conflictingQueues.includes(queueOfPartition(queueNameOf(clientId) ?? '')),
   )
 }

@@ -1,24 +1,17 @@
 /** Writes the ownership records for the sessions of a stopped node. Invariant: the record of another node is never replaced. */
-import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import {
   decodeOwnership,
   putOwnership,
   type StoredOwnership,
 } from '../../coordination/records/session-record.ts'
 import { isAtRevision, newNonce, resultOf, withRetries } from '../../coordination/store/store-calls.ts'
+import type { CoordinationContext } from '../../coordination/coordination-context.ts'
 import { GrapevineError } from '../core/errors.ts'
 import { compareTokens, type Incarnation, type NodeId } from '../core/ids.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { CoordinationOperation, CoordinationStore } from '../core/ports/coordination-store.ts'
-import type { Random } from '../core/ports/random.ts'
+import type { CoordinationOperation } from '../core/ports/coordination-store.ts'
 import type { SessionRow } from './stored-sessions.ts'
 
-export interface ClusterContext {
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
-  readonly clock: Clock
-  readonly random: Random
-}
+export type ClusterContext = Omit<CoordinationContext, 'logger' | 'nodeId'>
 
 /** A stored session and its record in the coordination store. */
 export interface ObservedSession {

@@ -73,6 +73,8 @@ export interface BrokerPorts {
   readonly gossip: Gossip
 }
 
+export type BasePorts = Pick<BrokerPorts, 'clock' | 'random' | 'logger'>
+
 export interface BrokerOptions {
   readonly nodeId: NodeId
   /** Set if `nodeId` has a failover suffix that operators should not see (PROTOCOL 16.7). */

@@ -21,7 +21,7 @@ export class RunningNode implements GrapevineNode {
   readonly #messaging: Messaging
   readonly #events: NodeEventSource
   readonly #closeAll: () => Promise<void>
-  readonly #settleStopped: (fault: Error | undefined) => void
+  readonly #stopped = Promise.withResolvers<Error | undefined>()
   #stopping: Promise<void> | undefined
 
   constructor(
@@ -39,9 +39,7 @@ export class RunningNode implements GrapevineNode {
     this.#messaging = messaging
     this.#events = events
     this.#closeAll = closeAll
-    const { promise, resolve } = Promise.withResolvers<Error | undefined>()
-    this.stopped = promise
-    this.#settleStopped = resolve
+    this.stopped = this.#stopped.promise
     broker.onFailed(error => void this.#stop(error))
   }
 
@@ -120,9 +118,7 @@ export class RunningNode implements GrapevineNode {
   }
 
   #stop(fault: Error | undefined): Promise<void> {
-    this.#stopping ??= this.#closeAll().then(() => {
-      this.#settleStopped(fault)
-    })
+    this.#stopping ??= this.#closeAll().then(() => this.#stopped.resolve(fault))
     return this.#stopping
   }
 }

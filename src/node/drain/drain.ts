@@ -56,10 +56,7 @@ export interface DrainableMember {
 }
 
 /** Counts of forwarded messages not yet accepted, for current members and for offline nodes. */
-export interface ForwardBacklog {
-  readonly messagesForMembers: number
-  readonly messagesForGone: number
-}
+export type ForwardBacklog = Pick<DrainStatus, 'messagesForMembers' | 'messagesForGone'>
 
 export interface DrainPorts {
   readonly clock: Clock

@@ -1,21 +1,11 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
-import type { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { isAtRevision, newNonce, resultOf } from '../../../coordination/store/store-calls.ts'
-import type { NodeId } from '../../core/ids.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
 import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import type { PromotedReplicas, StoreReplication } from '../../core/ports/replication/store-replication.ts'
 
-export interface LostReplicasContext {
-  /** The id of this node, which hosts the replicas. */
-  readonly nodeId: NodeId
-  readonly random: Random
-  readonly logger: Logger
-  readonly store: CoordinationStore
-  readonly keys: CoordinationKeys
+export interface LostReplicasContext extends Omit<CoordinationContext, 'clock'> {
   readonly coordinator: Pick<Coordinator, 'members' | 'knownNodes'>
   readonly copying: Pick<StoreReplication, 'held'>
   readonly standIns: Pick<PromotedReplicas, 'nodes'>

@@ -3,29 +3,20 @@ import { resolveNodeId } from '../../../coordination/replication/node-name.ts'
 import { decodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { decodeMember } from '../../../coordination/records/member-record.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../core/ports/storage/epoch-memory.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { supportsCurrentFailover } from '../../core/ports/membership.ts'
-import type { Random } from '../../core/ports/random.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
-
-interface JoiningNameContext {
-  readonly store: CoordinationStore
-  readonly clock: Clock
-  readonly random: Random
-  readonly logger: Logger
-}
 
 /**
  * Returns the member id to join under. It gets a suffix if a failover is still using the configured id, and the disk keeps that suffixed id
  * at later starts. Rejects with COORDINATION_UNAVAILABLE, and with NODE_ID_TAKEN if the node is running elsewhere.
  */
 export async function joiningName(
-  context: JoiningNameContext,
+  context: Omit<CoordinationContext, 'keys' | 'nodeId'>,
   { node, coordination }: NodeConfig,
   {
     ownDirId,

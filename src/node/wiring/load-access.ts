@@ -19,10 +19,8 @@ import type {
   ListenerAuth,
   RuleSource,
 } from '../../core/ports/access-policy.ts'
-import type { Clock } from '../../core/ports/clock.ts'
 import type { AuthenticationMethod } from '../../core/ports/enhanced-authentication.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
+import type { BasePorts } from '../broker-ports.ts'
 
 /**
  * Builds the access policy from the files named under `auth`. Rejects with AUTH_FILE_INVALID, naming the file and line,
@@ -30,7 +28,7 @@ import type { Random } from '../../core/ports/random.ts'
  */
 export async function loadAccess(
   config: NodeConfig,
-  ports: { readonly clock: Clock; readonly random: Random; readonly logger: Logger },
+  ports: BasePorts,
   hooks: AccessHooks = {},
 ): Promise<AccessPolicy> {
   const faults = hooks.authenticate === undefined ? entryFaults(config) : []
@@ -93,10 +91,7 @@ export async function loadAccess(
 }
 
 /** Imports `jose` only if JWT authentication is configured. */
-async function loadTokens(
-  auth: NodeConfig['auth'],
-  ports: { readonly clock: Clock; readonly logger: Logger },
-): Promise<CredentialSource | undefined> {
+async function loadTokens(auth: NodeConfig['auth'], ports: BasePorts): Promise<CredentialSource | undefined> {
   const { secretFile, publicKeyFile, jwks } = auth.jwt
   if ((secretFile ?? publicKeyFile ?? jwks) === undefined) return undefined
   const { loadJwtCredentials } = await import('../../auth/jwt-credentials.ts')

@@ -5,12 +5,10 @@ import type { NodeConfig } from '../../config/schema.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
-import type { BrokerPorts } from '../broker-ports.ts'
+import type { BasePorts } from '../broker-ports.ts'
 import type { Closers } from './closers.ts'
 import { openNodeCoordination } from './node-coordination.ts'
 import type { SharedCoordination } from './shared-coordination.ts'
-
-type Ports = Pick<BrokerPorts, 'clock' | 'random' | 'logger'>
 
 type OpenedCoordination = SharedCoordination & { readonly leaseStandby?: LeaseStandby }
 
@@ -18,7 +16,7 @@ type OpenedCoordination = SharedCoordination & { readonly leaseStandby?: LeaseSt
 export function openCoordination(
   config: NodeConfig,
   store: Store,
-  ports: Ports,
+  ports: BasePorts,
 ): Promise<OpenedCoordination> {
   return config.coordination.store === 'embedded'
     ? openNodeCoordination(config.node.dataDir, store, ports)
@@ -28,7 +26,7 @@ export function openCoordination(
 /** Connects to etcd. The client is imported on demand, because it loads all of gRPC. */
 export async function connectEtcd(
   { node: { cluster }, coordination: { etcd } }: NodeConfig,
-  ports: Ports,
+  ports: BasePorts,
 ): Promise<OpenedCoordination> {
   const { EtcdCoordinationStore } = await import('../../../coordination/etcd/etcd-coordination-store.ts')
   const { readEtcdAccess } = await import('../../../coordination/etcd/etcd-access.ts')
@@ -49,7 +47,7 @@ export async function connectEtcd(
 export function guardCoordination(
   store: CoordinationStore,
   cluster: string,
-  ports: Ports,
+  ports: BasePorts,
   closers: Closers,
 ): { coordinationStore: StoreGuard; storeSize: StoreSize; storeRefusal: StoreGuard['refusal'] } {
   const guard = new StoreGuard(store, ports, new CoordinationKeys(cluster).sessions)

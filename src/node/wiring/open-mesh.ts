@@ -1,8 +1,5 @@
 import { GossipsubGossip, gossipsubService } from '../../../gossip/gossipsub-adapter.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Random } from '../../core/ports/random.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { generateHostKey, openHostKey } from '../../mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../mesh/libp2p-peer-transport.ts'
@@ -10,6 +7,7 @@ import { MeshRequests } from '../../mesh/member-requests.ts'
 import { createMeshHost } from '../../mesh/mesh-host.ts'
 import { SiblingSockets, type SiblingOptions } from '../../mesh/sibling-sockets.ts'
 import type { Mesh } from '../mesh.ts'
+import type { BasePorts } from '../broker-ports.ts'
 
 const HOST_KEY = 'identity/host-key'
 
@@ -21,7 +19,7 @@ export async function openMesh(
     dialsEagerly,
   }: Pick<NodeConfig, 'node' | 'mesh'> & { readonly dialsEagerly?: boolean },
   store: Store,
-  ports: { readonly clock: Clock; readonly random: Random; readonly logger: Logger },
+  ports: BasePorts,
   siblingOptions?: SiblingOptions,
 ): Promise<Mesh> {
   const host = await createMeshHost({

@@ -5,14 +5,14 @@ import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { ApplicationLogger } from '../../core/ports/logger.ts'
 import type { HandedSockets } from '../../listeners/handed-sockets.ts'
 import type { SiblingOptions } from '../../mesh/sibling-sockets.ts'
-import type { BrokerPorts } from '../broker-ports.ts'
+import type { BasePorts } from '../broker-ports.ts'
 import type { Closers } from './closers.ts'
 
 /** The input of every phase of `createNode`. A phase registers everything it opens with `closers`. */
 export interface Startup {
   readonly config: NodeConfig
   readonly components: NodeComponents
-  readonly ports: Pick<BrokerPorts, 'clock' | 'random' | 'logger'>
+  readonly ports: BasePorts
   readonly closers: Closers
 }
 
