@@ -260,7 +260,6 @@ export interface PendingForward {
   readonly frame: Uint8Array
 }
 
-/** Identifies a shared subscription. */
 export interface SharedTarget {
   readonly group: string
   readonly filter: string
@@ -268,7 +267,6 @@ export interface SharedTarget {
   readonly among?: Eligibility | undefined
 }
 
-/** Forwards publications to other nodes. */
 export interface Forwarder {
   /**
    * Forwards to a node's ordinary subscribers. Never throws. QoS 0 is sent, or dropped and counted. QoS ≥ 1 is sent in order, and resent

@@ -48,7 +48,6 @@ export interface TraceRequest {
   readonly count: number
 }
 
-/** One page of a trace's spans. */
 export interface TracePage {
   readonly spans: readonly FinishedSpan[]
   /** Offset of the next page. */

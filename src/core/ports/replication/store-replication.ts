@@ -30,7 +30,6 @@ export interface StoreReplication {
   restore(): Promise<void>
   /** Makes commits wait for every replica that the ledger may name. Call once, before links come up. */
   begin(life: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
-  /** Sets the replica host. */
   replicateTo(nodeId: NodeId | undefined): void
   /** True if that node, when its link last came up, ran a version that cannot host replicas. */
   lacksReplication(nodeId: NodeId): boolean
