@@ -32,20 +32,25 @@ type SubscriptionServices = Pick<
   'journal' | 'router' | 'index' | 'interest' | 'options' | 'clock' | 'queues'
 >
 
+/** The subscriptions by filter as subscribed, including `$share/…`. The counts are here so that packed sessions do not pay for them. */
+class UnpackedSubscriptions extends ShortMap<LocalSubscription> {
+  /** Sum of `levelsBehindPlus` over all filters, except a client's queue filters. */
+  wildcardLevels = 0
+  sharedCount = 0
+  /** Number of subscriptions to durable queues, which are not in the routing index. */
+  queueFilterCount = 0
+}
+
 export class SessionSubscriptions {
   readonly #session: Subscriber
   readonly #services: SubscriptionServices
-  /** The subscriptions by filter as subscribed, including `$share/…`; undefined before first use and while they are packed. */
-  #unpacked: ShortMap<LocalSubscription> | undefined
+  /** Undefined before first use and while the subscriptions are packed. */
+  #unpacked: UnpackedSubscriptions | undefined
   /** The slot of the packed subscriptions in the routing index; -1 while they are not packed. */
   #slot = -1
   #packedCount = 0
-  /** Sum of `levelsBehindPlus` over all filters, except a client's queue filters. */
-  #wildcardLevels = 0
-  #sharedCount = 0
-  /** Number of subscriptions to durable queues, which are not in the routing index. */
-  #queueFilterCount = 0
-  #addedAtMs = -Infinity
+  /** An integer, because V8 stores any other number in an object of its own. */
+  #addedAtMs = -1
 
   constructor(session: Subscriber, services: SubscriptionServices) {
     this.#session = session
@@ -61,19 +66,22 @@ export class SessionSubscriptions {
   }
 
   /** The subscriptions by filter, unpacked first if necessary. Use it for changes. */
-  get #byFilter(): ShortMap<LocalSubscription> {
+  get #byFilter(): UnpackedSubscriptions {
     if (this.#unpacked !== undefined) return this.#unpacked
-    const byFilter = new ShortMap<LocalSubscription>()
+    const byFilter = new UnpackedSubscriptions()
     if (this.#slot !== -1) {
       const { journal, index } = this.#services
       journal.unshareFilters(this.#session.clientId, this)
-      for (const subscription of index.unpack(this.#slot)) byFilter.set(subscription.filter, subscription)
+      for (const subscription of index.unpack(this.#slot)) {
+        byFilter.set(subscription.filter, subscription)
+        byFilter.wildcardLevels += levelsBehindPlus(subscription.filter)
+      }
       this.#slot = -1
     }
     return (this.#unpacked = byFilter)
   }
 
-  /** Monotonic time at which the last new subscription was added. */
+  /** Monotonic time at which the last new subscription was added, rounded up; -1 if none was. */
   get addedAtMs(): number {
     return this.#addedAtMs
   }
@@ -94,7 +102,7 @@ export class SessionSubscriptions {
     if (!this.#session.isJournaled) return
     if (this.#unpacked !== undefined) {
       const subscriptions = Array.from(this.#unpacked, ([, subscription]) => subscription)
-      if (this.#sharedCount === 0 && this.#canPack(subscriptions)) this.#pack(subscriptions)
+      if (this.#unpacked.sharedCount === 0 && this.#canPack(subscriptions)) this.#pack(subscriptions)
     }
     if (this.#slot !== -1) this.#services.journal.shareFilters(this.#session.clientId, this)
   }
@@ -123,14 +131,13 @@ export class SessionSubscriptions {
     const { subscriptionsMax, wildcardLevelsMax } = this.#services.options
     if (this.size >= subscriptionsMax) return false
     const levels = levelsBehindPlus(filter)
-    return levels === 0 || this.#wildcardLevels + levels <= wildcardLevelsMax
+    return levels === 0 || this.#byFilter.wildcardLevels + levels <= wildcardLevelsMax
   }
 
   /** Adds the subscriptions of a stored or migrated session. */
   restore(records: readonly SubscriptionRecord[]): void {
     if (this.#canPack(records) && areDistinct(records)) {
-      for (const { filter } of records) this.#wildcardLevels += levelsBehindPlus(filter)
-      this.#addedAtMs = this.#services.clock.now()
+      this.#addedAtMs = Math.ceil(this.#services.clock.now())
       this.#pack(records.map(record => this.#localOf(record)))
       return
     }
@@ -170,7 +177,7 @@ export class SessionSubscriptions {
    * one.
    */
   leaveGroups(): void {
-    if (this.#sharedCount === 0) return
+    if (this.#unpacked === undefined || this.#unpacked.sharedCount === 0) return
     const { clientId, isJournaled } = this.#session
     for (const [filter, subscription] of this.#byFilter) {
       if (subscription.group === undefined) continue
@@ -196,8 +203,9 @@ export class SessionSubscriptions {
    * Called on connect and disconnect. Updates queue consumers and the connected-member counts of shared subscriptions.
    */
   connectionChanged(): void {
-    if (this.#queueFilterCount > 0) this.#services.queues?.subscriptionsChanged(this.#session.clientId)
-    if (this.#sharedCount === 0) return
+    const { queueFilterCount = 0, sharedCount = 0 } = this.#unpacked ?? {}
+    if (queueFilterCount > 0) this.#services.queues?.subscriptionsChanged(this.#session.clientId)
+    if (sharedCount === 0) return
     for (const [, { group, filter }] of this.#byFilter) {
       if (group === undefined) continue
       this.#services.index.connectionChanged(group, filter, this.#session)
@@ -246,15 +254,15 @@ export class SessionSubscriptions {
     const { index, interest, clock } = this.#services
     const subscription = this.#localOf(record)
     if (isQueueFilter(record.filter) && this.#session.isClient) {
-      if (!this.#byFilter.has(record.filter)) this.#queueFilterCount++
+      if (!this.#byFilter.has(record.filter)) this.#byFilter.queueFilterCount++
       this.#byFilter.set(record.filter, subscription)
       this.#services.queues?.subscriptionsChanged(this.#session.clientId)
       return subscription
     }
     if (!this.#byFilter.has(record.filter)) {
-      this.#wildcardLevels += levelsBehindPlus(subscription.filter)
-      this.#addedAtMs = clock.now()
-      if (subscription.group !== undefined) this.#sharedCount++
+      this.#byFilter.wildcardLevels += levelsBehindPlus(subscription.filter)
+      this.#addedAtMs = Math.ceil(clock.now())
+      if (subscription.group !== undefined) this.#byFilter.sharedCount++
     }
     this.#byFilter.set(record.filter, subscription)
     const { filter, group } = subscription
@@ -270,12 +278,12 @@ export class SessionSubscriptions {
   #unindex({ filter, group }: LocalSubscription): void {
     const { index, interest } = this.#services
     if (isQueueFilter(filter) && group === undefined && this.#session.isClient) {
-      this.#queueFilterCount--
+      this.#byFilter.queueFilterCount--
       this.#services.queues?.subscriptionsChanged(this.#session.clientId)
       return
     }
-    this.#wildcardLevels -= levelsBehindPlus(filter)
-    if (group !== undefined) this.#sharedCount--
+    this.#byFilter.wildcardLevels -= levelsBehindPlus(filter)
+    if (group !== undefined) this.#byFilter.sharedCount--
     const isLast = index.remove(filter, group, this.#session)
     this.#announcePartition(filter)
     if (!isLast) return
