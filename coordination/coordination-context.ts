@@ -12,6 +12,5 @@ export interface CoordinationContext {
   readonly random: Random
   readonly logger: Logger
   readonly keys: CoordinationKeys
-  /** The id of this node. */
   readonly nodeId: NodeId
 }

@@ -21,7 +21,6 @@ export interface FeedComparisonComponents {
   readonly clock: Clock
   /** Returns the peer's current state in the index, or undefined while its interest is unknown. */
   readonly indexed: () => FeedState | undefined
-  /** Called when `verdict` changes. */
   readonly onVerdict: () => void
 }
 

@@ -28,7 +28,6 @@ const ONLY_INVALID_COUNTS = createTopicScoreParams({
   ...{ meshMessageDeliveriesWeight: 0, meshFailurePenaltyWeight: 0 },
 })
 
-/** Returns the cluster's only gossip topic. */
 export function gossipTopic(cluster: string): string {
   return `grapevine/${cluster}/interest`
 }

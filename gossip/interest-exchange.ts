@@ -89,7 +89,6 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   readonly #tracker: AppliedTracker
   readonly #reports: AppliedReports
   readonly #members = new Map<NodeId, MemberInterest>()
-  /** Members by the peer id that signs their gossip. */
   #byPeerId = new Map<string, MemberInterest>()
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #linked = new Map<NodeId, Incarnation>()

@@ -47,7 +47,6 @@ export class InterestFeeds implements InterestFeedSwitch {
   readonly stats = {
     /** Deltas received through the coordination store. */
     recordedDeltas: 0,
-    /** Records that were malformed. */
     recordsRejected: 0,
     /** Completed comparisons of a member's interest between gossip and etcd, whatever their verdict. */
     comparisons: 0,

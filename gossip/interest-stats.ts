@@ -9,13 +9,11 @@ export type InterestStats = ReturnType<typeof createInterestStats>
 
 export function createInterestStats() {
   return {
-    /** Deltas published by gossip. */
     deltasSent: 0,
     /** Deltas sent over a link, counted once per peer. */
     deltasStreamed: 0,
     /** Well-formed deltas received from current members by gossip or over a link, including duplicates. */
     deltasReceived: 0,
-    /** Individual changes applied from deltas. */
     changesApplied: 0,
     /** Waits for a missing delta. Further deltas that arrive during a wait are not counted. */
     gaps: 0,

@@ -29,7 +29,6 @@ export class OfflineInterestRecords {
     this.#logger = logger
   }
 
-  /** Nodes with an interest on disk. */
   get nodes(): readonly NodeId[] {
     return [...this.#counts.keys()]
   }

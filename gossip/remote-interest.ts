@@ -44,7 +44,6 @@ export interface RemoteInterestComponents {
   readonly sendApplied: (sequence: number) => boolean
   /** Calls `send` once, asynchronously, when the acknowledgement is due. */
   readonly whenToSendApplied: (send: () => void) => void
-  /** Called when `isKnown` changes. */
   readonly onKnownChanged: () => void
   /** Called after a delta or a complete repair has changed `state`. */
   readonly onApplied: () => void

@@ -48,7 +48,6 @@ export class RepairSender {
     this.#pump(key, transfer)
   }
 
-  /** Cancels all repairs to the peer. */
   cancel(to: NodeId): void {
     for (const [key, transfer] of this.#transfers) if (transfer.to === to) this.#transfers.delete(key)
   }

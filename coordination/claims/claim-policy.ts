@@ -85,7 +85,6 @@ export class ClaimPolicy {
   }
 }
 
-/** Returns undefined if the value is malformed. */
 export function decodeStoredDeath(value: Uint8Array): StoredDeath | undefined {
   const { atMs, drained } = parseRecord(value) ?? {}
   return typeof atMs === 'number' && typeof drained === 'boolean' ? { atMs, drained } : undefined

@@ -15,7 +15,6 @@ import { WillBudget } from './will-budget.ts'
 export class OwnedSessions {
   readonly stats: ClaimStats = newClaimStats()
   readonly wills: WillBudget
-  /** Client ids with a claim in progress. */
   readonly claiming = new Set<ClientId>()
   readonly #records = new Map<ClientId, OwnedRecord>()
 

@@ -114,7 +114,6 @@ export class SessionClaims {
     )
   }
 
-  /** Sets the incarnation and epoch for subsequent claims. */
   start(incarnation: Incarnation, epoch: number): void {
     this.#self = { incarnation, epoch }
   }

@@ -70,7 +70,6 @@ export class SessionReleases {
     return release
   }
 
-  /** True if a release of this session is queued or in flight. */
   isPending(clientId: ClientId): boolean {
     return this.#waiting.has(clientId) || this.#inFlight.has(clientId)
   }

@@ -18,7 +18,6 @@ const REVISIONS_AHEAD = 100_000
  * restart.
  */
 export class DiskImage {
-  /** The entries read at startup. */
   readonly entries: readonly CoordinationEntry[]
   readonly #keys: Set<string>
   #revisionsUpTo: number

@@ -3,7 +3,6 @@ import type { CoordinationEvent } from '../../src/core/ports/coordination-store.
 /** A watch event. A put carries the `isVolatile` flag of its operation. */
 export type StateEvent = CoordinationEvent & { readonly isVolatile?: boolean }
 
-/** The events of one transaction. */
 export interface RevisionEvents {
   readonly revision: number
   readonly events: readonly StateEvent[]

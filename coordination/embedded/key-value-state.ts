@@ -67,7 +67,6 @@ export class KeyValueState {
     return this.#revision
   }
 
-  /** Bytes of all keys and values. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }

@@ -40,7 +40,6 @@ export class LeaseTable {
     return keys
   }
 
-  /** Returns the leases whose TTL has elapsed. */
   expired(nowMs: number): readonly string[] {
     const ids: string[] = []
     for (const [leaseId, lease] of this.#leases) if (lease.deadlineMs <= nowMs) ids.push(leaseId)

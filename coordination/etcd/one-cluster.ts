@@ -15,7 +15,6 @@ export class OneCluster {
   readonly #endpoints: EtcdEndpoints
   readonly #probeKey: Buffer
   #clusterId: string | undefined
-  /** The cluster id that each endpoint last reported. */
   readonly #reportedIds = new Map<EtcdEndpoint, string>()
   readonly #admitted = new Set<EtcdEndpoint>()
 

@@ -90,7 +90,6 @@ class BackwardWriter {
   /** Offset of the first byte of the output. */
   #start = this.#buffer.length
 
-  /** Number of bytes written. */
   get length(): number {
     return this.#buffer.length - this.#start
   }

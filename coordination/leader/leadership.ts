@@ -29,7 +29,6 @@ export interface Term {
   readonly sinceMs: number
 }
 
-/** A term that has ended. */
 export type PastTerm = Term & { readonly untilMs: number }
 
 export interface LeadershipListener {
@@ -49,7 +48,6 @@ export class Leadership {
     /** Terms seen by this node, including its own. */
     terms: 0,
     termsWon: 0,
-    /** Attempts to become leader. */
     campaigns: 0,
     /** Campaigns whose transaction did not complete. Losing to another node does not count. */
     campaignsFailed: 0,

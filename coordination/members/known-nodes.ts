@@ -16,7 +16,6 @@ import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface KnownNodesContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
-  /** Returns the current store epoch. */
   readonly epoch: () => number
 }
 

@@ -31,7 +31,6 @@ export class Membership {
   readonly #keys: CoordinationKeys
   readonly #logger: Logger
   readonly #listener: MembershipListener
-  /** Registered members, by member key. */
   #members = new Map<string, Member>()
   /** Members whose key is gone but that still hold a peer lease, by member key. */
   readonly #kept = new Map<string, Member>()

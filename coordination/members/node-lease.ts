@@ -42,7 +42,6 @@ export function shortened(options: NodeLeaseOptions, ttlMs: number): NodeLeaseOp
 export interface NodeLeaseListener {
   /** Called when a renewal has extended the deadline. */
   onExtended(): void
-  /** Called when the store reports that the lease has expired. */
   onExpired(): void
 }
 

@@ -176,7 +176,6 @@ export class Presence {
     else this.#suspend(reason)
   }
 
-  /** Called when the peer leases' `deadlineMs` has changed. */
   onPeerLeasesExtended(): void {
     this.#armWatchdog()
   }

@@ -26,7 +26,6 @@ interface QueueRecordsContext {
   readonly onChanged: () => void
 }
 
-/** Tombstone of a deleted queue. */
 interface Tombstone {
   readonly name: string
   /** Ids of the deleted queues that had this name, newest last. */

@@ -120,7 +120,6 @@ export class RouteRecords implements InterestRecords {
     })
   }
 
-  /** Stops all retries. */
   close(): void {
     this.#isClosed = true
   }

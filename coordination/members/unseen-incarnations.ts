@@ -46,7 +46,6 @@ export class UnseenIncarnations {
   #isAgainDue = false
   #isStopped = false
 
-  /** `onChanged` is called when `list` has changed. */
   constructor(context: UnseenIncarnationsContext, onChanged: () => void) {
     this.#context = context
     this.#onChanged = onChanged

@@ -75,7 +75,6 @@ export class ModeFollower {
     this.#backoff = new Backoff(context.clock, context.random, 100, 2000)
   }
 
-  /** The mode record as last seen. */
   get record(): ModeRecord | undefined {
     return this.#record
   }

@@ -16,7 +16,6 @@ import type { CoordinationContext } from '../coordination-context.ts'
 interface AbsentIncarnationsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
   readonly grantor: PeerLeaseGrantor
   readonly peerLeaseMs: number
-  /** This process's incarnation. */
   self(): IncarnationRef
   /** True if that incarnation can no longer be running. */
   isProvenDead(absent: IncarnationRef): boolean

@@ -117,7 +117,6 @@ export function encodeWitnesses(witnesses: readonly IncarnationRef[]): Uint8Arra
   return encodeRecord(witnesses.map(incarnationName))
 }
 
-/** Returns undefined if the value is malformed. */
 export function decodeWitnesses(value: Uint8Array): readonly IncarnationRef[] | undefined {
   let parsed: unknown
   try {

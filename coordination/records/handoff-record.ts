@@ -44,7 +44,6 @@ export function encodeHandoffAnswer(answer: HandoffAnswer): Uint8Array {
   return encodeRecord({ answer }).slice()
 }
 
-/** Returns undefined if the value is not an answer. */
 export function decodeHandoffAnswer(value: Uint8Array): HandoffAnswer | undefined {
   const { answer } = parseRecord(value) ?? {}
   return ANSWERS.find(candidate => candidate === answer)

@@ -1,6 +1,5 @@
 /** The JSON objects that most values in the coordination store, and the control frames of the `session` channel, consist of. */
 
-/** The unvalidated fields of a JSON object. */
 export type Fields = Readonly<Record<string, unknown>>
 
 export function encodeRecord(record: object): Uint8Array {

@@ -15,13 +15,11 @@ export class CoordinationKeys {
   readonly leader: string
   /** The store epoch: an integer ≥ 1 that increases when the store was restored or emptied. */
   readonly epoch: string
-  /** Prefix of the wills of all nodes. */
   readonly wills: string
   /** Prefix of the death records of incarnations: JSON {"atMs": wall time, "drained": boolean}. */
   readonly deathRecords: string
   /** Prefix of the wills a leader is publishing. */
   readonly firings: string
-  /** Prefix of the session records of all buckets. */
   readonly sessions: string
   /** The subscription mode and any switch in progress; see `mode-record.ts`. */
   readonly mode: string
@@ -66,7 +64,6 @@ export class CoordinationKeys {
     return `${this.members}${nodeId}/${incarnation}`
   }
 
-  /** Returns undefined if `key` is not a member key. */
   parseMember(key: string): IncarnationRef | undefined {
     return parseIncarnationRef(this.members, key)
   }
@@ -86,7 +83,6 @@ export class CoordinationKeys {
     return this.incarnations + nodeId
   }
 
-  /** Returns undefined if `key` is not an incarnation key. */
   parseIncarnation(key: string): NodeId | undefined {
     const nodeId = key.startsWith(this.incarnations) ? key.slice(this.incarnations.length) : ''
     return isNodeId(nodeId) ? nodeId : undefined
@@ -144,12 +140,10 @@ export class CoordinationKeys {
     return this.witnessListsOf(nodeId) + String(incarnation)
   }
 
-  /** Prefix of the witness lists of all incarnations. */
   get witnessLists(): string {
     return `${this.#root}relies/`
   }
 
-  /** Returns undefined if `key` is not a witness list key. */
   parseWitnessList(key: string): IncarnationRef | undefined {
     return parseIncarnationRef(this.witnessLists, key)
   }
@@ -174,7 +168,6 @@ export class CoordinationKeys {
     return `${this.deathRecords}${nodeId}/${incarnation}`
   }
 
-  /** Returns undefined if `key` is not the key of a death record. */
   parseDead(key: string): IncarnationRef | undefined {
     return parseIncarnationRef(this.deathRecords, key)
   }
@@ -185,7 +178,6 @@ export class CoordinationKeys {
   }
 }
 
-/** Identifies one incarnation of one node. */
 export interface IncarnationRef {
   readonly nodeId: NodeId
   readonly incarnation: Incarnation

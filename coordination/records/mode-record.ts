@@ -17,7 +17,6 @@ export const SWITCH_PHASES: readonly SwitchPhase[] = ['write-both', 'compare', '
 const MODES: readonly SubscriptionMode[] = ['gossip', 'etcd']
 const MEMBERS_MAX = 4096
 
-/** A mode switch in progress. */
 export interface RecordedSwitch {
   readonly from: SubscriptionMode
   readonly to: SubscriptionMode

@@ -21,7 +21,6 @@ import { partKind, tailFlag } from './part-kinds.ts'
 
 const NO_IDENTIFIERS: readonly number[] = []
 
-/** Thrown on malformed input. */
 class MalformedInput extends Error {}
 
 /** Reads values in the order a `PartWriter` wrote them. Throws on malformed input, which `readAll` catches. */

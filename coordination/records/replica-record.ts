@@ -26,7 +26,6 @@ export function encodeReplicaRecord(record: ReplicaRecord): Uint8Array {
   return encodeRecord(record)
 }
 
-/** Returns undefined if the value is malformed. */
 export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>): ReplicaRecord | undefined {
   const { nonce, epoch, generation, disks, standIn, copies, leftAt } = parseRecord(value) ?? {}
   if (typeof nonce !== 'string' || !Array.isArray(disks) || !disks.every(disk => typeof disk === 'string'))

@@ -38,7 +38,6 @@ export interface OwnershipRecord {
   readonly sinceMs: number
 }
 
-/** An ownership record as read from the store. */
 export interface StoredOwnership extends OwnershipRecord {
   readonly modRevision: number
   readonly token: FencingToken

@@ -12,7 +12,6 @@ import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts
 import type { MessageId } from '../../src/core/publication.ts'
 import type { QoS } from '../../src/core/qos.ts'
 
-/** A will as read from the coordination store. */
 export interface StoredWill {
   /** Undefined if only the header was stored: the will was too large or over the node's budget. */
   readonly will: WillRecord | undefined

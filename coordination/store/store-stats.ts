@@ -28,7 +28,6 @@ export class StoreStats {
   watchResets = 0
   puts = 0
   deletes = 0
-  /** Bytes of keys and values put. */
   putBytes = 0
   sessionPuts = 0
   sessionPutBytes = 0

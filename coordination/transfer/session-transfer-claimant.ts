@@ -23,7 +23,6 @@ import { isCount, type Fields } from '../records/json-record.ts'
  */
 export type ConsentAnswer = 'consent' | 'retry' | 'unreachable'
 
-/** Leading byte of a snapshot frame. */
 export const SNAPSHOT_BYTE = 1
 
 interface PendingRequest {

@@ -22,7 +22,6 @@ import { PartWriter } from '../records/part-writer.ts'
 import type { TailTurns, WaitingTail } from './tail-turns.ts'
 import { isCount, isFields, type Fields } from '../records/json-record.ts'
 
-/** Leading byte of a tail frame. */
 export const TAIL_BYTE = 2
 
 /** Progress states of a tail frame, sent as the index in this list. */

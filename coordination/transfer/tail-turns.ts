@@ -10,7 +10,6 @@ import type { NodeId } from '../../src/core/ids.ts'
 
 /** A migration tail (`TransferTail`) that has more than one frame to send. */
 export interface WaitingTail {
-  /** Called when a turn is granted. */
   onTurn(): void
 }
 

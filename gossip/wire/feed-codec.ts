@@ -83,7 +83,6 @@ export function encodeLog(messages: readonly Uint8Array[]): Uint8Array {
   return writer.bytes()
 }
 
-/** Undefined when the value is malformed. */
 export function decodeLog(value: Uint8Array): readonly InterestDelta[] | undefined {
   const reader = new ByteReader(value)
   const deltas: InterestDelta[] = []
@@ -103,7 +102,6 @@ export function encodeBase({ summary, patternSet, patternValues }: FeedBase): Ui
   return writer.bytes()
 }
 
-/** Undefined when the value is malformed. */
 export function decodeBase(value: Uint8Array): FeedBase | undefined {
   const reader = new ByteReader(value)
   const patternSet = reader.uint32()

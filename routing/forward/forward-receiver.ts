@@ -73,7 +73,6 @@ export class ForwardReceiver {
   retained: RetainedSink = { apply: () => false }
   readonly #components: ReceiverComponents
   readonly #senders = new Map<NodeId, Source>()
-  /** Linked nodes that support HOLD. */
   readonly #supportsHold = new Set<NodeId>()
   #isAcceptDue = false
 

@@ -24,12 +24,10 @@ export function newForwarderStats() {
     stored: 0,
     /** QoS ≥ 1 publications dropped because an offline node's outbox was full, or this node was short of memory or disk. */
     outboxDropped: 0,
-    /** Publications that expired in an outbox. */
     outboxExpired: 0,
   }
 }
 
-/** The state of the forward queue for one node. */
 export interface ForwardQueueStatus {
   readonly nodeId: NodeId
   readonly presence: 'member' | 'away' | 'forgotten'

@@ -11,7 +11,6 @@ import type { Logger } from '../../src/core/ports/logger.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
 
-/** Logged when a member starts lagging. */
 export const MEMBER_LAGGING =
   'a member is lagging: its messages are spooled to an on-disk outbox until it catches up'
 const WARNING_INTERVAL_MS = 60_000

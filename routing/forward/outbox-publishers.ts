@@ -9,7 +9,6 @@ import type { MessageId } from '../../src/core/publication.ts'
 
 interface Entries {
   readonly positions: Set<number>
-  /** Id of the newest publication. */
   lastId: MessageId | undefined
 }
 

@@ -89,7 +89,6 @@ export class Outbox {
     this.byteCount -= bytes
   }
 
-  /** Called when the journal has committed up to `upTo`. */
   onCommitted(upTo: number): void {
     if (this.#awaited === undefined || this.#awaited.sequence > upTo) return
     this.#committed = this.#awaited.position

@@ -42,7 +42,6 @@ export class OutgoingForwards {
   /** Index of the first memory-only entry. Exactly the entries before it are in the outbox. */
   #unstored = 0
   #lastSequence = 0
-  /** Bytes of the frames held. */
   byteCount = 0
 
   /** `onAccepted` is called for each entry that `accept` covers, in order. */

@@ -74,7 +74,6 @@ export class PeerForwarder implements Forwarder {
   readonly #pendingForwards: PendingForwards
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #links = new Map<NodeId, Incarnation>()
-  /** Linked nodes that support durable queues. */
   readonly #supportsQueues = new Set<NodeId>()
   readonly #writableListeners: (() => void)[] = []
   readonly #receiver: ForwardReceiver

@@ -84,7 +84,6 @@ export class SeenMessages {
   }
 }
 
-/** The recently seen message numbers of one incarnation. */
 class SeenNumbers {
   /** A ring buffer, ascending from `#start`. */
   #ring = new Float64Array(FIRST_CAPACITY)

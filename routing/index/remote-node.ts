@@ -65,7 +65,6 @@ export class RemoteNode implements RemoteNodeInterest {
   #offlineGroups = 0
   /** The shapes (`shapeOf`) of the wildcard filters that are in the node's Bloom filter, keyed like `#patterns`. */
   readonly #summaries = new Map<string, string>()
-  /** Number of patterns with wildcards. */
   wildcards = 0
   /** Serial number of the last match that found this node, so that one match does not list it twice. */
   foundBy = 0

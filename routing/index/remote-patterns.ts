@@ -6,7 +6,6 @@ import { filterOfOffline } from '../../src/core/shared-members.ts'
 import { FilterTable } from './filter-table.ts'
 import type { RemoteNode } from './remote-node.ts'
 
-/** The remote subscribers of one filter. */
 export interface RemotePattern {
   readonly filter: string
   /** Nodes with ordinary subscriptions. */

@@ -65,7 +65,6 @@ export interface SharedGroupsComponents {
 /** Nodes that recently refused a message, with the least strict `Eligibility` for which they had no member. */
 type Refusals = Map<NodeId, { readonly among: Eligibility; readonly untilMs: number }>
 
-/** Dispatch state of one shared subscription. */
 interface GroupState {
   /** Round-robin counter. */
   turn: number | undefined

@@ -7,7 +7,6 @@
 import { ChildTable, type NamedNode } from './child-table.ts'
 
 interface TrieNode<V> extends NamedNode {
-  /** Number of literal children. */
   children: number
   plus: TrieNode<V> | undefined
   /** Value of the filter that ends here. */

@@ -52,7 +52,6 @@ interface Peer {
 /** Maximum buckets compared entry by entry in one anti-entropy pass. The next pass handles the rest. */
 const BUCKETS_PER_PASS = 1024
 const FRAME_BYTES = 32 * 1024
-/** Number of payloads read concurrently. */
 const READ_AHEAD = 256
 /** An anti-entropy pass without progress for this long is abandoned, and the next digest starts another. */
 const PASS_TIMEOUT_MS = 10_000

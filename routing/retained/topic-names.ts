@@ -16,7 +16,6 @@ export class TopicNames {
     this.#lengths = new Uint16Array(nodes)
   }
 
-  /** Increases the capacity to `nodes` names. */
   grow(nodes: number): void {
     this.#starts = grown(this.#starts, new Uint32Array(nodes))
     this.#lengths = grown(this.#lengths, new Uint16Array(nodes))
@@ -163,7 +162,6 @@ export function levelEnd(bytes: Buffer, start: number, length: number): number {
   return end
 }
 
-/** Copies `before` into `after` and returns `after`. */
 export function grown<T extends { set(values: T): void }>(before: T, after: T): T {
   after.set(before)
   return after

@@ -87,7 +87,6 @@ export class TopicTable {
     return node
   }
 
-  /** Returns undefined if the topic is not in use. */
   find(topic: string): number | undefined {
     const bytes = this.#text
     const length = bytes.write(topic)

@@ -18,7 +18,6 @@ export const frameKind = {
   publish: 4,
   forget: 5,
   refuse: 6,
-  /** PUBLISH with a trace context. */
   tracedPublish: 7,
   trace: 8,
   flush: 9,
@@ -161,7 +160,6 @@ export function isForGroup(frame: Uint8Array): boolean {
   return ((frame[1] as number) & SHARED) !== 0
 }
 
-/** True for a PUBLISH frame, traced or not. */
 export function isPublish(frame: Uint8Array): boolean {
   return frame[0] === frameKind.publish || frame[0] === frameKind.tracedPublish
 }
@@ -173,7 +171,6 @@ export function idOf(frame: Uint8Array): MessageId | undefined {
   return readId(frame, textEnd(frame, topicAt))
 }
 
-/** Returns the trace context of a PUBLISH frame, if any. */
 export function traceContextOf(frame: Uint8Array): TraceContext | undefined {
   if (frame[0] !== frameKind.tracedPublish || frame.length < FIXED_BYTES + CONTEXT_BYTES) return undefined
   const hex = Buffer.from(frame.subarray(FIXED_BYTES, FIXED_BYTES + CONTEXT_BYTES)).toString('hex')
@@ -325,7 +322,6 @@ export function headOfPackets(isVersion5: boolean): Uint8Array {
   return isVersion5 ? packets5Head : packetsHead
 }
 
-/** Offset of the first packet in a PACKETS frame. */
 export const PACKETS_OFFSET = 1
 
 /** True for a PACKETS frame of either MQTT version. */

@@ -16,7 +16,6 @@ import { covers, overlap } from './filter-relations.ts'
 /** Values for placeholders such as `${client_attrs.site}`. */
 export type ClientAttributes = Readonly<Record<string, string>>
 
-/** One rule of a per-client ACL. */
 export interface ClientRule {
   readonly permission: 'allow' | 'deny'
   readonly action: 'publish' | 'subscribe' | 'all'

@@ -16,7 +16,6 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 /** Repeated signals within this time are ignored: the terminal and npm may both deliver the same Ctrl-C. */
 const SIGNAL_DEBOUNCE_MS = 1000
 
-/** A request to stop the process. */
 export interface StopRequest {
   /** The uncaught error that caused the stop, if any. */
   readonly fault: unknown

@@ -52,7 +52,6 @@ export function pollWithProgress(what: () => string, { intervalMs, isDone, poll 
   return withProgress(what, follow()).finally(() => process.off('SIGINT', onSignal))
 }
 
-/** Resolves with true if `work` settles before the deadline. */
 export async function settledWithin(deadlineMs: number, work: Promise<unknown>): Promise<boolean> {
   const { promise: deadline, resolve } = Promise.withResolvers<boolean>()
   const timer = setTimeout(() => {

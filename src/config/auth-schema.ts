@@ -28,7 +28,6 @@ function isRequestBody(text: string): boolean {
   }
 }
 
-/** The keys below `auth`. */
 export const authSchema = z.strictObject({
   anonymous: z
     .boolean()

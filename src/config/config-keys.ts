@@ -17,7 +17,6 @@ export interface ConfigKey {
   readonly description: string
   /** Allowed values of an enumeration. */
   readonly choices: readonly string[] | undefined
-  /** Undefined if the key has no default. */
   readonly defaultValue: unknown
   /** True if the value must never be printed. */
   readonly secret: boolean
@@ -29,7 +28,6 @@ export function configKeys(): ConfigKey[] {
   return keysOf(configSchema, [])
 }
 
-/** Returns the value of a dotted key. */
 export function valueAt(config: NodeConfig, path: string): unknown {
   return path
     .split('.')

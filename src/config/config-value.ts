@@ -77,7 +77,6 @@ export function valueFaults(key: ConfigKey, value: unknown): string[] {
   return [isSecret ? reason : explain(key, value, reason)]
 }
 
-/** Returns the value with its secrets masked. */
 export function withoutSecrets({ secret, items }: ConfigKey, value: unknown): unknown {
   const isGiven = Array.isArray(value) ? value.length > 0 : value !== undefined
   if (secret && isGiven) return '***'

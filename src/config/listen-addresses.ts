@@ -2,7 +2,6 @@ import { isIPv6 } from 'node:net'
 import type { NodeConfig } from './schema.ts'
 import { workerCount } from './worker-count.ts'
 
-/** A port a node listens on. */
 export interface ListenAddress {
   /** The configuration key that sets it. */
   readonly path: string

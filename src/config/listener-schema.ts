@@ -37,7 +37,6 @@ export const clientCertificateKeys = {
     ),
 }
 
-/** An entry of `mqtt.listeners`. */
 export const listenerSchema = z.strictObject({
   name: identifier.describe('listener name used in logs and error messages'),
   host: host.default('0.0.0.0').describe('bind address'),

@@ -103,7 +103,6 @@ export async function loadConnectors(file: string): Promise<NodeConfig['connecto
   return connectors
 }
 
-/** Returns a CONFIG_INVALID error with one line per fault. */
 export function invalidConfig(faults: readonly string[]): GrapevineError {
   const title = `the configuration has ${counted(faults.length, 'error')}:`
   return new GrapevineError('CONFIG_INVALID', [title, ...faults].join('\n  '))

@@ -67,7 +67,6 @@ export const queueOptions = {
     .describe('name of the dead-letter queue'),
 }
 
-/** One entry of `queues.declared`. */
 export const queueSchema = z
   .strictObject({
     name: queueName.describe('queue name; clients subscribe to $queue/NAME'),

@@ -378,7 +378,6 @@ export const configSchema = z.strictObject({
     .prefault({}),
 })
 
-/** The effective configuration of one node. */
 export type NodeConfig = z.output<typeof configSchema>
 
 /** The configuration as a user writes it: every key is optional. */

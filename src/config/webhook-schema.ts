@@ -5,7 +5,6 @@ import { identifier } from './schema-values.ts'
 
 const TOPIC_LEVELS_MAX = 32_768
 
-/** One entry of `webhooks`. */
 export const webhookSchema = z.strictObject({
   name: identifier.describe('name of the webhook in logs and metrics'),
   url: z

@@ -4,7 +4,6 @@ import { type NodeConfig, WORKERS_MAX } from './schema.ts'
 /** Memory that `node.workers: auto` requires per worker: an idle process plus a modest number of clients. One worker always starts. */
 export const WORKER_BYTES_MIN = 192 * 2 ** 20
 
-/** The resources of the machine or container. */
 export interface Machine {
   readonly cores: number
   readonly memoryBytes: number

@@ -14,7 +14,6 @@ export const connectorTypes: ReadonlyMap<string, ConnectorType> = new Map(
 /** A definition as a user writes it. */
 type ConnectorInput = Pick<ConnectorDefinition, 'name' | 'type'> & Readonly<Record<string, unknown>>
 
-/** One entry of `connectors`. */
 export const connectorSchema = z
   .discriminatedUnion(
     'type',

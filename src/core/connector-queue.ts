@@ -4,7 +4,6 @@ import type { QueueOptions } from './ports/queues.ts'
 /** Maximum messages that a connector's sender holds in memory: 4,096 in flight, and 4,096 for later batches. */
 export const SENDER_MESSAGES_MAX = 8192
 
-/** Returns the options of the queue that holds a connector's backlog. */
 export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
   const { name, filters, partitions, maxBytes, maxAgeMs, deadLetters } = connector
   return {

@@ -31,7 +31,6 @@ export const limits = {
   flappingConnectsPerMinuteMax: 300,
   /** Clients, users and addresses that may be banned at one time. */
   bansMax: 10_000,
-  /** Durable queues of a cluster. */
   queuesMax: 1000,
   queuePartitionsMax: 64,
   /** Recent message ids that a queue remembers for deduplication, across restarts. Also bounds unconfirmed acknowledgements per queue. */

@@ -64,7 +64,6 @@ export function isResizeMarkerTopic(topic: string): boolean {
   return topic.startsWith(PREFIX) && topic.endsWith(`/${RESIZE_MARKER}`)
 }
 
-/** Returns the queue name in a `$queue/<name>/…` topic. */
 export function queueOfTopic(topic: string): string {
   return topic.slice(PREFIX.length).split('/', 1)[0] as string
 }
@@ -92,7 +91,6 @@ export function withoutOption(filter: string): string {
   return filter.split(OPTION_MARK, 1)[0] as string
 }
 
-/** A parsed subscription to a queue. */
 export interface QueueFilter {
   readonly name: string
   /** Prepended to delivered topics, for clients that dispatch by filter. Undefined: topics are unchanged. */
@@ -140,7 +138,6 @@ export function publishedTopic(topic: string, name: string): string {
   return topic
 }
 
-/** Returns the topic as it is delivered to a consumer. */
 export function deliveredTopic(topic: string, { name, prefix = '' }: QueueFilter): string {
   return prefix + publishedTopic(topic, name)
 }

@@ -61,7 +61,6 @@ export function sumCounters(all: readonly (Partial<QueueCounters> | undefined)[]
   return sum
 }
 
-/** Returns the name of the queue that a partition belongs to. */
 export function queueOfPartition(name: string): string {
   return name.split(MARK, 1)[0] as string
 }

@@ -46,7 +46,6 @@ export function withoutPayload({ storedBytes, whole: _, ...entry }: RetainedEntr
   return { ...entry, payload: NO_PAYLOAD, absentBytes: storedBytes ?? payloadBytesOf(entry) }
 }
 
-/** Returns a copy with the payload restored. */
 export function withPayload({ absentBytes: _, ...entry }: AbsentEntry, payload: Uint8Array): RetainedEntry {
   return { ...entry, payload }
 }

@@ -21,9 +21,7 @@ import type { DataDirIdentity } from '../node/data-dir.ts'
 export interface BackupHeader extends DataDirIdentity {
   /** The member id of each worker, which differs from its configured id if the node was replaced during a failover. */
   readonly members: readonly NodeId[]
-  /** The Grapevine version that took the backup. */
   readonly version: string
-  /** When the backup was taken, in wall clock ms. */
   readonly takenAtMs: number
 }
 

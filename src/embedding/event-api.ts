@@ -36,7 +36,6 @@ export type NodeEvent<Name extends NodeEventName = NodeEventName> = {
     readonly event: Each
     /** Unix time in milliseconds. */
     readonly atMs: number
-    /** The node that emits the event. */
     readonly nodeId: string
   } & EventFieldsByName[Each]
 }[Name]

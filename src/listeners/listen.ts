@@ -23,7 +23,6 @@ import { SocketStream } from './socket-stream.ts'
 import { tlsFailure } from './tls-failure.ts'
 import { certificateExpiryMs, readTlsFiles, type LoadedTls } from './tls-files.ts'
 
-/** Configuration key of the port, by protocol. */
 const PORT_KEYS = {
   mqtt: 'mqtt.port',
   mqtts: 'mqtt.tls.port',

@@ -107,14 +107,12 @@ export class WebSocketStream implements ByteStream {
     this.#webSocket.terminate()
   }
 
-  /** Called for each binary message. */
   received(bytes: Uint8Array): void {
     if (this.#isEnding || bytes.length === 0) return
     if (this.#isPaused || this.#held !== undefined) (this.#held ??= []).push(bytes)
     else this.#listener?.onData(bytes)
   }
 
-  /** Called for each text message. */
   receivedText(): void {
     if (this.#isEnding) return
     this.#error = 'a WebSocket message was text, not binary'

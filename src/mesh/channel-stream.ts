@@ -55,7 +55,6 @@ export class ChannelStream {
     this.writer.flush()
   }
 
-  /** Closes the stream in both directions. */
   close(reason: string): void {
     if (this.#closed !== undefined) return
     this.#closed = reason

@@ -4,7 +4,6 @@ import type { PeerChannel } from '../core/ports/peer-transport.ts'
 /** Increment on any incompatible change to WIRE.md. */
 export const LINK_WIRE_VERSION = 1
 
-/** The channels that every link has. */
 export const peerChannels: readonly PeerChannel[] = ['forward', 'interest', 'session', 'retained']
 
 /** The replication channel, opened only if both nodes support it (`peerFeatures.copies`), and never over `SiblingSockets`. */

@@ -135,7 +135,6 @@ export class MeshHost<Pubsub = unknown> implements PeerRoute {
     )
   }
 
-  /** Resets every connection to the peer. */
   dropConnections(peerId: string): void {
     for (const connection of this.#libp2p.getConnections(peerIdFromString(peerId))) {
       if (connection.status !== 'open') continue

@@ -23,7 +23,6 @@ const STABLE_LINK_MS = 2_000
 /** Initial backoff between attempts to open a link. */
 const RETRY_FIRST_MS = 50
 const RETRY_MS_MAX = 2_000
-/** Number of consecutive failures at which a warning is logged. */
 const FAILURES_BEFORE_WARNING = 5
 
 /** Totals since the transport was created. */

@@ -40,7 +40,6 @@ const HEARTBEAT_CHANNEL = 'session'
 export class PeerLink {
   readonly id: string
   readonly peer: PeerAddress
-  /** The `peerFeatures` from the peer's hello. */
   features = 0
   #state: 'handshaking' | 'up' | 'closed' = 'handshaking'
   readonly #options: PeerLinkOptions

@@ -8,7 +8,6 @@ const PROOF_BYTES = 32
 /** Identifies the channel and the dialling node of a socket between two nodes on the same machine. */
 export interface SiblingCall {
   readonly channel: PeerChannel
-  /** The dialling node's peer id. */
   readonly peerId: string
 }
 

@@ -104,7 +104,6 @@ export interface MqttStats {
   connectsRefused: number
   connectsReceived: number
   packetFaults: number
-  /** Received packets of all types. */
   packetsReceived: number
   /** Packets sent other than PUBLISH, DISCONNECT and a refusing CONNACK, plus the subscription summaries published to cluster links. */
   answersSent: number

@@ -232,7 +232,6 @@ export class BrokerNode implements NodeStatusSource {
     return this.#replicaManager?.status
   }
 
-  /** Members this node has no link with. */
   get unlinked(): readonly Member[] {
     return this.#peers().filter(({ nodeId }) => !this.#ports.transport.isUp(nodeId))
   }

@@ -29,7 +29,6 @@ import type { SpanExporter } from '../core/ports/tracing.ts'
 import type { SubscriptionMode } from '../core/ports/subscription-mode.ts'
 import type { MqttOptions } from '../mqtt/mqtt-services.ts'
 
-/** All external dependencies of a broker. */
 export interface BrokerPorts {
   readonly clock: Clock
   readonly random: Random

@@ -4,7 +4,6 @@ import type { NodeStatusSource } from '../core/ports/operator/node-status.ts'
 import type { NodeEventSource } from '../embedding/event-api.ts'
 import type { Messaging } from '../embedding/messaging-api.ts'
 
-/** Options for draining a node before it stops. */
 export interface NodeDrainOptions {
   /** Maximum duration of the drain. */
   readonly timeoutMs: number
@@ -19,7 +18,6 @@ export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSou
   readonly mqttAddress: string
   /** URLs of all listeners for clients, plain MQTT first, `mqtt.listeners` last: `mqtt://…`, `mqtts://…`, `ws://…`, `wss://…`. */
   readonly listeners: readonly string[]
-  /** Base URL of the admin interface. */
   readonly adminUrl: string
   /** True while every readiness check passes. */
   readonly isReady: boolean

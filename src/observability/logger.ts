@@ -11,7 +11,6 @@ export interface LoggerOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error'
   /** `auto`: pretty when stderr is a terminal, JSON lines elsewhere. */
   readonly format: 'auto' | 'json' | 'pretty'
-  /** Fields added to every log line. */
   readonly fields?: LogFields
   /** Replaces stderr as the output. */
   readonly destination?: { write(line: string): unknown }

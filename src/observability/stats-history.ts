@@ -20,7 +20,6 @@ export interface ProcessStats {
   /** CPU use, where 100 is one full core. */
   readonly cpuPercent: number
   readonly memoryBytes: number
-  /** The longest event loop delay of the interval. */
   readonly eventLoopDelayMs: number
 }
 

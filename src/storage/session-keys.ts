@@ -30,7 +30,6 @@ const KEY =
 /** Separates the sessions stored under one client id: '' for the first, '~' for the second, '~~' for the third, and so on. */
 export type Slot = string
 
-/** A parsed key of the session journal. */
 export type SessionKey = { readonly clientId: ClientId; readonly slot: Slot } & (
   | { readonly type: 'session' }
   | { readonly type: 'subscription'; readonly filter: string }
@@ -40,7 +39,6 @@ export type SessionKey = { readonly clientId: ClientId; readonly slot: Slot } & 
   | { readonly type: 'known'; readonly id: MessageId }
 )
 
-/** Returns the common prefix of all keys in a client's slot. */
 export function clientPrefix(clientId: ClientId, slot: Slot = ''): string {
   return `${SESSIONS_PREFIX}${encodeURIComponent(clientId)}/${slot}`
 }
@@ -69,7 +67,6 @@ export function queueEnd(prefix: string): string {
   return `${prefix}2/:`
 }
 
-/** Returns the position in a key made by `queuedKey`. */
 export function queuedPosition(key: string): number {
   return Number(key.slice(-POSITION_DIGITS))
 }

@@ -7,10 +7,8 @@ import type { Publication } from '../core/publication.ts'
 /** The fields of an event other than `event`, `atMs` and `nodeId`. docs/WEBHOOKS.md has the schemas. */
 export type EventFields = Readonly<Record<string, string | number | boolean | null | undefined>>
 
-/** A published message with its own copy of the payload. */
 type PublishedMessage = Pick<Publication, 'topic' | 'payload' | 'qos' | 'retain' | 'publisher'>
 
-/** Returns the webhook event for a client event, or undefined if there is none. */
 export function clientEventView(event: ClientEvent): readonly [WebhookEvent, EventFields] | undefined {
   switch (event.kind) {
     case 'connected':

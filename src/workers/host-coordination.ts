@@ -5,7 +5,6 @@ import { createRuntimeDirectory, type RuntimeDirectory } from './runtime-directo
 
 /** An embedded coordination store served to child processes. */
 export interface HostedCoordination {
-  /** Path of the Unix socket. */
   readonly socket: string
   /** Stops serving and closes the store. */
   close(): Promise<void>

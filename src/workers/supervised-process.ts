@@ -4,9 +4,7 @@ import { RestartBackoff } from './restart-backoff.ts'
 /** The supervisor's view of a process, backed by `node:child_process` or a test double. */
 export interface ProcessHandle {
   readonly pid: number | undefined
-  /** Requests a graceful exit. */
   requestStop(): void
-  /** Terminates the process immediately. */
   kill(): void
   /** Calls `listener` once when the process has exited, with a phrase such as "exited with code 1". */
   onExit(listener: (how: string) => void): void

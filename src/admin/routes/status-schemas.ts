@@ -149,9 +149,7 @@ export const errorSchema = z
 
 /** The response of `/api/v1/whoami`. */
 export type CallerView = z.output<typeof callerSchema>
-/** The response of `/ready`. */
 export type ReadinessView = z.output<typeof readinessSchema>
-/** The response of `/cluster/status`. */
 export type ClusterStatusView = z.output<typeof clusterStatusSchema>
 /** The response of `/api/v1/status`. */
 export type NodeStatusView = z.output<typeof nodeStatusSchema>

@@ -56,7 +56,6 @@ const topicsSchema = z
 export type TopicsView = z.output<typeof topicsSchema>
 type TopicsRequest = FastifyRequest<{ Querystring: z.output<typeof querySchema> }>
 
-/** Adds the routes of the live topic tree. */
 export function addTopicRoutes(
   app: FastifyInstance,
   source: NodeStatusSource,

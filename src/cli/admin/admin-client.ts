@@ -5,7 +5,6 @@ const TIMEOUT_MS = 5000
 /** Thrown if a Grapevine node responds with NOT_FOUND for a route, usually because it runs an older version. */
 export class UnknownRouteError extends GrapevineError {}
 
-/** A request to a node's admin API. */
 export interface AdminRequest {
   /** Includes the query string. */
   readonly path: string
@@ -103,7 +102,6 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null
 }
 
-/** Extracts the code and message of an admin API error response. */
 function apiErrorOf(answer: unknown): { readonly code: string; readonly message: string } | undefined {
   if (!isObject(answer) || !('error' in answer) || !isObject(answer.error)) return undefined
   const { code, message } = answer.error as { code?: unknown; message?: unknown }

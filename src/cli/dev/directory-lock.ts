@@ -6,7 +6,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { systemErrorCode } from '../../core/errors.ts'
 
-/** An exclusive lock on a directory. */
 export interface DirectoryLock {
   release(): Promise<void>
 }

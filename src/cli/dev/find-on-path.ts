@@ -1,7 +1,6 @@
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 
-/** Returns the path of an executable on PATH. */
 export function findOnPath(name: string): string | undefined {
   const directories = (process.env['PATH'] ?? '').split(delimiter).filter(directory => directory !== '')
   return directories.map(directory => join(directory, name)).find(isExecutable)

@@ -14,7 +14,6 @@ export function renderConnectors({ connectors }: ConnectorsView): string {
   return table([HEADER, ...rows]).join('\n')
 }
 
-/** Renders the status and definition of one connector. */
 export function renderConnector(view: ConnectorView): string {
   const { name, state, revision, messages, bytes, inflight, parked, oldestMs, lastError } = view
   const { sent, failures, rejected, dropped, expired, imported, importsDropped } = view

@@ -1,7 +1,6 @@
 import type { DrainStatusView } from '../../admin/routes/control-schemas.ts'
 import { counted } from '../../core/plural.ts'
 
-/** Renders the progress of a drain as one line. */
 export function renderDrainProgress(status: DrainStatusView): string {
   const { nodeId, connections, sessions, waitingFor } = status
   return (
@@ -11,7 +10,6 @@ export function renderDrainProgress(status: DrainStatusView): string {
   )
 }
 
-/** Renders the result of `grapevine drain`. */
 export function renderDrain(status: DrainStatusView): string {
   const { nodeId, state, offersRefused, messagesForGone } = status
   if (state === 'idle') return `${nodeId} is not draining: it accepts clients`

@@ -4,7 +4,6 @@ import { duration, indentedTable, printable } from './table.ts'
 type NodeView = ExplanationView['nodes']['list'][number]
 type ReasonView = NodeView['reasons'][number]
 
-/** Renders the output of `grapevine explain`. */
 export function renderExplanation(view: ExplanationView, nowMs: number): string {
   const { nodeId, topic, qos, local, nodes, nodesLeftOut, groups, retained, waitsFor } = view
   const lines = [`a message published on ${nodeId} to ${printable(topic)} with QoS ${qos} would go to`, '']

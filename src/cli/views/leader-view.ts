@@ -4,7 +4,6 @@ import { dateTime, duration, indentedTable, mebibytes } from './table.ts'
 
 type Census = NonNullable<LeaderView['census']>
 
-/** Renders the output of `grapevine leader`. */
 export function renderLeader(view: LeaderView, nowMs: number): string {
   const { nodeId, leader, term, sinceMs, previous, duties, census } = view
   const now =

@@ -1,7 +1,6 @@
 import type { ModeStatusView } from '../../admin/routes/mode-schemas.ts'
 import { dateTime, printable } from './table.ts'
 
-/** Renders the progress of a mode switch as one line. */
 export function renderModeProgress({ switch: current }: ModeStatusView): string {
   if (current === null) return 'the switch to begin'
   const { from, to, phase, done, members } = current

@@ -6,7 +6,6 @@ import { indentedTable, table } from './table.ts'
 
 const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']
 
-/** Renders the output of `grapevine queues`. */
 export function renderQueues({ queues, silent }: QueuesView): string {
   if (queues.length === 0) return 'no queues; create one with grapevine queues create NAME'
   const rows = queues.map(({ name, status }) =>
@@ -52,7 +51,6 @@ function pauseText({ reason, nodeIds }: QueuePause): string {
   return `waiting for earlier messages from ${nodeIds.join(', ')}; start a node that is down, or run grapevine nodes forget if it is permanently lost`
 }
 
-/** Renders the settings and status of one queue. */
 export function renderQueue(queue: QueueView): string {
   const { name, filters, maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax, deadLetters, status } = queue
   const { ordered, ackTopics, partitions, deliveriesMax } = queue

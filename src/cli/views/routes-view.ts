@@ -65,7 +65,6 @@ export function renderRoutes({ nodeId, nodes, patterns }: RoutesView): string {
   ].join('\n')
 }
 
-/** Renders the output of `grapevine routes FILTER`. */
 export function renderHolders({ nodeId, filter, holders }: HoldersView): string {
   const rows = holders.map(holder => [
     markedNodeId(holder),

@@ -11,7 +11,6 @@ import { dateTime, duration, indentedTable, printable, table } from './table.ts'
 const PAYLOAD_CHARACTERS = 60
 const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']
 
-/** Renders the output of `grapevine sessions`. */
 export function renderSessions({ nodeId, sessions, next, silent }: SessionPageView, nowMs: number): string {
   const rows = sessions.map(session => [
     session.clientId,

@@ -8,7 +8,6 @@ import type { Report } from './report.ts'
 
 type Listener = z.input<typeof listenerSchema>
 
-/** Configuration values by dotted key. */
 export type Values = Map<string, unknown>
 
 const ANY_ADDRESS = ['0.0.0.0/0', '::/0']

@@ -65,7 +65,6 @@ export type FilterVerdict = 'accepted' | 'refused' | 'if-readable'
 export interface PerClientAcl extends RuleSource {
   /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
   judgeFilter(filter: string): FilterVerdict
-  /** True if `other` has the same rules as this ACL. */
   equals(other: PerClientAcl): boolean
 }
 
@@ -102,7 +101,6 @@ export interface AccessRules {
 
 /** How a listener authenticates clients that use no authentication method. */
 export interface ListenerAuth {
-  /** Whether anonymous clients are accepted. */
   readonly anonymous: boolean
   /** If absent, user names and passwords are ignored. */
   readonly credentials?: CredentialSource | undefined

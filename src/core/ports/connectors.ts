@@ -83,7 +83,6 @@ export interface SendLimits {
   readonly inflightMax: number
 }
 
-/** An open connection to a destination. */
 export interface Destination {
   readonly limits: SendLimits
   /**

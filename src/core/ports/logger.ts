@@ -19,7 +19,6 @@ export interface Logger {
   info(message: string, fields: LogEventFields): void
   warn(message: string, fields: LogEventFields): void
   error(message: string, fields: LogEventFields): void
-  /** Returns a logger that adds `fields` to every line. */
   child(fields: LogFields): Logger
 }
 
@@ -30,6 +29,5 @@ export interface ApplicationLogger {
   info(message: string, fields?: LogFields): void
   warn(message: string, fields?: LogFields): void
   error(message: string, fields?: LogFields): void
-  /** Returns a logger that adds `fields` to every line. */
   child(fields: LogFields): ApplicationLogger
 }

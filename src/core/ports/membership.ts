@@ -64,7 +64,6 @@ export function supportsCurrentFailover({ failoverVersion = 1 }: Pick<Member, 'f
   return failoverVersion >= FAILOVER_VERSION
 }
 
-/** One live member of the cluster. */
 export interface Member extends PeerAddress, MemberDescription {}
 
 /** Returns the node id that operators see: for a worker, the id of its parent node. */

@@ -42,7 +42,6 @@ export const peerFeatures = {
   publisher: 256,
 } as const
 
-/** All features that this version supports. */
 export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)
 
 export interface PeerListener {
@@ -62,7 +61,6 @@ export interface PeerListener {
  * with backoff; nothing throws.
  */
 export interface PeerTransport {
-  /** This node's peer id and dialable addresses. */
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
   /** Sets this node's identity. Call once; no link comes up before then. */
   start(nodeId: NodeId, incarnation: Incarnation): void

@@ -210,7 +210,6 @@ export type Outcome = 'done' | 'again' | 'reject'
 
 /** Identifies a message in an acknowledgement. */
 export interface MessageRef {
-  /** The `id` of the queue's declaration. */
   readonly queueId: string
   /** The message's position in the queue; never reused. */
   readonly position: number
@@ -243,7 +242,6 @@ export interface QueueConsumer {
   readonly start?: StreamStart | undefined
   /** True for a connector's sender, the only consumer that a connector's queue accepts. */
   readonly isConnector?: boolean | undefined
-  /** True if the consumer can accept a message now. */
   canAccept(): boolean
   /** Returns false if the consumer did not accept the message. */
   deliver(message: Delivery): boolean
@@ -305,7 +303,6 @@ export interface AttachmentPorts {
   readonly clock: Pick<Clock, 'schedule' | 'now' | 'wallNow'>
 }
 
-/** Identifies several messages of one queue. */
 interface MessageRefs {
   readonly queueId: string
   readonly positions: readonly number[]

@@ -4,6 +4,5 @@ export interface Random {
   uint32(): number
   /** Uniform in [0, 1). */
   fraction(): number
-  /** Returns `count` random bytes in a new buffer. */
   bytes(count: number): Uint8Array
 }

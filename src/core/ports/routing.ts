@@ -51,7 +51,6 @@ export interface LocalDelivery {
   deliverLacking?(publication: Publication, match: LocalMatch, from?: NodeId): void
 }
 
-/** The members of one shared subscription on this node. */
 export interface SharedGroup {
   readonly group: string
   readonly filter: string
@@ -189,7 +188,6 @@ export interface RemoteNodeInterest {
 export interface RemoteIndex {
   /** Returns a node's writable interest, which is valid until `clear`. A new node starts as unknown. */
   node(nodeId: NodeId): RemoteNodeInterest
-  /** Removes the node and its interest. */
   clear(nodeId: NodeId): void
   /** Nodes whose interest, including shared subscriptions, is unknown. Valid until the next change. */
   readonly unknownNodes: readonly NodeId[]
@@ -252,7 +250,6 @@ export interface BackPressure {
  * later publications cannot overtake it.
  */
 export interface PendingForward {
-  /** The destination node. */
   readonly nodeId: NodeId
   /** Expiry time on this node's timeline; undefined if the message never expires. */
   readonly expiresAtMs: number | undefined

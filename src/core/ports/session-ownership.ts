@@ -9,7 +9,6 @@ import type {
   WillRecord,
 } from './storage/session-journal.ts'
 
-/** A request for session ownership, made on CONNECT. */
 export interface ClaimRequest {
   readonly clientId: ClientId
   /** True to discard any existing session state instead of migrating it here. */
@@ -128,7 +127,6 @@ export interface SessionHolder {
   unclaimed(): Iterable<{ readonly clientId: ClientId; readonly token: FencingToken }>
   /** True if `unclaimed` includes the session. */
   isUnclaimed(clientId: ClientId): boolean
-  /** Returns the sessions that are migrating away. */
   leaving(): readonly LeavingSession[]
 }
 

@@ -49,9 +49,7 @@ export interface SwitchStatus {
   readonly members: readonly NodeId[]
 }
 
-/** The result of a finished mode switch. */
 export interface PastSwitch {
-  /** The mode epoch in which the switch ended. */
   readonly epoch: number
   readonly from: SubscriptionMode
   readonly to: SubscriptionMode

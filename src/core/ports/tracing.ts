@@ -33,7 +33,6 @@ export interface FinishedSpan extends TraceContext {
   readonly isComplete: boolean
 }
 
-/** Exports this node's spans to a tracing backend. */
 export interface SpanExporter {
   /** Queues a span for export, or drops it if the queue is full. Never throws or blocks. */
   export(span: FinishedSpan): void

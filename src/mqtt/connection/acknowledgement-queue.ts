@@ -10,7 +10,6 @@ import { packetType } from '../wire/packet-types.ts'
 
 const PUBACK = packetType.puback
 
-/** The connection that owns the queue. */
 interface AcknowledgementOwner {
   /** Called when a slot's message has been accepted by all its destinations. */
   onSettled(): void
@@ -38,7 +37,6 @@ export class AcknowledgementSlot implements Acceptance {
   refuse: Acceptance['refuse']
   /** Called after the response has been written. */
   afterwards: (() => void) | undefined
-  /** The slot after this one in its queue. */
   next: AcknowledgementSlot | undefined
   readonly #queue: AcknowledgementQueue
 

@@ -122,7 +122,6 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   #isReading = true
   /** True if reading is paused for too many unacknowledged publishes or a slow subscriber. */
   #awaitsAcknowledgements = false
-  /** Number of QoS 0 messages dropped for this client. */
   #droppedCount = 0
 
   constructor(stream: ByteStream, services: ConnectionServices, listener?: string) {

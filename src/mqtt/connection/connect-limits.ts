@@ -65,12 +65,10 @@ export class ConnectLimits {
     return { reasonCode: reason.quotaExceeded, detail: 'more connections than limits.userConnectionsMax' }
   }
 
-  /** Called when the connection has been established. */
   connected(clientId: ClientId): void {
     this.#flapping?.connected(clientId)
   }
 
-  /** Called when the client sends DISCONNECT. */
   left(clientId: ClientId): void {
     this.#flapping?.left(clientId)
   }

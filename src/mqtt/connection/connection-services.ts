@@ -22,7 +22,6 @@ export interface ConnectionServices extends MqttServices {
   readonly presence?: Pick<PresenceEvents, 'connected' | 'closed'> | undefined
 }
 
-/** The session registry as seen by connections. */
 export interface SessionsForConnections {
   /** False until the node has joined and synchronized with its peers. CONNECTs wait until then. */
   readonly isServing: boolean

@@ -58,7 +58,6 @@ export class FlappingClients {
     recent.rate = undefined
   }
 
-  /** Called when the client sends DISCONNECT. */
   left(clientId: ClientId): void {
     const recent = this.#recent.peek(clientId)
     if (recent !== undefined) recent.hasLeft = true

@@ -12,7 +12,6 @@ const DISCONNECT = packetType.disconnect << 4
 /** Approximate heap cost of one chunk, so that a flood of tiny chunks also fills the backlog. */
 const CHUNK_OVERHEAD_BYTES = 256
 
-/** Bytes in the backlogs of all connections of a node. */
 export interface BacklogTotal {
   bytes: number
 }

@@ -80,7 +80,6 @@ export class OutputBuffer {
     return buffer
   }
 
-  /** Writes all output to the stream. */
   flushTo(stream: ByteStream): void {
     if (this.#inUse !== undefined && stream.pendingBytes === 0) {
       for (const buffer of this.#inUse) this.#pool.release(buffer)

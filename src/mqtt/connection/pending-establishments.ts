@@ -32,7 +32,6 @@ export class PendingEstablishments {
     return true
   }
 
-  /** Removes and returns the entries that are ready. */
   takeReady(): readonly PendingEstablishment[] {
     if (this.#pending.length === 0) return this.#pending
     const ready = this.#pending.filter(entry => this.#isReady(entry))

@@ -167,7 +167,6 @@ export class SessionEstablisher {
     this.#storeWillAndExpiry(clientId)
   }
 
-  /** Creates the session of a newly declared queue. */
   #createQueueSession(clientId: ClientId, token: FencingToken): void {
     const session = makeSession(clientId, token, true, this.#services)
     session.expiryIntervalSeconds = NEVER_EXPIRES

@@ -26,7 +26,6 @@ interface RetainedToSend {
   readonly match: LocalMatch
 }
 
-/** A subscription created by a SUBSCRIBE, and the one it replaced. */
 interface CreatedSubscription {
   readonly index: number
   readonly text: string

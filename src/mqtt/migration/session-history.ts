@@ -16,15 +16,12 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
 import { endOfGap, heldFrom } from './tail-marks.ts'
 
-/** The stored form of a `SessionHistory`. */
 export type HistoryRecord = Pick<SessionRecord, 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills'>
 
-/** The session that owns the history. */
 interface HistoryOwner {
   readonly clientId: ClientId
   readonly isJournaled: boolean
   readonly queue: DeliveryQueue
-  /** Stores the session record, if the session is journaled. */
   saveRecord(): void
 }
 

@@ -67,7 +67,6 @@ export class TailMerger {
   }
 }
 
-/** Returns a string that identifies the id in a map or set. */
 export function idKey(id: MessageId | undefined): string {
   return `${id?.incarnation}:${id?.number}`
 }

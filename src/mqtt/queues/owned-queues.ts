@@ -64,7 +64,6 @@ interface DeclaredQueues extends QueueDeclarations {
 interface OwnedPartition {
   readonly session: QueueSession
   readonly dispatcher: QueueDispatcher
-  /** The declaration that was last applied. */
   declaration: QueueDeclaration
   /** True once every member routes to the partition. */
   isRouted: boolean
@@ -127,7 +126,6 @@ export class OwnedQueues {
     }
   }
 
-  /** Returns the counters of a partition that is open here. */
   countersOf(partition: string): QueueCounters | undefined {
     return this.#open.get(partition)?.dispatcher.monitor.status()
   }

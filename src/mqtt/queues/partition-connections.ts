@@ -42,7 +42,6 @@ export interface PartitionConnectionsPorts {
 export class PartitionConnections implements PartitionConnector {
   readonly nodeId: NodeId
   readonly #ports: PartitionConnectionsPorts
-  /** Partitions that are open on this node. */
   readonly #open = new Map<string, OpenPartition>()
   /** Attachments of local consumers, by attachment number. */
   readonly #attachments = new Map<number, Attachment>()
@@ -312,7 +311,6 @@ export class PartitionConnections implements PartitionConnector {
   }
 }
 
-/** The attachment of one local consumer to one partition. */
 class Attachment {
   /** Identifies the attachment in frames, as `taker`. Never reused by this process. */
   readonly number: number
@@ -342,7 +340,6 @@ class Attachment {
   }
 }
 
-/** A consumer on another node. */
 class RemoteConsumer implements QueueConsumer {
   readonly nodeId: NodeId
   readonly queue: string

@@ -17,7 +17,6 @@ export interface Item extends Delivery {
   /** The message's ordering key; set only in ordered queues. */
   readonly key: string | undefined
   attempt: number
-  /** The consumer that holds the message, if any. */
   holder: Consumer | undefined
   /** When `holder` received the message. */
   sinceMs: number
@@ -33,7 +32,6 @@ export interface Consumer {
   readonly consumer: QueueConsumer
   /** The unacknowledged messages that the consumer holds, in delivery order. */
   readonly held: Set<Item>
-  /** The credit that the consumer last announced. */
   announcedCredit: number
   /** Deliveries without a response, including messages that have since gone to other consumers. */
   unacknowledgedCount: number

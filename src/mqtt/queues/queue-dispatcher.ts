@@ -42,7 +42,6 @@ const DECLINE_GRACE_MS = 1000
 
 interface DispatcherPorts {
   readonly nodeId: NodeId
-  /** Counters for all queues of the node. */
   readonly totals: QueueCounters
   readonly clock: Clock
   readonly mayAcknowledge: () => boolean
@@ -299,7 +298,6 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#retries = []
   }
 
-  /** Delivers the retries that are due. */
   #deliverRetries(): void {
     while (this.#mayDeliver && this.#retries[0] !== undefined && this.#retries[0].dueMs <= this.#nowMs) {
       const [item] = this.#retries

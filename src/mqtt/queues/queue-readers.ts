@@ -19,7 +19,6 @@ const WATERMARK_INTERVAL_MS = 500
 
 interface Reader {
   readonly consumer: QueueConsumer
-  /** Position of the next message. */
   position: number
   /** The requested start time, until it has been resolved to a position. */
   sinceUs: number | undefined
@@ -61,7 +60,6 @@ export class QueueReaders {
     void this.#read(reader)
   }
 
-  /** Returns false if `consumer` is not a reader. */
   remove(consumer: QueueConsumer): boolean {
     return this.#readers.delete(consumer)
   }

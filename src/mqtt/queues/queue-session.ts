@@ -48,7 +48,6 @@ const POSITIONS = 1_000_000
 export class QueueSession extends Session {
   readonly #declaration: () => QueueDeclaration | undefined
   readonly #declarations: QueueDeclarations
-  /** The name of the queue that this partition belongs to. */
   readonly #queueName: string
   readonly #queueServices: MqttServices
   #partitionRoute: string | undefined

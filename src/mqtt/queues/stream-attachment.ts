@@ -55,7 +55,6 @@ export class StreamAttachment implements QueueAttachment {
     this.#resolvedMs = Math.min(sinceMs, Math.floor(ports.clock.wallNow()))
   }
 
-  /** Sets the queue's current partitions. */
   setPartitions(parts: readonly QueueDeclaration[]): void {
     const ids = new Set(parts.map(({ id }) => id))
     for (const [id, { attachment }] of this.#partitions) {

@@ -102,7 +102,6 @@ export class RetainedMessages implements RetainedReplica {
     this.#incarnation = incarnation
   }
 
-  /** Restores an entry loaded from the journal. */
   restore(entry: RetainedEntry): void {
     this.#hybridClock.restore(entry.stamp.time)
     this.#set(
@@ -345,7 +344,6 @@ export class RetainedMessages implements RetainedReplica {
     this.#journal.delete(topic)
   }
 
-  /** True if this is still the topic's current entry. */
   #isCurrent({ topic, stamp }: RetainedEntry): boolean {
     const current = this.#stampOf(topic)
     return current !== undefined && compareStamps(current, stamp) === 0

@@ -49,7 +49,6 @@ export class StoredPayloads {
   readonly #waiting: Reading[] = []
   #isReading = false
 
-  /** `bytesMax` is the cache size. */
   constructor(components: StoredPayloadsComponents, bytesMax: number = limits.retainedReadBytesMax) {
     this.#components = components
     this.#bytesMax = bytesMax

@@ -81,7 +81,6 @@ export class DeliveryQueue {
   #sentBelow = 0
   /** True while messages are being read from disk; stays true after a read failure. */
   isReading = false
-  /** True once the session has ended. */
   isOver = false
 
   /** Positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */

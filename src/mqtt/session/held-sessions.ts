@@ -28,7 +28,6 @@ export class HeldSessions implements SessionHolder {
   readonly #expiry: SessionExpiry
   #isServing = false
   #isStopped = false
-  /** Number of sessions that store a queue partition. */
   queueCount = 0
 
   constructor(

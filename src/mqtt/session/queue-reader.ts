@@ -12,7 +12,6 @@ import type { SessionJournal } from '../../core/ports/storage/session-journal.ts
 import { CommitWaiters } from './commit-waiters.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 
-/** The session a queue belongs to. */
 interface Owner {
   readonly clientId: ClientId
   readonly queue: DeliveryQueue

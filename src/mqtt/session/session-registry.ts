@@ -35,7 +35,6 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly held: HeldSessions
   /** Orphaned shared-subscription messages of ended sessions. */
   readonly orphans: OrphanedMessages
-  /** Sessions migrating to this node. */
   readonly arrivals: SessionArrivals
   /** Establishes sessions, from CONNECT to CONNACK. */
   readonly establisher: SessionEstablisher

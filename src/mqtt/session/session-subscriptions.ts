@@ -16,7 +16,6 @@ import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionHistory } from '../migration/session-history.ts'
 import { parseFilter } from './shared-filter.ts'
 
-/** The session that owns the subscriptions. */
 interface Subscriber extends LocalDelivery {
   /** False for a durable queue. */
   readonly isClient: boolean

@@ -20,7 +20,6 @@ type WillServices = Pick<
   'clock' | 'timeline' | 'router' | 'stats' | 'retained' | 'options' | 'journal' | 'ownership'
 >
 
-/** The session whose client disconnected. */
 interface WillOwner {
   readonly clientId: ClientId
   readonly token: FencingToken

@@ -9,7 +9,6 @@ export interface Will {
   readonly delaySeconds: number
 }
 
-/** Returns the stored form of a will. */
 export function willRecord(will: Will): WillRecord {
   return { ...will, publication: { ...will.publication, expiresAtMs: undefined } }
 }

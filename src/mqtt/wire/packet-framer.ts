@@ -36,7 +36,6 @@ export class PacketFramer {
   /** True once the client's CONNECT has been accepted. */
   isAccepted: boolean
   #paused = false
-  /** True once the sink has returned `closed`. */
   #isClosed = false
   /** True if the sink was given a view into the latest chunk. */
   #isShared = false

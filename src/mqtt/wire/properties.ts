@@ -88,7 +88,6 @@ const rules: readonly (PropertyRule | undefined)[] = (() => {
   return table
 })()
 
-/** Encodes one user property in the format of `Publication.properties`. */
 export function encodeUserProperty(name: string, value: string): Uint8Array {
   const texts = [name, value].map(text => Buffer.from(text))
   const bytes = Buffer.alloc(1 + texts.reduce((sum, text) => sum + 2 + text.length, 0))

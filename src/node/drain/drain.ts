@@ -24,7 +24,6 @@ interface HeldSession {
   readonly departure?: { readonly isGiven?: true } | undefined
 }
 
-/** The clients and sessions of the node. */
 export interface DrainableClients {
   readonly connectionCount: number
   readonly sessionCount: number
@@ -49,7 +48,6 @@ export interface DrainableMember {
   /** Failed nodes whose promoted replicas run here until their sessions have migrated. */
   promotedNodes(): readonly NodeId[]
   setState(state: MemberState): void
-  /** Resigns from leadership. */
   resign(): void
   /** Makes the node a candidate for leadership again. */
   stand(): void

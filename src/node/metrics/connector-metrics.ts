@@ -1,7 +1,6 @@
 import type { ConnectorStatus } from '../../core/ports/connectors.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
 
-/** Returns the metrics of one partition of a connector, with the values of `status`. */
 export function connectorMetrics(status: ConnectorStatus): Metric[] {
   const { queue, maxBytes, state, inflight, failures, imported, importsDropped } = status
   const labels = { connector: queue.name, partition: queue.partition ?? '0' }

@@ -19,7 +19,6 @@ export function ownReplicaMetrics(copy: () => MemberReplica | undefined): Metric
   ]
 }
 
-/** Metrics of the replicas that this node hosts or has promoted. */
 export function hostedReplicaMetrics(
   copying: Pick<StoreReplication, 'held'>,
   standIns: { readonly nodes: readonly unknown[]; readonly sessionCount: number },

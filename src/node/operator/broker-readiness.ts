@@ -4,7 +4,6 @@ import { findConfigured, type Member, type MemberReplica } from '../../core/port
 import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 
-/** Lifecycle phases of a broker, in order. */
 export type Phase = 'new' | 'joining' | 'serving' | 'stopping'
 
 interface BrokerView {
@@ -13,7 +12,6 @@ interface BrokerView {
   /** The node has no lease in the coordination store and is running on peer leases. */
   readonly isOnPeerLeases: boolean
   readonly phase: Phase
-  /** Members that this node has no link with. */
   readonly unlinked: readonly Member[]
   readonly interest: Pick<InterestExchange, 'missing' | 'unheard'>
   readonly retained: Pick<RetainedSync, 'isSynchronized' | 'clockComplaints'>

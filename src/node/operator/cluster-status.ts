@@ -18,7 +18,6 @@ interface ClusterView {
   readonly options: Pick<BrokerOptions, 'cluster' | 'nodeId' | 'configuredId' | 'coordination'>
 }
 
-/** Returns the cluster status as this node currently sees it. */
 export function describeCluster({ broker, transport, events, options }: ClusterView): ClusterStatus {
   const { coordinator, interest, localIndex, mqtt, forwarder } = broker
   const { connectionCount: connections, held } = mqtt.sessions

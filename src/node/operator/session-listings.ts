@@ -4,7 +4,6 @@ import type { LocalSession, SessionPage, SessionQuery } from '../../core/ports/o
 import type { Random } from '../../core/ports/random.ts'
 import { Listings, type Page } from './listings.ts'
 
-/** The sessions to list. */
 export interface ListableSessions {
   /** A live iterator: when resumed, it continues over the sessions that exist then. */
   held(): Iterator<{ readonly clientId: ClientId; readonly isConnected: boolean }, unknown>

@@ -22,7 +22,6 @@ export type PromotionPorts = Pick<
   'clock' | 'random' | 'logger' | 'shedding' | 'coordinationStore' | 'storeSize' | 'storeRefusal'
 > & { readonly room: ResourceMonitor }
 
-/** The replica host's settings. */
 export interface HostSettings {
   readonly config: NodeConfig
   readonly options: BrokerOptions

@@ -35,7 +35,6 @@ export class ReplicaHost {
   readonly #heardMs = new Map<NodeId, number>()
   readonly #timelines = new Map<NodeId, HostedReplica['line']>()
   readonly #addresses = new Map<NodeId, readonly string[]>()
-  /** The owners that are currently linked. */
   readonly #links = new Map<NodeId, PeerAddress>()
   /** Owners whose replica cannot be opened, with the last reason logged. */
   readonly #refused = new Map<NodeId, string>()
@@ -53,7 +52,6 @@ export class ReplicaHost {
       await this.#replicaOf(nodeId).catch(() => undefined)
   }
 
-  /** Returns the complete replicas. */
   held(): readonly HostedReplica[] {
     const replicas = Array.from(this.#open, ([nodeId, { name, disk }]) => {
       const heard = { heardMs: this.#heardMs.get(nodeId), line: this.#timelines.get(nodeId) }

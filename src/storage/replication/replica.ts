@@ -23,7 +23,6 @@ interface StoredState extends ReplicaState {
   readonly run?: string | undefined
 }
 
-/** The link to the replica's owner. */
 export interface OwnerLink {
   reply(frame: Uint8Array): void
   fail(reason: string): void
@@ -94,7 +93,6 @@ export class Replica {
     return this.#state.name
   }
 
-  /** Called when the link to the owner comes up. */
   linked(link: OwnerLink): void {
     this.unlinked()
     this.#link = link

@@ -18,7 +18,6 @@ export function parameterOptions(
   return Object.fromEntries(options)
 }
 
-/** Returns the string values given on the command line, by flag. */
 export function givenFlags(argv: Readonly<Record<string, unknown>>): ReadonlyMap<string, string> {
   return new Map(
     Object.entries(argv).filter((entry): entry is [string, string] => typeof entry[1] === 'string'),

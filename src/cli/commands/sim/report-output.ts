@@ -8,7 +8,6 @@ export interface ReportArguments {
   readonly html: string | undefined
 }
 
-/** Output options of simulator commands that produce a report. */
 export const reportOptions = {
   json: { type: 'boolean', default: false, describe: 'print one JSON document instead of the tables' },
   html: { ...TEXT, describe: 'write the report with plots to this self-contained HTML file' },

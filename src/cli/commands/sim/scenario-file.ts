@@ -4,7 +4,6 @@ import { fileURLToPath } from 'node:url'
 import { readYamlFile } from '../../../config/sources/yaml-file.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 
-/** Directory of the built-in scenarios. */
 const shipped = fileURLToPath(new URL('../../../../sim/scenarios/', import.meta.url))
 
 /**

@@ -7,7 +7,6 @@ export interface ClientHistoryEvent {
   readonly event: Exclude<ClientEvent, SubscriptionChanged>
 }
 
-/** Recent client history on this node. */
 export interface ClientHistorySource {
   /** Returns the client's events, oldest first; empty if there are none. */
   historyOf(clientId: ClientId): readonly ClientHistoryEvent[]

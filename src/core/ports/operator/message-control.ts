@@ -28,7 +28,6 @@ export interface RetainedQuery {
 export interface RetainedMessage {
   readonly topic: string
   readonly qos: QoS
-  /** Payload size. */
   readonly bytes: number
   /** Wall clock ms on the ingress node; undefined for the broker's own messages. */
   readonly publishedAtMs: number | undefined
@@ -53,6 +52,5 @@ export interface MessageControl {
   retained(query: RetainedQuery): RetainedPage
   /** Returns the next page, or undefined if the cursor is unknown. */
   moreRetained(next: string): RetainedPage | undefined
-  /** Resolves to undefined if the topic has no retained message. */
   retainedAt(topic: string): Promise<WholeRetained | undefined>
 }

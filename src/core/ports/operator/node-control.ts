@@ -167,7 +167,6 @@ export interface LeaderDutyCounts {
   readonly willsPublished: number
   /** Wills of dead nodes' clients that were lost: too large to store, over the will budget, or unreadable. */
   readonly willsLeftOut: number
-  /** Obsolete keys deleted. */
   readonly keysDeleted: number
   readonly compactions: number
   readonly compactionsFailed: number
@@ -189,7 +188,6 @@ export interface LeaderCensus {
   }[]
 }
 
-/** Operator queries and commands for one node. */
 export interface NodeControl {
   leader(): LeaderStatus
   leaderDuties(): LeaderDutyCounts

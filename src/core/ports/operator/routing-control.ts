@@ -163,7 +163,6 @@ export interface RouteTable {
   readonly patterns: Bounded<RoutePattern>
 }
 
-/** A node that is subscribed to a given filter. */
 export interface FilterHolder {
   readonly nodeId: NodeId
   readonly isSelf: boolean

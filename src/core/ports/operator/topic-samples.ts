@@ -1,7 +1,6 @@
 import type { ClientId } from '../../ids.ts'
 import type { QoS } from '../../qos.ts'
 
-/** The latest sampled message of a topic. */
 export interface TopicSample {
   readonly topic: string
   /** Messages sampled on this topic; 0 for a retained message that was read from the store. */

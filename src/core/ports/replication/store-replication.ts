@@ -35,7 +35,6 @@ export interface StoreReplication {
   lacksReplication(nodeId: NodeId): boolean
   /** True if there is a link to that node and, as a replica host, it would honor a restart notice. */
   honorsRestartNotice(nodeId: NodeId): boolean
-  /** Returns the complete replicas hosted here. */
   held(): readonly HostedReplica[]
   /** Stops hosting the replica and returns its store, or undefined if the replica's name has changed. */
   release(copy: HostedReplica): Store | undefined

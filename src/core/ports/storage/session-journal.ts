@@ -44,7 +44,6 @@ export interface TailMark {
   readonly heldAt?: number
 }
 
-/** The old owner of a staged session. */
 export interface StagedOrigin {
   readonly nodeId: NodeId
   readonly token: FencingToken
@@ -123,7 +122,6 @@ export interface QueuedRecord {
   readonly position: number
   /** QoS of the delivery, ≥ 1. */
   readonly qos: QoS
-  /** RETAIN flag of the delivery. */
   readonly retain: boolean
   /** Subscription identifiers of all matching subscriptions; often none. */
   readonly subscriptionIdentifiers: readonly number[]
