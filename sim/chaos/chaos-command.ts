@@ -105,11 +105,11 @@ async function runSeed(
   seed: number,
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<SeedRun> {
-  const { nodes, minutes, isRoaming, isOperated, copies, copiesMin, hasQueues, hasConnectors, keptFaults } =
-    plan
+  const { nodes, minutes, isRoaming, isOperated, copies, copiesMin } = plan
+  const { hasQueues, hasConnectors, hasPowerCuts, keptFaults } = plan
   const options = {
     ...{ seed, nodes, minutes, isRoaming, isOperated, copies, copiesMin },
-    ...{ hasQueues, hasConnectors, keptFaults },
+    ...{ hasQueues, hasConnectors, hasPowerCuts, keptFaults },
   }
   const result = await run(options)
   if (result.violations.length === 0) return { result, failure: undefined }
@@ -177,6 +177,7 @@ function failureOf(
     ...(plan.copiesMin === 2 ? ['--copies-min 2'] : []),
     ...(plan.hasQueues === true ? ['--queues'] : []),
     ...(plan.hasConnectors === true ? ['--connectors'] : []),
+    ...(plan.hasPowerCuts === true ? ['--power-cuts'] : []),
     ...(kept === undefined ? [] : [`--faults ${kept.join(',') || 'none'}`]),
   ]
   return {

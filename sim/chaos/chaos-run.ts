@@ -36,6 +36,8 @@ export interface ChaosOptions {
   readonly copiesMin?: number | undefined
   readonly hasQueues?: boolean | undefined
   readonly hasConnectors?: boolean | undefined
+  /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
+  readonly hasPowerCuts?: boolean | undefined
   /** Indices of the seed's faults to inject; undefined means all. */
   readonly keptFaults?: readonly number[] | undefined
   readonly isDetailed?: boolean | undefined
@@ -107,6 +109,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     toMs: QUIET_MS + chaosMs,
     meanGapMs,
     isOperated: options.isOperated,
+    hasPowerCuts: options.hasPowerCuts,
     hasNodeLoss: (options.copies ?? 1) > 1,
   })
   const faults = planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)

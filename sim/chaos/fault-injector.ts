@@ -25,7 +25,7 @@ export class FaultInjector {
   readonly #activeFaults = new Set<() => void>()
   readonly #calm: GossipFaultRates
   #storms = 0
-  /** For each permanently lost node, the generation of its replica record at that time. A higher one shows that it has failed over. */
+  /** For each node that has lost its disk or power, the generation of its replica record at that time. A higher one shows that it has failed over. */
   readonly #lostNodes = new Map<NodeId, number>()
 
   constructor(world: World, faults: readonly Fault[]) {
@@ -70,7 +70,8 @@ export class FaultInjector {
         return () => node.continue(fault.kind === 'suspend')
       }
       case 'burn':
-        return this.#loseNode(fault.node)
+      case 'power-cut':
+        return this.#loseData(fault.node, fault.kind)
       case 'disk-full': {
         const { disk } = this.#world.node(fault.node)
         disk.isFull = true
@@ -175,10 +176,10 @@ export class FaultInjector {
   }
 
   /**
-   * Destroys the node and its disk, unless data could legitimately be lost: the node has no in-sync replica, some data
-   * is on one disk only, another node is down, or the coordination store is down or was just replaced.
+   * Destroys the node's disk (`burn`) or its latest writes (`power-cut`), unless data could legitimately be lost: the node has no in-sync
+   * replica, some data is on one disk only, another node is down, or the coordination store is down or was just replaced.
    */
-  #loseNode(nodeId: NodeId): () => void {
+  #loseData(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
     const { trace, nodes } = this.#world
     const { name, broker } = this.#world.node(nodeId)
     const { availability, clock, storeReplacedMs } = this.#world
@@ -191,16 +192,18 @@ export class FaultInjector {
       isBypassingReplica ||
       !this.#isFullyReplicated() ||
       isOtherDown ||
+      (kind === 'power-cut' && broker === undefined) ||
       isStoreNew ||
       availability.isDown
     ) {
-      trace.note(nodeId, 'burn skipped: no in-sync replica, or some data is on one disk only')
+      trace.note(nodeId, `${kind} skipped: no in-sync replica, or some data is on one disk only`)
       return () => undefined
     }
     const node = this.#world.node(nodeId)
     this.#lostNodes.set(name, this.#recordOf(name)?.generation ?? 0)
     node.shouldRestart = false
-    node.loseMachine()
+    if (kind === 'burn') node.loseMachine()
+    else node.cutPower()
     return () => {
       node.shouldRestart = true
       node.boot()

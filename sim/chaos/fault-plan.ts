@@ -5,9 +5,10 @@ import type { Random } from '../../src/core/ports/random.ts'
 /** A planned fault. Times are virtual ms, and every fault ends. */
 export type Fault = { readonly atMs: number; readonly durationMs: number } & (
   | {
-      readonly kind: 'kill' | 'stop' | 'suspend' | 'isolate' | 'disk-full' | 'disk-slow' | 'disk-rot' | 'burn'
+      readonly kind: 'kill' | 'stop' | 'suspend' | 'isolate' | 'disk-full' | 'disk-slow' | 'disk-rot'
       readonly node: NodeId
     }
+  | { readonly kind: 'burn' | 'power-cut'; readonly node: NodeId }
   | {
       readonly kind:
         | 'store-cut'
@@ -83,6 +84,8 @@ const operatorKinds: typeof kinds = [
 /** Fault kinds that are added in runs with replication. */
 const nodeLossKinds: typeof kinds = [['burn', 25, 1000, 30_000]]
 
+const powerCutKinds: typeof kinds = [['power-cut', 25, 200, 10_000]]
+
 export function planFaults(
   random: Random,
   {
@@ -92,6 +95,7 @@ export function planFaults(
     meanGapMs,
     isOperated = false,
     hasNodeLoss = false,
+    hasPowerCuts = false,
   }: {
     readonly nodeIds: readonly NodeId[]
     readonly fromMs: number
@@ -101,6 +105,8 @@ export function planFaults(
     readonly isOperated?: boolean | undefined
     /** True if nodes can be permanently lost with their disks. */
     readonly hasNodeLoss?: boolean
+    /** Ignored without `hasNodeLoss`: only a replica restores the writes that a power cut loses. */
+    readonly hasPowerCuts?: boolean | undefined
   },
 ): readonly Fault[] {
   const faults: Fault[] = []
@@ -110,6 +116,7 @@ export function planFaults(
     ...(drawn.length === 0 ? kinds : drawn),
     ...(isOperated ? operatorKinds : []),
     ...(hasNodeLoss ? nodeLossKinds : []),
+    ...(hasNodeLoss && hasPowerCuts ? powerCutKinds : []),
   ]
   const total = allowed.reduce((sum, [, weight]) => sum + weight, 0)
   const gap = (): number => -Math.log(1 - random.fraction()) * meanGapMs

@@ -12,6 +12,9 @@ import type { Store, StoreOpenings, StoreOperation, StorePage } from '../../src/
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 
+/** Time until a committed batch would survive a power cut, as with `storage.sync: batch`. */
+const SYNC_MS = 100
+
 /** Returns a source of ids for store openings. Disks whose stores can meet in replication must share one. */
 export function openingIds(): () => string {
   let count = 0
@@ -84,6 +87,14 @@ export class CrashDisk {
     for (const batch of pending.slice(0, kept)) this.apply(batch)
     this.#store = undefined
   }
+
+  /** Simulates a power cut: all uncommitted batches are lost, and a random suffix of those committed in the last `SYNC_MS`. */
+  cutPower(): void {
+    const undos = this.#store?.unsyncedUndos() ?? []
+    const kept = Math.floor(this.#random.fraction() * undos.length)
+    for (const undo of undos.slice(kept).reverse()) this.apply(undo)
+    this.#store = undefined
+  }
 }
 
 export class CrashDiskStore implements Store {
@@ -93,6 +104,8 @@ export class CrashDiskStore implements Store {
   readonly #reader: MemoryStore
   readonly #progress = new CommitProgress()
   #pending: (readonly StoreOperation[])[] = []
+  /** For each recently committed batch, the operations that revert it. Oldest first. */
+  readonly #unsynced: { readonly atMs: number; readonly undo: readonly StoreOperation[] }[] = []
   #writing: Timer | undefined
   #trailer: ((upTo: number) => readonly StoreOperation[]) | undefined
 
@@ -166,6 +179,25 @@ export class CrashDiskStore implements Store {
     return this.#pending.splice(0)
   }
 
+  unsyncedUndos(): readonly (readonly StoreOperation[])[] {
+    this.#forgetSynced()
+    return this.#unsynced.map(({ undo }) => undo)
+  }
+
+  #forgetSynced(): void {
+    const syncedMs = this.#clock.now() - SYNC_MS
+    while ((this.#unsynced[0]?.atMs ?? Infinity) <= syncedMs) this.#unsynced.shift()
+  }
+
+  #apply(batch: readonly StoreOperation[]): void {
+    const undo = batch.map(({ key }): StoreOperation => {
+      const value = this.#disk.entries.get(key)
+      return value === undefined ? { type: 'del', key } : { type: 'put', key, value }
+    })
+    this.#unsynced.push({ atMs: this.#clock.now(), undo })
+    this.#disk.apply(batch)
+  }
+
   /** Group commit: batches appended during a write go into the next write. */
   #write(): void {
     if (this.#writing !== undefined || this.#pending.length === 0 || this.#progress.hasFailed) return
@@ -177,7 +209,8 @@ export class CrashDiskStore implements Store {
         this.#progress.fail(new GrapevineError('STORE_FAILED', 'no space left on the simulated disk'))
         return
       }
-      for (const batch of this.#pending.splice(0, count)) this.#disk.apply(batch)
+      this.#forgetSynced()
+      for (const batch of this.#pending.splice(0, count)) this.#apply(batch)
       this.#progress.commit(upTo)
       this.#write()
     })

@@ -42,6 +42,10 @@ export class ReplicaDisks {
     for (const disk of this.#disks.values()) disk.crash()
   }
 
+  cutPower(): void {
+    for (const disk of this.#disks.values()) disk.cutPower()
+  }
+
   #open(nodeId: NodeId, clock: Clock): Store {
     const disk = this.#disks.get(nodeId) ?? new CrashDisk(this.#random, this.#nextOpening)
     this.#disks.set(nodeId, disk)

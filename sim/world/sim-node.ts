@@ -2,6 +2,7 @@
  * A node of the simulated cluster: a persistent disk and a sequence of processes. Each process runs the production
  * `BrokerNode` on simulated ports and is restarted by a supervisor when it ends.
  */
+import { requestFailover } from '../../coordination/replication/failover-request.ts'
 import { resolveNodeId } from '../../coordination/replication/node-name.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { errorMessage } from '../../src/core/errors.ts'
@@ -34,8 +35,8 @@ const DRAIN_MS = 10_000
 const DRAIN = { ratePerSecond: 100, isForced: false }
 /** How long a starting node waits for its previous member name to become available. */
 const NAME_TIMEOUT_MS = 5000
-const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000, machineRun: '' }
-const CHANGE_LOG = { entriesMax: 32, machineRun: '' }
+const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000 }
+const CHANGE_LOG_ENTRIES = 32
 
 /** The state of one process, from start to exit. */
 interface SimProcess {
@@ -54,6 +55,10 @@ export class SimNode {
   #replicaDisks: ReplicaDisks
   /** How many times this node has permanently lost its machine and disks. */
   #lostMachines = 0
+  /** Changes with every power cut, like a boot id. */
+  #machineRun = ''
+  /** True from a power cut until the next broker is launched. */
+  #mayLackWrites = false
   readonly #world: World
   #process: SimProcess | undefined
   /** A starting process that is still determining its member name, which gets a new suffix after a failover. */
@@ -147,18 +152,22 @@ export class SimNode {
         next()
       })
     const context = { store, clock, random, keys: new CoordinationKeys(this.#world.cluster) }
-    const memory = new StoreEpochMemory(this.#disk.open(clock), new TraceLogger(this.#world, this.nodeId, {}))
-    const settled = memory.load().then(mark =>
-      resolveNodeId(context, {
+    const logger = new TraceLogger(this.#world, this.nodeId, {})
+    const memory = new StoreEpochMemory(this.#disk.open(clock), logger)
+    const settled = memory.load().then(async mark => {
+      // A real node eventually gives up and starts without its last writes. The checkers allow no loss, so this one keeps waiting.
+      const request = { nodeId: this.#lastName, disk: this.diskId, waitMaxMs: Infinity }
+      if (this.#mayLackWrites) await requestFailover({ ...context, logger }, request)
+      return resolveNodeId(context, {
         ...{ nodeId: this.nodeId, disk: this.diskId, patienceMs: NAME_TIMEOUT_MS },
         ...{ lastName: this.#lastName, title: mark?.title },
-      }),
-    )
+      })
+    })
     // `openChangeLog` writes to the store, so it must finish before the broker wraps it in a `PacedStore`, which no write may bypass.
     const opened = settled.then(async name => {
       if (this.#settling !== settling) throw new Error('the process has ended')
       const replicated = new ReplicatedStore(this.#disk.open(clock), clock)
-      await replicated.openChangeLog(CHANGE_LOG)
+      await replicated.openChangeLog({ entriesMax: CHANGE_LOG_ENTRIES, machineRun: this.#machineRun })
       return { name, replicated }
     })
     opened.then(
@@ -176,6 +185,7 @@ export class SimNode {
     const { trace } = this.#world
     if (name !== this.nodeId) trace.note(this.nodeId, `joins as ${name}`)
     this.#name = name
+    this.#mayLackWrites = false
     const logger = new TraceLogger(this.#world, this.nodeId, {})
     const transport = this.#world.mesh.transport(this.nodeId, clock)
     const own = { clock, logger, transport, dataDirId: this.diskId, isRenamed: name !== this.#lastName }
@@ -217,6 +227,7 @@ export class SimNode {
     const context = { store, places, transport, clock, logger }
     const copying = new LocalStoreReplication(context, {
       ...REPLICATION,
+      machineRun: this.#machineRun,
       isRequired: this.#world.copiesMin > 1,
       random: this.#world.processRandom(),
     })
@@ -230,7 +241,7 @@ export class SimNode {
       const its = { clock, logger, store, transport: this.#world.mesh.transport(this.nodeId, clock) }
       const copying = new LocalStoreReplication(
         { ...its, places: noReplicaStores },
-        { ...REPLICATION, random: this.#world.processRandom() },
+        { ...REPLICATION, machineRun: this.#machineRun, random: this.#world.processRandom() },
       )
       const part = new SimBroker(this.#world, {
         ...its,
@@ -292,6 +303,16 @@ export class SimNode {
       this.#world.random(`copies ${this.#lostMachines} at ${this.nodeId}`),
       this.#world.nextOpening,
     )
+  }
+
+  /** Ends the process and discards the machine's latest committed writes, including those to the replicas that it hosts. */
+  cutPower(): void {
+    this.#disk.cutPower()
+    this.#replicaDisks.cutPower()
+    this.crash('power cut')
+    this.recordPermanentEnd(this.#name)
+    this.#machineRun = String(this.#processCount)
+    this.#mayLackWrites = true
   }
 
   /** Kills the process (SIGKILL) and records `why` in the trace. */

@@ -18,7 +18,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     const operated = isOperated ? ', with operator actions' : ''
     const queues = hasQueues ? ', with durable queues' : ''
     const connectors = hasConnectors ? ', with connectors' : ''
-    const nodeLoss = copies > 1 ? ', with permanent node loss' : ''
+    const nodeLoss = copies > 1 ? ', with permanent node loss and power cuts' : ''
     const waiting = copiesMin > 1 ? ', with acknowledgements that require a replica' : ''
     it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${nodeLoss}${waiting}`, async function () {
       this.timeout(0)
@@ -31,6 +31,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
         isOperated,
         hasQueues,
         hasConnectors,
+        hasPowerCuts: copies > 1,
         copies,
         copiesMin,
         isShrinking: false,

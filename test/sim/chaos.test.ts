@@ -9,6 +9,7 @@ const blocks = [
   { nodes: 3, isRoaming: true, from: 1, seeds: 3, keptFaults: [] },
   { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
+  { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
   // Seed 132: a node learns of a subscription late and publishes to it after the session has migrated to that node.
   { nodes: 5, isRoaming: true, from: 132, seeds: 1, keptFaults: [] },
 ]
@@ -21,7 +22,8 @@ describe('Chaos runs on simulated clusters', () => {
     const nodeLoss = 'copies' in block ? ', with permanent node loss' : ''
     const operated = block.isOperated === true ? ', with operator actions' : ''
     const queues = block.hasQueues === true ? ', with durable queues' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${nodeLoss}`, async function () {
+    const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS + 5000)
       const plan = {
         ...block,

@@ -39,6 +39,20 @@ describe('CrashDisk', () => {
     assert.equal(disk.isDamaged, false)
   })
 
+  it('loses the last committed batch in a power cut, and none older than 100 ms', async () => {
+    const store = disk.open(clock)
+    store.append([{ type: 'put', key: 'synced', value: value('1') }])
+    await clock.advance(200)
+    store.append([
+      { type: 'del', key: 'k' },
+      { type: 'put', key: 'unsynced', value: value('2') },
+    ])
+    await clock.advance(50)
+    assert.equal(store.committed, 2)
+    disk.cutPower()
+    assert.deepEqual([...disk.entries.keys()].sort(), ['k', 'synced'])
+  })
+
   it('does not make the trace of a replicated cluster depend on earlier runs in the thread', async () => {
     const traceHash = async (): Promise<string> => {
       const { world } = new Stage(2)

@@ -13,6 +13,7 @@ export interface RunArguments {
   readonly 'copies-min'?: string
   readonly queues: boolean
   readonly connectors: boolean
+  readonly 'power-cuts'?: boolean
   readonly json: boolean
 }
 
@@ -55,6 +56,11 @@ export const runOptions = {
     default: false,
     describe: 'add connectors whose destinations go down, time out and reject messages',
   },
+  'power-cuts': {
+    type: 'boolean',
+    default: false,
+    describe: 'add power cuts, which lose the latest writes of a machine; needs --copies 2',
+  },
   json: JSON_OPTION,
 } as const
 
@@ -68,6 +74,7 @@ export function runOf({
   'copies-min': copiesMin = '1',
   queues,
   connectors,
+  'power-cuts': hasPowerCuts = false,
 }: RunArguments): {
   nodes: number
   minutes: number
@@ -77,9 +84,12 @@ export function runOf({
   copiesMin: number
   hasQueues: boolean
   hasConnectors: boolean
+  hasPowerCuts: boolean
 } {
   if (minutes !== undefined && hours !== undefined)
     throw new UsageError('--minutes and --hours are mutually exclusive')
+  if (hasPowerCuts && copies === '1')
+    throw new UsageError('--power-cuts needs --copies 2: only a replica restores the lost writes')
   return {
     nodes: wholeNumber('nodes', nodes, 2, 20),
     minutes:
@@ -92,5 +102,6 @@ export function runOf({
     copiesMin: wholeNumber('copies-min', copiesMin, 1, Number(copies)),
     hasQueues: queues,
     hasConnectors: connectors,
+    hasPowerCuts,
   }
 }
