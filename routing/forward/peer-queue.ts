@@ -195,7 +195,7 @@ export class PeerQueue {
     entry.isRefused = true
     const { frame, expiresAtMs, acceptance, attempt, publisher } = entry
     entry.acceptance = undefined
-    // The outbox record is the only durable copy until another node has the message.
+    // Keep the outbox record until the redispatch completes, because it is the only durable copy of the message.
     if (entry.position > 0) entry.handover = new Handover()
     return { frame, expiresAtMs, acceptance: entry.handover ?? acceptance, attempt, publisher }
   }
@@ -284,8 +284,8 @@ export class PeerQueue {
       return // leave `#isReading` set: a retry would fail too
     }
     this.#isReading = false
-    // Expired records free space without an ACCEPT.
-    this.#storeWaiting()
+    // The read may have deleted expired records, which frees outbox space for waiting publications.
+    if (this.#isDurable && !this.#isStopped) this.#storeWaiting()
     this.#updateFull()
     onRefilled()
   }

@@ -68,7 +68,17 @@ export function retireWorkers(
         })
         return
       }
-      await rm(dataDir, { recursive: true }).catch(() => undefined) // the next start retires what is left
+      try {
+        await rm(dataDir, { recursive: true })
+      } catch (error) {
+        logger.warn(
+          'the data directory of a former worker holds no sessions but could not be deleted; delete it by hand',
+          {
+            ...{ event: 'worker.directory-left', dataDir, error: String(error) },
+          },
+        )
+        return
+      }
       await rmdir(join(config.node.dataDir, WORKERS_DIR)).catch(() => undefined) // fails while other workers' directories remain
       logger.info('a former worker has migrated all its sessions and was removed', {
         event: 'worker.retired',

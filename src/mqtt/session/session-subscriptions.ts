@@ -48,7 +48,7 @@ export class SessionSubscriptions {
   /** The slot of the packed subscriptions in the routing index; -1 while they are not packed. */
   #slot = -1
   #packedCount = 0
-  /** An integer, because V8 stores any other number in an object of its own. */
+  /** An integer, because V8 stores it inline, at least for the first 24 days of uptime. */
   #addedAtMs = -1
 
   constructor(session: Subscriber, services: SubscriptionServices) {
