@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../src/core/limits.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
+import { clientPrefix, queuedKey } from '../../../src/storage/session-keys.ts'
 import type { MqttOptions } from '../../../src/mqtt/mqtt-services.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'
@@ -168,5 +169,124 @@ describe('the queue of a persistent session', function () {
     assert.equal(harness.broker.stats.droppedQueueFull, COUNT - 50)
     await harness.settle()
     assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+  })
+
+  describe('while it is being read from disk', () => {
+    const disk = new Map<string, Uint8Array>()
+    const storedKeys = (): string[] => [...disk.keys()].filter(key => key.startsWith(clientPrefix('s')))
+
+    beforeEach(async () => {
+      disk.clear()
+      await start({}, disk)
+      await queued()
+    })
+
+    afterEach(() => assert.deepEqual(harness.errors, []))
+
+    /** Withholds the result of the next read, which is stale by the time that the returned function releases it. */
+    function holdNextRead(): () => Promise<void> {
+      const { journal } = harness
+      const readQueue = journal.readQueue.bind(journal)
+      const released = Promise.withResolvers<void>()
+      let heldCount = 0
+      journal.readQueue = async (...range) => {
+        journal.readQueue = readQueue
+        const entries = await readQueue(...range)
+        heldCount = entries.length
+        await released.promise
+        return entries
+      }
+      return async () => {
+        assert.notEqual(heldCount, 0, 'no read was in progress')
+        released.resolve()
+        await harness.settle()
+      }
+    }
+
+    /** Asserts that the client's session delivers new messages only, although they reuse the old queue positions. */
+    async function assertStartsEmpty(client: MemoryClient): Promise<void> {
+      assert.equal(client.of('connack')[0]?.sessionPresent, false)
+      await harness.subscribe(client, 'a', 1)
+      await publish(COUNT, 2 * COUNT)
+      assert.deepEqual(await take(client, COUNT), range(COUNT, 2 * COUNT))
+      assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+    }
+
+    it('accepts new messages, and delivers each once after the stored ones', async () => {
+      const release = holdNextRead()
+      const client = await harness.connect('s', kept)
+      await publish(COUNT, COUNT + 10)
+      assert.deepEqual([client.received, session().queuedCount], [[], COUNT + 10])
+      await release()
+      assert.deepEqual(await take(client, COUNT + 10), range(0, COUNT + 10))
+      assert.deepEqual(harness.broker.stats.queued, { messages: 0, bytes: 0 })
+    })
+
+    it('is deleted when the session expires, and none of it reaches the next session', async () => {
+      const first = await harness.connect('s', { clean: false, properties: { sessionExpiryInterval: 1 } })
+      const release = holdNextRead()
+      await take(first, 3 * WINDOW)
+      first.vanish()
+      await harness.clock.advance(3000)
+      assert.deepEqual([harness.broker.sessions.sessions.has('s'), storedKeys()], [false, []])
+      const second = await harness.connect('s', kept)
+      await release()
+      await assertStartsEmpty(second)
+    })
+
+    it('is deleted when DISCONNECT ends the session, and the completed read restores nothing', async () => {
+      const first = await harness.connect('s', kept)
+      const release = holdNextRead()
+      await take(first, 3 * WINDOW)
+      first.send({ cmd: 'disconnect', reasonCode: 0, properties: { sessionExpiryInterval: 0 } })
+      await harness.settle()
+      await release()
+      assert.deepEqual([harness.broker.sessions.sessions.has('s'), storedKeys()], [false, []])
+      await assertStartsEmpty(await harness.connect('s', kept))
+    })
+
+    it('[MQTT-3.1.2-4] is discarded by a Clean Start that takes over a connected client', async () => {
+      const first = await harness.connect('s', kept)
+      const release = holdNextRead()
+      await take(first, 3 * WINDOW)
+      const second = await harness.connect('s', { ...kept, clean: true })
+      await release()
+      assert.equal(first.isClosed, true)
+      await assertStartsEmpty(second)
+    })
+
+    it('[MQTT-3.1.2-4] is discarded by a Clean Start that arrives before the previous CONNECT is answered', async () => {
+      const release = holdNextRead()
+      const first = await harness.connect('s', kept)
+      const second = await harness.connect('s', { ...kept, clean: true })
+      await release()
+      assert.equal(first.isClosed, true)
+      await assertStartsEmpty(second)
+    })
+  })
+
+  it('is reported as session.read-failed if a stored message is corrupt, while another session is served', async () => {
+    const disk = new Map<string, Uint8Array>()
+    await start({}, disk)
+    const offline = await harness.connect('other', kept)
+    await harness.subscribe(offline, 'a', 1)
+    offline.vanish()
+    await queued()
+    const prefix = queuedKey(clientPrefix('s'), 0).replace(/\d+$/, '')
+    const key = [...disk.keys()].find(stored => stored.startsWith(prefix)) ?? assert.fail('nothing is queued')
+    disk.set(key, (disk.get(key) as Uint8Array).slice(0, -1))
+    const damaged = await harness.connect('s', kept)
+    const other = await harness.connect('other', kept)
+    await publish(COUNT, COUNT + 10)
+    assert.deepEqual(await take(other, COUNT + 10), range(0, COUNT + 10))
+    assert.deepEqual(
+      damaged.received.map(({ cmd }) => cmd),
+      ['connack'],
+    )
+    assert.deepEqual(
+      harness.errors.map(({ fields }) => [fields?.['event'], fields?.['clientId']]),
+      [['session.read-failed', 's']],
+    )
+    assert.ok(String(harness.errors[0]?.fields?.['error']).includes(key))
   })
 })

@@ -57,6 +57,11 @@ export class SteeredOwnership implements SessionOwnership {
     return new Promise(resolve => this.#held.push(() => resolve(answer)))
   }
 
+  /** Records a claim that an earlier incarnation made. */
+  own(clientId: ClientId, token: FencingToken): void {
+    this.#owned.set(clientId, token)
+  }
+
   answerHeld(): void {
     for (const answer of this.#held.splice(0)) answer()
   }
@@ -176,6 +181,7 @@ export class MqttHarness {
   readonly barrier = new SteeredBarrier(this.clock)
   readonly remote = new HashedRemoteIndex('test')
   readonly local = new TrieLocalIndex()
+  readonly errors: { readonly message: string; readonly fields: LogFields | undefined }[] = []
   readonly warnings: { readonly message: string; readonly fields: LogFields | undefined }[] = []
   readonly infos: { readonly message: string; readonly fields: LogFields | undefined }[] = []
   readonly events: ClientEvent[] = []
@@ -198,6 +204,7 @@ export class MqttHarness {
         random: new SeededRandom(1),
         logger: {
           ...silentLogger,
+          error: (message, fields) => void this.errors.push({ message, fields }),
           warn: (message, fields) => void this.warnings.push({ message, fields }),
           info: (message, fields) => void this.infos.push({ message, fields }),
         },
@@ -235,6 +242,12 @@ export class MqttHarness {
   /** Advances the virtual clock by 4 ms so that pending asynchronous work can run. */
   async settle(): Promise<void> {
     for (let i = 0; i < 4; i++) await this.clock.advance(1)
+  }
+
+  /** Restores the stored sessions, as after a restart, and lets their clients resume them. */
+  async restore(): Promise<void> {
+    await this.broker.restore()
+    for (const { clientId, token } of this.broker.sessions.unclaimed()) this.ownership.own(clientId, token)
   }
 
   open(version: ProtocolVersion = 5): MemoryClient {
