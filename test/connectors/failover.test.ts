@@ -45,7 +45,7 @@ describe('A connector in a simulated cluster', function () {
     assert.deepEqual([opens.length, stored.length], [openCount, storedCount])
   })
 
-  it('keeps sending after a migration while a third node is down', async () => {
+  it('keeps sending after a migration while a third node is down, and counts the migration tail as late', async () => {
     stage = await new ConnectorStage(3, SINK_LIMITS, 1).start()
     const owner = stage.ownerOf('out')
     const [next, third] = stage.world.nodes.filter(node => node !== owner) as [SimNode, SimNode]
@@ -55,8 +55,10 @@ describe('A connector in a simulated cluster', function () {
     owner.drain()
     await stage.pass(1)
     await stage.send(2)
+    assert.equal(next.broker?.mqtt.stats.tailsLate, 0)
     await stage.pass(4)
     assert.deepEqual([stage.status.queue.nodeId, stage.received], [next.nodeId, upTo(4)])
+    assert.equal(next.broker?.mqtt.stats.tailsLate, 1)
   })
 
   it('keeps the topic, id and order of queued messages when its partition count changes', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { encodeUserProperty } from '../../../src/mqtt/wire/properties.ts'
-import { assertDeliveredInOrder, Regions, type Region } from './regions.ts'
+import { assertDeliveredInOrder, Regions, type Client, type Region } from './regions.ts'
 
 const BOTH = [{ filter: 'fleet/#', direction: 'both' }]
 const PERSISTENT = { clientId: 'kept', sessionExpirySeconds: 3600 }
@@ -115,6 +115,55 @@ describe('a bridge in a simulated cluster', () => {
     await regions.pass(2)
     assert.ok(there.messages.length <= 110, `${there.messages.length} messages in two seconds`)
     await regions.until(() => there.messages.length === 200, 5)
+  })
+
+  describe('whose backlog floods a slow subscriber', () => {
+    const BACKLOG = 400
+    let sent: string[]
+    let slow: Client
+    let fast: Client
+    const backlog = (): number => plant.statuses[0]?.queue.messages ?? assert.fail('no node runs the bridge')
+    const dropped = (): number => cloud.brokers[0]?.mqtt.stats.droppedQueueFull ?? assert.fail('no node runs')
+
+    beforeEach(async () => {
+      await start({ inflightMax: 16 })
+      ;[slow, fast] = [await cloud.client('fleet/#'), await cloud.client('fleet/#')]
+      // The simulator's own queue limit is too high to reach. All sessions of a broker share these options.
+      const [connection] = cloud.brokers[0]?.mqtt.sessions.connections ?? []
+      Object.assign(connection?.services.options ?? assert.fail('no client'), { queueMessagesMax: 100 })
+      slow.mqtt.setPaused(true)
+      const publisher = await plant.client()
+      const heal = regions.partition(plant, cloud)
+      for (let i = 0; i < BACKLOG; i++) publisher.publish('fleet/a', i)
+      await regions.until(() => publisher.acknowledged.length === BACKLOG)
+      sent = publisher.acknowledged
+      heal()
+      await regions.until(() => cloud.brokers[0]?.mqtt.slow.heldTotal !== 0)
+    })
+
+    it('is paused by backpressure, and loses nothing if the subscriber resumes within ten seconds', async () => {
+      await regions.pass(9)
+      assert.ok(backlog() > BACKLOG / 2, `${backlog()} messages are left`)
+      slow.mqtt.setPaused(false)
+      await regions.until(() => backlog() === 0, 5)
+      await regions.pass(1)
+      assert.deepEqual([slow.received, fast.received, dropped()], [sent, sent, 0])
+    })
+
+    it('continues after ten seconds without reconnecting, and only that subscriber loses messages', async () => {
+      await regions.pass(1)
+      const held = backlog()
+      await regions.pass(8.8)
+      assert.deepEqual([backlog(), dropped()], [held, 0])
+      await regions.pass(0.5)
+      assert.ok(backlog() < held, 'the bridge is still paused')
+      await regions.until(() => backlog() === 0, 5)
+      slow.mqtt.setPaused(false)
+      await regions.pass(1)
+      assert.notEqual(dropped(), 0)
+      assert.deepEqual(slow.received, sent.slice(0, BACKLOG - dropped()))
+      assert.deepEqual([fast.received, plant.statuses[0]?.failures], [sent, 0])
+    })
   })
 
   it('keeps sending while inbound messages wait for a node that is paused', async () => {
