@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { pause } from '../../src/core/backoff.ts'
 import type { FencingToken } from '../../src/core/ids.ts'
 import { compareTokens } from '../../src/core/ids.ts'
 import type { HistogramReading } from '../../src/core/ports/operator/node-status.ts'
@@ -412,6 +413,40 @@ describe('Coordinator: session ownership', () => {
         token: { epoch, revision: 7 },
       }))
       assert.equal((await cluster.settled(a.coordinator.ownership.verifyStored(stored))).length, 1500)
+    })
+
+    it('repeats only the failed page when the store times out during verification', async function () {
+      this.timeout(20_000)
+      const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
+      const clientIds = Array.from({ length: 1500 }, (_, i) => `c${i}`)
+      const answers = await cluster.settled(
+        Promise.all(clientIds.map(clientId => a.claim(clientId, { expiryIntervalSeconds: 3600 }))),
+      )
+      const stored = clientIds.map((clientId, i) => ({ clientId, token: (answers[i] as Claimed).token }))
+      const again = await restarted(a)
+      const taken = ['c0', 'c700', 'c1499']
+      for (const clientId of taken) await claimed(b, clientId)
+
+      const keys = new CoordinationKeys('test')
+      const transact = again.store.transact.bind(again.store)
+      const comparedPages: string[][] = []
+      let failedPage: string[] | undefined
+      again.store.transact = async transaction => {
+        const page = transaction.compare.map(({ key }) => key).filter(key => key.startsWith(keys.sessions))
+        comparedPages.push(page)
+        if (failedPage !== undefined || !page.includes(keys.session('c700'))) return transact(transaction)
+        failedPage = page
+        await pause(cluster.clock, 3000)
+        return { outcome: 'unknown', reason: 'request timed out' }
+      }
+
+      const superseded = await cluster.settled(again.coordinator.ownership.verifyStored(stored))
+      assert.deepEqual(superseded.sort(), taken.sort())
+      assert.ok(failedPage !== undefined && failedPage.length < clientIds.length)
+      assert.deepEqual(
+        comparedPages.flat().sort(),
+        [...clientIds.map(clientId => keys.session(clientId)), ...failedPage].sort(),
+      )
     })
   })
 

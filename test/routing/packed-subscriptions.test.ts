@@ -2,8 +2,10 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { HashSlots } from '../../routing/index/hash-slots.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
+import { shapeOf } from '../../src/core/filter-shape.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { LocalDelivery, LocalMatch, LocalSubscription } from '../../src/core/ports/routing.ts'
+import { topicMatches } from '../../src/core/topic.ts'
 import { filters, topics } from '../support/topic-arbitraries.ts'
 
 function subscriberNamed(clientId: string): LocalDelivery {
@@ -106,6 +108,43 @@ describe('TrieLocalIndex with packed subscriptions (the compact form used for of
     }
     for (const prefix of prefixes)
       assert.deepEqual(described(index.match(`${prefix}y`)), [`${prefix},1,false,`])
+  })
+
+  it('matches exactly the right filters among thousands of wildcard shapes, also after half are removed', function () {
+    this.timeout(20_000)
+    /** Returns eleven levels: `other` where `bits` has a one, and `a` elsewhere. */
+    const levelsOf = (bits: number, other: string): string =>
+      Array.from({ length: 11 }, (_, level) => ((bits >> level) & 1 ? other : 'a')).join('/')
+    const all = Array.from({ length: 2048 }, (_, bits) => levelsOf(bits, '+')).flatMap(filter => [
+      filter,
+      `${filter}/#`,
+    ])
+    assert.equal(new Set(all.map(shapeOf)).size, 4096)
+    const index = new TrieLocalIndex(7)
+    const sessions = all.map(filter => {
+      const subscriber = subscriberNamed(filter)
+      return {
+        filter,
+        subscriber,
+        slot: index.pack(subscriber, [subscriptionOf(subscriber, filter)], () => {}),
+      }
+    })
+    const probes = [0, 1, 0b110, 0b101_0101_0101, 2047]
+      .flatMap(bits => [levelsOf(bits, 'b'), levelsOf(bits, '')])
+      .flatMap(topic => [topic, `${topic}/more`, `$${topic}`, topic.slice(2)])
+    const assertMatches = (held: readonly string[]): void => {
+      for (const topic of probes) {
+        const matched = index.match(topic).map(({ subscriber }) => subscriber.clientId)
+        assert.deepEqual(matched.sort(), held.filter(filter => topicMatches(filter, topic)).sort(), topic)
+      }
+    }
+    assertMatches(all)
+
+    for (const { filter, subscriber, slot } of sessions.filter((_, i) => i % 4 < 2)) {
+      index.unpack(slot)
+      index.remove(filter, undefined, subscriber)
+    }
+    assertMatches(all.filter((_, i) => i % 4 >= 2))
   })
 })
 

@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict'
+import { ClusterWorld } from '../support/cluster-world.ts'
+
+describe('Explaining a topic whose per-device wildcard is summarized in a Bloom filter', function () {
+  this.timeout(60_000)
+
+  it('names the node of that device, and no other node with the same summary', async () => {
+    // Simulated nodes summarize every wildcard filter, however few there are.
+    const world = await ClusterWorld.start(1)
+    for (const id of [1, 2]) await world.subscribe(`device-${id}`, 'node-1', `devices/${id}/#`)
+    for (const id of [3, 4]) await world.subscribe(`device-${id}`, 'node-2', `devices/${id}/#`)
+    const { routing } = world.node('node-0').broker ?? assert.fail('node-0 is down')
+    const recipients = (topic: string): string[] =>
+      routing
+        .explain({ topic, qos: 1, publisher: '' })
+        .nodes.items.map(({ nodeId, reasons }) => `${nodeId}: ${reasons.map(({ kind }) => kind).join()}`)
+
+    // A Bloom filter match has the reason `exact`; a wildcard announced verbatim would have `pattern`.
+    assert.deepEqual(recipients('devices/1/command/reboot'), ['node-1: exact'])
+    assert.deepEqual(recipients('devices/2'), ['node-1: exact'])
+    assert.deepEqual(recipients('devices/3/command'), ['node-2: exact'])
+    assert.deepEqual(recipients('devices/5/command'), [])
+    assert.deepEqual(world.uncaughtErrors, [])
+  })
+})
