@@ -12,8 +12,14 @@ describe('A node that returns after its session was taken over and the coordinat
     [2, 'resumed after a failover'],
     [1, 'replaced by a Clean Start without replication'],
   ] as const) {
-    for (const backup of ['before', 'after']) {
-      it(`neither reclaims the session nor publishes its will (${takeover}, backup taken ${backup} that)`, async () => {
+    for (const [backup, returnMs] of [
+      ['before', 0],
+      ['before', READY_MS],
+      ['after', READY_MS],
+    ] as const) {
+      // Without a failover, the node must wait until the others have reclaimed their sessions; see docs/RUNBOOK.md.
+      if (copies === 1 && returnMs === 0) continue
+      it(`neither reclaims the session nor publishes its will (${takeover}, backup taken ${backup} that, return ${returnMs} ms after the restore)`, async () => {
         const world = await ClusterWorld.start(copies)
         const home = world.node('node-0')
         await world.subscribe('observer', 'node-1', 'w/#')
@@ -35,7 +41,7 @@ describe('A node that returns after its session was taken over and the coordinat
         if (backup === 'after') world.backUpStore()
 
         world.replaceStore('backup')
-        await world.clock.advance(READY_MS)
+        await world.clock.advance(returnMs)
         home.shouldRestart = true
         home.boot()
         await world.clock.advance(WILL_DELAY_SECONDS * 1000 + 2 * READY_MS)
