@@ -2,6 +2,7 @@
  * Retires surplus workers after `node.workers` has been reduced. Each is started once more without client listeners,
  * drains its sessions to the remaining workers, and then has its data directory removed.
  */
+import type { ChildProcess } from 'node:child_process'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { NodeConfig } from '../config/schema.ts'
@@ -13,8 +14,8 @@ import { startNodeProcesses } from './node-processes.ts'
 import { workerConfig, workerIndices, WORKERS_DIR } from './worker-plan.ts'
 
 /**
- * Drain timeout, long enough for any number of sessions. Stopping the node interrupts the drain, and the next start
- * resumes it.
+ * Drain timeout, long enough for any number of sessions. A node that is stopped meanwhile waits only until its own stop deadline,
+ * and the next start resumes the drain.
  */
 const DRAIN_TIMEOUT_MS = 3_600_000
 
@@ -36,7 +37,7 @@ export async function hasWorkers(config: NodeConfig): Promise<boolean> {
   return workerCount(config) > 1 || (await formerWorkers(config)).length > 0
 }
 
-/** Starts draining the given workers. Returns a handle that stops them. */
+/** Starts draining the given workers. The handle's `stop` stops them, but lets a drain in progress finish. */
 export function retireWorkers(
   config: NodeConfig,
   indices: readonly number[],
@@ -44,6 +45,7 @@ export function retireWorkers(
   siblings: SiblingOptions,
   socketDir: string,
 ): { stop(): Promise<void> } {
+  const children = new Set<ChildProcess>()
   const retiring = indices.map(index => {
     const own = workerConfig(withoutListeners(config), index, socketDir)
     const { id, dataDir } = own.node
@@ -54,7 +56,7 @@ export function retireWorkers(
       clock,
       logger,
       drainTimeoutMs: DRAIN_TIMEOUT_MS,
-      onListening: () => undefined,
+      onListening: (_, child) => void children.add(child),
       onReady: () => void processes.stop().then(end, end),
       onDrained: () => {
         isEmpty = true
@@ -96,7 +98,10 @@ export function retireWorkers(
   })
   return {
     stop: async () => {
-      await Promise.all(retiring.map(processes => processes.stop()))
+      const stopped = retiring.map(processes => processes.stop())
+      // A second signal abandons the drain, which would otherwise delay the stop of the node. It resumes at the next start.
+      for (const child of children) child.kill('SIGTERM')
+      await Promise.all(stopped)
     },
   }
 }
