@@ -55,7 +55,7 @@ export default tseslint.config(
       '@typescript-eslint/require-await': 'off',
       // `!` is used on array elements whose index was just checked.
       '@typescript-eslint/no-non-null-assertion': 'off',
-      // Ports pass `void` as a type argument to event emitters and reducers.
+      // Allows `void` as a type argument of a call, as in `Promise.withResolvers<void>()`.
       '@typescript-eslint/no-invalid-void-type': 'off',
       // The compiler wrongly narrows fields and getters that intervening calls change.
       '@typescript-eslint/no-unnecessary-condition': 'off',

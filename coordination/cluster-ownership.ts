@@ -116,7 +116,7 @@ export class ClusterOwnership {
 
   /**
    * Returns the sessions stored by earlier incarnations that were superseded and must be discarded: the record is
-   * missing or has another token, unless an earlier incarnation of this node reclaimed it and crashed before persisting
+   * missing or has another token, unless an earlier incarnation of this node claimed it again and crashed before persisting
    * the new token. If the coordination store was replaced (since this node last saw it, or during the check), a missing
    * record is rewritten instead, unless another node has claimed the session. Rejects with COORDINATION_UNAVAILABLE.
    */
@@ -140,8 +140,8 @@ export class ClusterOwnership {
   }
 
   /**
-   * Resumes migrations that an earlier incarnation left unfinished and starts answering handoff requests from nodes
-   * without a link. Call once stored and staged sessions are loaded and links may come up.
+   * Resumes migrations that an earlier incarnation left unfinished and starts answering the takeover requests that nodes
+   * without a link send through the coordination store. Call once stored and staged sessions are loaded and links may come up.
    */
   resumeMigrations(): void {
     this.transfer.resume()

@@ -60,8 +60,8 @@ export interface CoordinatorListener {
   /** Called when this node must stop acknowledging. `reason` is for operators. */
   onSuspended?(reason: string): void
   /**
-   * Called when this node may acknowledge again. The listed sessions were taken over meanwhile and have been
-   * surrendered. `wasAway` is true if the node had to re-register.
+   * Called when a suspension ends, or when the node has lost sessions without being suspended. The listed sessions were taken over
+   * meanwhile and have been surrendered. `wasAway` is true if the node had to re-register.
    */
   onResumed?(lostClientIds: readonly ClientId[], wasAway: boolean): void
   /** Called when another process or a failover has taken this node's id. This process stays suspended permanently and should stop. */
@@ -397,7 +397,7 @@ export class Coordinator implements SessionOwnership {
     })
   }
 
-  /** Records that all sessions have migrated. If the store does not respond, failover happens after the normal delay. */
+  /** Records that all sessions have migrated, which postpones this node's failover. If the write fails, the normal delay applies. */
   async #noteMoved(): Promise<void> {
     const { compare, operation } = this.#registration.removal()
     const isOurs = [isPresent(this.#registration.key), compare]

@@ -110,7 +110,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#tracker = new AppliedTracker(clock, stats)
     this.#sender = new RepairSender(transport, clock, stats)
     this.#spreader = new DeltaSender({ gossip, transport, clock, stats, members: () => this.#members })
-    // A batch that is large only because its interval was lengthened must not delay the acknowledgements that others wait for.
+    // A large batch doubles the acknowledgement delay. Ignore the size if churn lengthened the batch interval, since peers are waiting.
     this.#reports = new AppliedReports(clock, () =>
       this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
     )
@@ -199,7 +199,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   /**
-   * Replaces the peers (excluding this node) and drops the interest of departed nodes and older incarnations.
+   * Replaces the peers (excluding this node). Drops the interest of departed and replaced incarnations, but keeps that of offline nodes.
    * `isCurrent` is false if this node was cut off and may have missed the departed nodes' last changes.
    */
   setMembers(members: readonly PeerAddress[], isCurrent = true): void {

@@ -98,7 +98,7 @@ export class LocalInterest {
     return this.#batchChanges
   }
 
-  /** Size of the Bloom filter's bitmap, and the number of patterns. */
+  /** Size of the Bloom filter's bitmap, and the number of patterns: the filters and shared subscriptions that are announced as text. */
   get size(): { readonly bloomBytes: number; readonly patterns: number } {
     return { bloomBytes: 2 ** (this.#bloom.bits - 3), patterns: this.#patterns.size }
   }

@@ -87,7 +87,7 @@ export class OfflineInterestRecords {
     try {
       this.#store?.append(operations)
     } catch (error) {
-      // A failed store already stops the node from acknowledging messages.
+      // Logging is enough: a failed store already stops the node from acknowledging messages.
       this.#logger.debug('failed to persist the interest of an offline node', {
         event: 'interest.persist-failed',
         reason: errorMessage(error),

@@ -56,7 +56,7 @@ interface Incoming {
   lastSegment: number
 }
 
-/** Logged when a repair starts. Until it ends, the peer matches every topic. */
+/** Logged when a known interest needs a repair. Until the repair ends, the peer matches every topic. */
 export const REPAIRING = "repairing a peer's interest; all topics are forwarded to it meanwhile"
 
 export class RemoteInterest {
@@ -159,7 +159,7 @@ export class RemoteInterest {
     else this.#isAnswerStale = true
   }
 
-  /** Removes this incarnation's interest from the index. */
+  /** Removes this incarnation's interest from the index, unless the index keeps it because the node is offline (see `KeptInterest`). */
   dispose(): void {
     this.#discardInherited()
     this.#isDisposed = true

@@ -26,7 +26,7 @@ import { isForQueue } from './queue-offers.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
 
-/** The origin of a forwarded publication. */
+/** The node that forwarded a publication, which need not be the node that assigned its id. */
 export interface Sender {
   /** The forwarding node; undefined if the publication arrived with a migrating session. */
   readonly nodeId: NodeId | undefined
@@ -115,7 +115,7 @@ export class LocalRouter {
    * any will, because the leader republishes unconfirmed wills.
    */
   deliverOnce(publication: Publication, id: MessageId, sender: Sender | undefined): number {
-    // A queue deduplicates dead letters itself, and may accept one that it refused earlier.
+    // Dead letters skip the duplicate check: a queue deduplicates them itself, and may accept one that it refused earlier.
     if (id.incarnation >= DEAD_LETTERS_FROM) return this.deliverOrdinary(publication, sender)
     const { qos } = publication
     const wasRelayed = isRelayed(id, sender)
@@ -180,7 +180,7 @@ export class LocalRouter {
     return this.#seen.highest()
   }
 
-  /** Returns the highest message number seen from each other incarnation, including messages that a third node relayed. */
+  /** Returns the highest message number seen from each recent incarnation, including messages that a third node relayed. */
   seenUpTo(): MessageId[] {
     return this.#seen.highestOfAll()
   }
@@ -222,9 +222,9 @@ export class LocalRouter {
   }
 
   /**
-   * Like `deliverOnce`, for one member of the target group, or of every group for `everyGroup`. Returns undefined if no
-   * local member can take it. A duplicate never goes to a second member, at QoS 2 not even after a restart
-   * [MQTT-4.8.2-5].
+   * Like `deliverOnce`, for one member of the target group, or of every group for `everyGroup`. Returns the journal sequence to
+   * await, or undefined if the target is a single group or a queue that cannot take it here. A duplicate never goes to a second member,
+   * at QoS 2 not even after a restart [MQTT-4.8.2-5].
    */
   deliverToGroup(
     publication: Publication,

@@ -177,7 +177,7 @@ export class MeshRouter implements PublishRouter {
       this.#mayStillHave(share, publication.topic),
     )
     for (const { target, nodeId } of given) {
-      // The delivery to a local member was journaled together with the record of receiving the PUBLISH.
+      // A local member already got the message when the PUBLISH first arrived, so only wait for the journal to commit.
       if (nodeId === this.self) acceptance.requireCommitted(this.#local.journal.appended)
       else this.#forwardToGroup(nodeId, publication, target, acceptance, 0)
     }
@@ -232,7 +232,7 @@ export class MeshRouter implements PublishRouter {
     const offersMax = Math.max(limits.sharedOffersMin, limits.sharedOffersPerNode * nodeCount)
     const mayTry = attempt < offersMax + Math.max(limits.sharedFallbackAttemptsMin, nodeCount)
     if (isEveryGroup(target)) {
-      // The node went offline. Spool the message for it: it delivers to its own groups when it returns.
+      // The node is offline or unreachable. Spool the message for it: it delivers to its own groups when it returns.
       if (mayTry) this.#forwardToGroup(nodeId, publication, target, acceptance, attempt)
       return
     }

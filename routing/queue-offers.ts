@@ -50,7 +50,7 @@ export class QueueOffers {
     }
   }
 
-  /** Called when the node refused the publication or went offline. */
+  /** Called when the queue's node refused the publication, or is offline or unreachable. */
   returned(
     nodeId: NodeId,
     publication: Publication,

@@ -77,7 +77,7 @@ function checkDebian(): void {
   const promtool = debianTool(programs, 'usr/bin/promtool')
   check('haproxy -c', haproxy, '-c', '-f', join(deploy, 'balancers/haproxy.cfg'))
 
-  // nginx resolves host names at start-up, and its modules are wherever the Debian package was unpacked.
+  // Check an edited copy: nginx would fail to resolve the example host names, and to find modules unpacked into the cache.
   const modules = ['stream', 'stream_js'].map(
     name => `load_module ${programs}/usr/lib/nginx/modules/ngx_${name}_module.so;`,
   )

@@ -1,6 +1,6 @@
 /** A request to a claim process. Requests are sent one at a time. */
 export type ClaimRequest = {
-  /** The prefix of every client id; unique per request to one etcd. */
+  /** The prefix of the client ids whose sessions are claimed. */
   prefix: string
   warmupMs: number
   measureMs: number

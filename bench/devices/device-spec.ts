@@ -39,9 +39,9 @@ export interface DeviceResult {
   latency: LatencySummary
   /** Deliveries lost over the whole run, including warm-up. */
   lost: number
-  /** Over the whole run, including warm-up. */
+  /** Duplicate deliveries over the whole run, including warm-up. */
   duplicated: number
-  /** Over the whole run, including warm-up. */
+  /** Number of times a subscriber reconnected to another node; 0 without `reconnectsPerSecond`. */
   reconnects: number
 }
 

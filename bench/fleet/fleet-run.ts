@@ -1,8 +1,8 @@
 /**
- * `grapevine bench fleet`: fills one of three real nodes with offline sessions, then restarts it, kills it, and loses it with its disk.
- *
- * Before each event a message is queued for every 25th session, and those clients then reconnect to the other nodes. Two bystanders on the
- * other nodes exchange QoS 1 messages throughout.
+ * `grapevine bench fleet`: fills one of three real nodes with offline sessions, then causes three outages of that node: a clean
+ * restart, a SIGKILL and restart, and a SIGKILL with deletion of its data.
+ * Before each outage a message is queued for every 25th session, and those clients then reconnect to the other nodes. Two more clients
+ * on the other nodes, the bystanders, exchange QoS 1 messages throughout.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,7 +17,7 @@ type FleetEvent = (typeof fleetEvents)[number]
 
 export interface FleetResult {
   readonly event: 'fill' | FleetEvent
-  /** Duration of the fill, or time from stopping the node until it is ready again. Absent for `death`. */
+  /** For `fill`, the time to create the sessions; otherwise from stopping the node until it is ready again. Absent for `death`. */
   readonly seconds?: number
   /** Time from stopping the node until the first reconnecting client had its message. */
   readonly firstClientSeconds?: number | undefined
@@ -46,7 +46,7 @@ const CONCURRENT_CLIENTS = 200
 const RETRY_MS = 500
 /** A client that is not served within this time is counted as lost. */
 const CLIENT_PATIENCE_MS = 300_000
-/** Wait before each event, so that acknowledgements and replication can finish. */
+/** Wait before each outage, so that acknowledgements and replication can finish. */
 const SETTLE_MS = 3000
 
 /** Rejects if a process cannot be started or `signal` aborts. Leaves no processes or files behind. */

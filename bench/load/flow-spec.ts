@@ -4,7 +4,7 @@ import type { ProtocolVersion } from './mqtt-packets.ts'
 
 /**
  * The topology of a flow. `pairs`: publisher i sends to subscriber i on their own topic. `fan-in`: each publisher has a
- * topic, and each subscriber has a wildcard over all. `fan-out`: all subscribers share one topic. `shared`: each
+ * topic, and each subscriber has a wildcard over all. `fan-out`: all clients use the same topic. `shared`: each
  * publisher has a topic, and the subscribers form one shared group on a wildcard.
  */
 export type FlowShape = 'pairs' | 'fan-in' | 'fan-out' | 'shared'
@@ -63,11 +63,11 @@ export interface FlowResult {
   deliveredPerSecond: number
   /** Messages published over the whole run, including warm-up. */
   published: number
-  /** Over the whole run, including warm-up. */
+  /** Deliveries over the whole run, including warm-up and excluding duplicates. */
   delivered: number
-  /** Over the whole run, including warm-up. */
+  /** Expected deliveries that never arrived, over the whole run, including warm-up. */
   lost: number
-  /** Over the whole run, including warm-up. */
+  /** Duplicate deliveries over the whole run, including warm-up. */
   duplicated: number
   latency: LatencySummary
   /** Cores that the broker used during the measured window. */

@@ -1,3 +1,7 @@
+/**
+ * The load generator process. Publishers and subscribers share it, so that send and receive times come from one clock.
+ * It exits when its parent does.
+ */
 import { runBacklog } from './backlog.ts'
 import { runConnectStorm } from './connect-storm.ts'
 import { Devices } from '../devices/devices.ts'
@@ -9,10 +13,6 @@ import { Takeover } from './takeover.ts'
 import type { LoadResponse, LoadRequest, LoadResults } from './load-protocol.ts'
 import { runWork } from './work.ts'
 
-/**
- * The load generator process. Publishers and subscribers share it, so that send and receive times come from one clock.
- * It exits when its parent does.
- */
 let idle = new IdleClients()
 let spread: Spread | undefined
 

@@ -52,7 +52,7 @@ export function encodeConnect({ version, clientId, cleanSession, user }: Connect
   )
 }
 
-/** Values of the `suback-barrier` user property, except `settled`: which nodes must know a subscription before SUBACK. */
+/** Which nodes must know a subscription before SUBACK is sent. These are the `suback-barrier` user property values that the bench uses. */
 export type SubackBarrier = 'local' | 'quorum' | 'all'
 
 /** Encodes a SUBSCRIBE to one filter with packet identifier 1. `barrier` applies to MQTT 5 only. */

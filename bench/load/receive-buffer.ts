@@ -1,5 +1,5 @@
 /**
- * The buffer into which all sockets of the load process read. Sharing is safe because libuv calls back right after each
+ * A read buffer that many sockets of the load process share. Sharing is safe because libuv calls back right after each
  * read and a scanner keeps no reference to the data.
  */
 export interface ReceiveBuffer {

@@ -114,7 +114,7 @@ function forwardLatency(init: Pick<Scenario, 'id' | 'title' | 'budgets'> & { spe
     contestant: 'two nodes',
     tuneFor: 'latency',
     measure: async context =>
-      // The load generator spins at a fixed rate, so it needs its own core.
+      // At a fixed rate the load generator busy-waits and needs a core to itself, so both nodes run on the broker core.
       await bothFlows({ ...spec, ratePerSecond: latencyRate }, context, 'broker', ({ alone, forwarded }) => ({
         metrics: {
           addedP99: Math.max(0, forwarded.latency.p99Ms - alone.latency.p99Ms),

@@ -55,7 +55,7 @@ function isLinked(node: GrapevineNode): boolean {
   )
 }
 
-/** Sums the propagation histograms from the nodes' public metrics. */
+/** Sums the histograms of subscription propagation time from the nodes' public metrics. */
 function spreadCounts(nodes: readonly GrapevineNode[]): SpreadCounts {
   const sum: SpreadCounts = { bounds: [], counts: [], maxMs: 0, cpuSeconds: ownCpuSeconds() }
   for (const metric of nodes.flatMap(node => node.metrics())) {

@@ -1,4 +1,4 @@
-/** Histogram of the time a subscription change takes to reach all nodes, summed over the nodes since their start. */
+/** Histogram of the time a batch of subscription changes takes to reach all nodes, summed over the nodes since their start. */
 export interface SpreadCounts {
   /** Upper bounds of the buckets, in ms. */
   bounds: number[]

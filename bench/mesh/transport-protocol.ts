@@ -12,7 +12,7 @@ export type TransportRequest =
   | { kind: 'address' }
   /** Answered when the link is up. */
   | { kind: 'link'; peer: PeerAddress }
-  /** Sends frames as fast as the link accepts them, until the process ends. */
+  /** Sends the traffic that `codec` selects to the node `to`, until the process ends. */
   | { kind: 'send'; to: string; payloadBytes: number; codec: TransportCodec }
   /** Starts counting received frames, and selects how they are decoded. */
   | { kind: 'receive'; codec: TransportCodec }

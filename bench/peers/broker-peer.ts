@@ -19,7 +19,7 @@ export interface StartOptions {
 
 export interface RunningBroker {
   readonly pid: number
-  /** The broker's MQTT port on 127.0.0.1. */
+  /** The broker's MQTT port on 127.0.0.1; for etcd, its client port. */
   readonly port: number
   /** The TLS listener's port; usable only if the broker was started with a certificate. */
   readonly tlsPort?: number

@@ -30,7 +30,7 @@ export interface Machine {
 
 export interface BrokerEntry {
   name: string
-  /** `subject`: Grapevine. `peer`: another broker. `reference`: the byte relay. `store`: etcd. `own`: processes that a scenario starts. */
+  /** `subject`: Grapevine. `peer`: another broker. `reference`: a stub server. `store`: etcd. `own`: processes that a scenario starts. */
   role: 'subject' | 'peer' | 'reference' | 'store' | 'own'
   settings: string
   version?: string

@@ -89,7 +89,7 @@ function charts(
     }
   })
   const chart = barChart(`${scenario.title}: ${metric.title}`, bars)
-  // Draw the curve only if the first metric is a latency; in throughput scenarios it merely reflects full queues.
+  // Draw the latency curve only if the first metric is a latency; in throughput scenarios it merely reflects full queues.
   if (metric.unit !== 'ms') return chart
   const lines = results.flatMap((result): LatencyLine[] => {
     const curve = typicalRow(result.runs, metric.key)?.latencyCurve

@@ -63,7 +63,7 @@ export interface Scenario {
   /** File descriptors needed per process. The scenario is skipped if the hard limit is lower. */
   openFiles?: number
   /**
-   * What the bench starts. `brokers`: Grapevine and the other brokers. `bare`: only the byte relay (relay.ts). `both`: all of these.
+   * What the bench starts. `brokers`: Grapevine and the other brokers. `bare`: only the stub server (relay.ts). `both`: all of these.
    * `etcd`: only an etcd. `own`: nothing, because the scenario starts its own processes.
    */
   against: 'brokers' | 'bare' | 'both' | 'etcd' | 'own'

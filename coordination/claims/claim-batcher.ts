@@ -39,7 +39,7 @@ interface BatchEntry {
   readonly transaction: CoordinationTransaction
 }
 
-/** Maximum operations per batch. etcd adds the size of the largest nested transaction, and the sum must not exceed 128. */
+/** Maximum operations per batch. etcd allows 128, but also counts the operations of the largest nested transaction. */
 export const OPERATIONS_MAX = 120
 const BYTES_MAX = 512 * 1024
 /** Enough to keep the store busy while this node processes earlier responses. */

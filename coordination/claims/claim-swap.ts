@@ -39,8 +39,8 @@ export interface Swap {
 
 /**
  * Builds a claim's nested transaction. On success it swaps the record, stores the will, deletes the previous owner's
- * will if `dropsWillOf` says so, and writes a `lost/` key if that owner is dead. On failure it reads what the next
- * attempt needs.
+ * will if `dropsWillOf` says so, and, if that owner is dead, writes a `lost/` key that tells it of the takeover should it return.
+ * On failure it reads what the next attempt needs.
  */
 export function swapTransaction(keys: CoordinationKeys, swap: Swap): CoordinationTransaction {
   const { self, request, will, owner, modRevision, kind } = swap
@@ -110,7 +110,7 @@ function newRecord({ self, request, owner, kind, isSettling, nonce, sinceMs }: S
   }
 }
 
-/** Returns the previous owner if the session migrated here, since the state from that owner may still be staged. */
+/** Returns the node that the session migrated from, if any. The record keeps it, so that a restart can recognize the staged session. */
 function cameFrom({ how, from }: StoredOwnership): NodeId | undefined {
   return how === 'moved' || how === 'reconnect' ? from : undefined
 }
@@ -122,7 +122,7 @@ function originOf(kind: ClaimKind, cleanStart: boolean): OwnershipOrigin {
   return kind === 'consented' ? 'moved' : 'owner-lost'
 }
 
-/** Returns the value of a `lost/` key. It is informational; only the key's existence matters. */
+/** Returns the value of the `lost/` key that tells a dead owner of the takeover. It is informational: only the key's revision is used. */
 function lostNote({ self, sinceMs }: Swap): Uint8Array {
   return encodeRecord({ to: self.nodeId, atMs: sinceMs }).slice()
 }

@@ -65,7 +65,7 @@ export class OwnershipCheck {
     if (epoch.claimed === current) {
       this.#publishedWills = await claims.findPublishedWills()
       const taken = await findTakenSessions(store, keys, { nodeId, incarnation }, owned.list())
-      // `findTakenSessions` misses sessions that this incarnation has not claimed: any `lost/` key names an earlier one.
+      // `findTakenSessions` covers only the sessions that this incarnation claimed, so compare the others on disk with their records.
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
       // List again: a session that migrated during the read must be kept until its migration has finished.
       const left = claims.unclaimed().map(({ clientId }) => clientId)

@@ -355,7 +355,7 @@ export class SessionClaims {
     const isWillKept = await this.setWill(clientId, token, will)
     const isKept = (await isExpiryKept) && isWillKept
     if (!isKept || this.#owned.get(clientId) !== owned) return this.#refused('unavailable')
-    // The lease was lost meanwhile: the leader may have published this will.
+    // Refuse if the lease was lost meanwhile: the leader may already have published this will and deleted it from the store.
     if (will !== undefined && this.#context.presence.generation !== generation)
       return this.#refused('suspended')
     return { status: 'claimed', token, resumableToken: token, isTransferred: false }

@@ -18,7 +18,7 @@ import { isAtRevision, newNonce, readOnly, resultOf } from '../store/store-calls
 export type MigrationOutcome =
   { readonly outcome: 'kept' | 'ended' | 'unknown' } | { readonly outcome: 'moved'; readonly to: NodeId }
 
-/** Origins in the record of a session that migrated here. It is `reconnect` if claimed again while its state was still staged. */
+/** Values of `how` in the record of a session that migrated here: `moved`, or `reconnect` if it was claimed again while still staged. */
 const RESUMED_ORIGINS: ReadonlySet<OwnershipOrigin> = new Set(['moved', 'reconnect'])
 
 interface OutcomePorts {
@@ -31,8 +31,8 @@ interface OutcomePorts {
 /**
  * Determines the outcome of migrations from the ownership records.
  *
- * Invariants: `kept` is returned only after rewriting the record under the same token, so that a claimant with consent
- * finds another revision (PROTOCOL 5.3). After the store was emptied or restored, neither a record nor its absence is
+ * Invariants: `kept` is returned only after rewriting the record under the same token, so that a claimant that was given consent
+ * fails its compare-and-swap (PROTOCOL 5.3). After the store was emptied or restored, neither a record nor its absence is
  * trusted until every owner has had time to reclaim its sessions.
  */
 export class SessionOutcomes {

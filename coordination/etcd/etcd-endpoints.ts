@@ -85,7 +85,7 @@ export class EtcdEndpoint {
       call.start = (metadata, listener) => {
         const token = this.#token
         if (token !== undefined) metadata.set('token', token)
-        // Makes a member without a leader fail calls and end watches immediately, instead of letting them time out.
+        // Makes an etcd member without a leader fail calls at once and end its watches, instead of leaving them to hang.
         metadata.set('hasleader', 'true')
         start(metadata, {
           onReceiveMetadata: received => listener?.onReceiveMetadata?.(received),

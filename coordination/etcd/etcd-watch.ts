@@ -43,7 +43,7 @@ export class EtcdWatch implements CoordinationWatch {
     this.#prefix = prefix
     this.#watcher = watcher
     this.#backoff = new Backoff(context.clock, context.random, 100, 3000)
-    // A partitioned etcd member keeps its watch streams open but silent, so follow the endpoint that calls use.
+    // A stream to a failed etcd member may stay open but silent, so restart the watch whenever calls move to another endpoint.
     this.#forgetMoves = context.endpoints.onMoved(() => {
       if (this.#endpoint !== context.endpoints.current) this.#onEnd(this.#stream, 'moved to another endpoint')
     })

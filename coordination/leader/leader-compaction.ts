@@ -1,7 +1,7 @@
 /**
  * Every five minutes, compacts all but the last five minutes of the coordination store's history and records its size.
  *
- * Watches lag by seconds at most, so none is reset. At 20,000 writes of 150 B per second the retained history is at
+ * A healthy watch lags far less, so it is not reset. At 20,000 writes of 150 B per second the retained history is at
  * most 1.8 GB. Invariant: it compacts only up to a revision that it saw itself at least five minutes ago.
  */
 import { errorMessage } from '../../src/core/errors.ts'

@@ -1,6 +1,6 @@
 /**
  * Schedules the leader's duties during its term (PROTOCOL 13): recording deaths, publishing dead nodes' wills, expiring
- * their sessions, garbage collection, compaction and the session census.
+ * their sessions, garbage collection, compaction and counting the cluster's sessions.
  *
  * Invariant: there is one loop per term, duties run one at a time, and nothing is started or written after the term.
  * The next leader needs no handover, since unfinished work is visible in the store.
@@ -41,9 +41,9 @@ export class LeaderDuties {
   #members: readonly IncarnationRef[] = []
   #term: LeaderTerm | undefined
   #tidied: Census | undefined
-  /** Death records (`key@revision`) whose leftover wills have been processed in this term. */
+  /** Death records (`key@revision`) for which this term has handled the wills of sessions that other nodes took over. */
   readonly #searched = new Set<string>()
-  /** Death records (`key@revision`) whose buckets with wills were moved to the front of the sweep in this term. */
+  /** Death records (`key@revision`) for which this term has moved the sessions with wills to the front of the session scan. */
   readonly #prioritized = new Set<string>()
 
   constructor(context: DutiesContext) {
@@ -66,7 +66,7 @@ export class LeaderDuties {
     }
   }
 
-  /** The last session census; undefined while this node is not the leader. */
+  /** The latest session counts, store size and death records; undefined while this node is not the leader. */
   get census(): LeaderCensus | undefined {
     if (this.#term === undefined) return undefined
     const { census } = this.#sweep
@@ -129,7 +129,7 @@ export class LeaderDuties {
     }
   }
 
-  /** Runs one round of the due duties. Returns true if the sweep processed a bucket. */
+  /** Runs one round of the due duties. Returns true if a bucket of session records was scanned, so that more may be waiting. */
   async #step(term: LeaderTerm): Promise<boolean> {
     await this.#wills.recover(term)
     await this.#deaths.update(term)
@@ -145,7 +145,7 @@ export class LeaderDuties {
     return isBusy
   }
 
-  /** Moves buckets with dead nodes' wills to the front of the sweep, so that wills do not wait for a full pass. */
+  /** Has the session scan start with the buckets of dead nodes' clients that have a will, so that wills do not wait for a full pass. */
   async #prioritizeWills(term: LeaderTerm): Promise<void> {
     for (const [name, note] of this.#pendingDeaths(this.#prioritized)) {
       this.#sweep.advance(await this.#leftovers.clientsWithWills(term, note))

@@ -3,7 +3,7 @@
  *
  * `lost/` keys tell a returning incarnation what it no longer owns; they are deleted once a newer incarnation of the
  * node is registered, because the old one then cannot return. The death record and the witness list (`relies/`) are deleted
- * after that, once no session record or will remains and `mayTakeFrom` is true; a drained node needs no newer incarnation.
+ * after that, once no session record, will or peer lease remains; a drained node needs no newer incarnation.
  * A node that never returns thus leaves one death record, one witness list and its last `lost/` keys. Invariant: keys are
  * deleted only after a complete count of the session records (`Census`) that started after the death.
  */
@@ -24,7 +24,7 @@ interface HousekeepingContext extends Pick<CoordinationContext, 'store' | 'keys'
 
 /** Pause after each transaction of `lost/` deletes, for at most 1,280 keys per second; also the interval for polling `mayTakeFrom`. */
 const PAUSE_MS = 100
-/** Number of times `mayTakeFrom` is polled before the cleanup is left until the next count of the sessions (`Census`). */
+/** Number of checks that a dead incarnation holds no peer lease, after which its cleanup waits for the next count of the sessions. */
 const CHECK_ATTEMPTS = 5
 
 export class LeaderHousekeeping {
@@ -72,7 +72,7 @@ export class LeaderHousekeeping {
     }
   }
 
-  /** Polls, because `mayTakeFrom` is false until its asynchronous check completes. */
+  /** True if the incarnation can no longer be running on peer leases. Polls, because that check completes asynchronously. */
   async #mayTakeFrom(term: LeaderTerm, { nodeId, incarnation }: IncarnationRef): Promise<boolean> {
     for (let look = 0; look < CHECK_ATTEMPTS; look++) {
       if (this.#context.liveness.mayTakeFrom(nodeId, incarnation)) return true

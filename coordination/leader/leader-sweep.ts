@@ -62,7 +62,7 @@ const WRITE_PAUSE_MS = 20
 /** Interval for rechecking sessions that wait for a failover. */
 const FAILOVER_RECHECK_MS = 5000
 
-/** Value of the `lost/` key of a session that the leader ended. */
+/** Value of the `lost/` key that tells a returning owner that the leader has ended one of its sessions. */
 const ENDED = new TextEncoder().encode('{"by":"leader"}')
 /** Delay of the full scan after a death if the node's failover is pending at that time. Buckets with its clients' wills do not wait. */
 const RECOVERY_MS = 60_000
@@ -270,7 +270,7 @@ export class LeaderSweep {
     return resultOf(await term.read(store.transact(readOnly(willKeys)))).results.map(entryOf)
   }
 
-  /** Returns the verdict due now for a session, if any, and schedules its bucket for a later expiry or will. */
+  /** Returns the action due now, if any: ending the session, publishing its will, or both. Schedules the bucket for those due later. */
   #judge(bucket: number, found: DeadSession, will: CoordinationEntry | undefined): Verdict | undefined {
     const { keys, timeline } = this.#context
     const { clientId, record } = found

@@ -38,7 +38,7 @@ export interface Verdict {
 export const VERDICTS_MAX = 60
 /** How long the leader waits for nodes to accept a will; after that the will is retried later. */
 const ACCEPTANCE_MS = 10_000
-/** Interval for checking `firing/` for wills left by earlier attempts. A new term or an error in `apply`'s first write checks at once. */
+/** Interval for retrying wills left in `firing/`. The wait is skipped in a new term, and after an error while moving wills there. */
 const RECOVER_INTERVAL_MS = 30_000
 
 export class LeaderWills {
@@ -116,7 +116,7 @@ export class LeaderWills {
     return id && this.#context.keys.firing(id.incarnation, id.number)
   }
 
-  /** Publishes the wills, then deletes those that were accepted. */
+  /** Publishes the wills, then deletes from `firing/` those that were accepted in time or can never be published. */
   async #publishAll(term: LeaderTerm, firings: readonly CoordinationEntry[]): Promise<void> {
     if (firings.length === 0) return
     const done = new Set<CoordinationEntry>()

@@ -150,7 +150,7 @@ export class KnownNodes {
     const backoff = new Backoff(clock, random, 200, 5000)
     while (!this.#isClosed) {
       const answer = await this.retire(nodeId, last).catch(() => undefined)
-      // In the restored store the node may still be a member until its lease expires.
+      // Retry on `member`: the restored store may list the node as a member until its lease expires.
       if (answer === 'retired' || answer === 'over') return
       await backoff.pause()
     }

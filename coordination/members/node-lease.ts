@@ -146,7 +146,7 @@ export class NodeLease {
   #onStandbyRenewal(renewal: LeaseRenewal): void {
     if (renewal.leaseId !== this.#leaseId) return
     this.#extend(renewal)
-    // Deferred, because `isHeld` may be the caller.
+    // Deferred: this may run inside `isHeld`, whose callers do not expect the node's state to change during the call.
     this.#clock.defer(() => {
       if (renewal.leaseId === this.#leaseId) this.#listener.onExtended()
     })

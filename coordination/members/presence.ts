@@ -90,8 +90,8 @@ export class Presence {
   }
 
   /**
-   * True if the node was already suspended when the store was replaced. Sessions taken from it meanwhile do not show in
-   * the new store until their new owners reclaim them.
+   * True if the node had been suspended for more than `leaseMarginMs` when it found the store replaced; reset when it resumes.
+   * Sessions taken from it meanwhile do not show in the new store until their new owners reclaim them.
    */
   get mayHaveLost(): boolean {
     return this.#mayHaveLost
@@ -270,7 +270,7 @@ export class Presence {
   /** Returns true if the node is active again or has left meanwhile. */
   async #tryRecover(): Promise<boolean> {
     const { generation } = this
-    // The store may have been replaced.
+    // The store may have been restored or emptied meanwhile, so adopt its epoch before registering in it.
     await this.#context.epoch.settle()
     if (this.#lease.leaseId === undefined) await this.#lease.grant()
     const leaseId = this.#lease.leaseId

@@ -241,7 +241,7 @@ export class Registration {
       this.#revision = revision
       this.#writtenDescription = description
     } else {
-      // An earlier write of unknown outcome was applied after all.
+      // An earlier write of unknown outcome may have been applied after all, so the retry must compare the key's current revision.
       this.#revision = entryOf(results[0])?.modRevision ?? expected
     }
   }

@@ -149,7 +149,7 @@ export class RouteRecords implements InterestRecords {
     const leaseId = lease()
     if (leaseId === undefined) return undefined
     this.#leaseId ??= leaseId
-    // Records on the old lease will be deleted when it expires.
+    // The lease has changed. The records written so far end with the old lease, so the caller must write them all again.
     if (leaseId !== this.#leaseId) return 'lost'
     const headKey = this.#key(HEAD)
     const isFree: CoordinationCompare =

@@ -28,7 +28,7 @@ interface UnseenIncarnationsContext extends Pick<CoordinationContext, 'clock' | 
 /** Placeholder entry of `list` until the first read, before which any incarnation may be unseen. */
 const UNKNOWN_INCARNATIONS = '?'
 const POLL_FIRST_MS = 50
-/** Longest poll interval. It must be below `OBSERVATION_TTL_MS` in `absent-incarnations.ts`. */
+/** Longest poll interval. It must be below `OBSERVATION_TTL_MS`, or each result of `mayTakeFrom` expires before the next poll reads it. */
 const POLL_MAX_MS = 250
 
 export class UnseenIncarnations {

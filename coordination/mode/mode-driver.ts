@@ -75,7 +75,7 @@ export class ModeDriver {
     const { epoch, current } = record
     if (this.#waitingFor?.epoch !== epoch) this.#waitingFor = { epoch, sinceMs: clock.now() }
     const elapsedMs = clock.now() - this.#waitingFor.sinceMs
-    // Read the generation first, so that any later join makes the write fail.
+    // Every join rewrites the `generation` key. Read it before the members, so that any later join makes the write below fail.
     const generation = (await term.read(store.get(keys.generation))).entry?.modRevision ?? 0
     const members = await term.read(store.range(keys.members))
     const incarnations = members.entries.map(({ key }) => key.slice(keys.members.length))

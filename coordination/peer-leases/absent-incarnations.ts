@@ -103,7 +103,7 @@ export class AbsentIncarnations {
     const { revision, results } = outcome.result
     const [registered, witnessEntry] = results.map(entryOf)
     if (registered !== undefined) return
-    // An unreadable list was written by another version, so the incarnation may have any witnesses.
+    // An unreadable list (another version's format) may name any witnesses, so nothing may be taken from the incarnation.
     const witnesses = witnessEntry === undefined ? [] : decodeWitnesses(witnessEntry.value)
     const observation = { untilMs: seenMs + OBSERVATION_TTL_MS, revision, mayTake: witnesses?.length === 0 }
     this.#remember(key, observation)

@@ -17,13 +17,13 @@ export interface IncarnationRecord {
   readonly overUpTo?: Incarnation | undefined
   /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
   readonly isRetired?: boolean | undefined
-  /** True if the node left after migrating all its sessions; only down nodes may still hold messages for it. */
+  /** True if the node left after migrating all its sessions; its outboxes may still hold messages for nodes that are down. */
   readonly hasMoved?: boolean | undefined
 }
 
 /** Incarnation numbers per epoch, so that a later epoch gives higher incarnations whatever the store's revisions. */
 const REVISIONS_PER_EPOCH = 2 ** 40
-/** Epochs beyond this no longer raise incarnations, which must stay safe integers below `DEAD_LETTERS_FROM`. */
+/** Maximum number of epoch increases that raise incarnation numbers, which must stay safe integers below `DEAD_LETTERS_FROM`. */
 const EPOCH_STEPS_MAX = 8190
 
 /** Returns the incarnation whose key was written at that epoch and revision. */
@@ -48,7 +48,7 @@ export function decodeIncarnation(
       overUpTo: Incarnation
       isRetired: boolean
       hasMoved: boolean
-      /** False if written by a release without replication (b931cbb): any replicas still listed for the node are then stale. */
+      /** False if written by a release without replication: any replicas still listed for the node are then stale. */
       mindsCopies: boolean
     }
   | undefined {

@@ -25,7 +25,7 @@ export class CoordinationKeys {
   readonly mode: string
   /** Prefix of the nodes' acknowledgements of mode switch phases. It starts with `mode`, so one watch covers both. */
   readonly modeAcks: string
-  /** Rewritten on every registration; its mod revision is the membership generation. */
+  /** Key rewritten on every registration, so that a transaction can compare its mod revision to check that no node has joined. */
   readonly generation: string
   /** Prefix of operator bans. Ban and kick keys continue with `<client | user | address>/<value>`. */
   readonly bans: string

@@ -51,8 +51,8 @@ export function encodeOwnership(record: OwnershipRecord): Uint8Array {
 }
 
 /**
- * Returns the operation that writes an ownership record. With expiry 0 the session cannot outlive its owner's process,
- * so the record is volatile, unless `hasWill`: the leader needs it to see that the session has ended and publish the will.
+ * Returns the operation that writes an ownership record. With expiry 0 the session cannot outlive its owner's process, so an embedded
+ * store need not persist the record, unless `hasWill`: the leader needs it to see that the session has ended and publish the will.
  */
 export function putOwnership(key: string, record: OwnershipRecord, hasWill: boolean): CoordinationOperation {
   const isVolatile = record.expiry === 0 && !hasWill

@@ -1,11 +1,11 @@
 /**
- * Encoding of wills in the coordination store (`wills/…` and `firing/…`), where they survive their owner.
+ * Encoding of wills in the coordination store (`wills/…` and `firing/…`), where they survive their owner. Sizes are in bytes:
  *
- *   version (1: 1), flags (1: bits 0–1 QoS, 2 retain, 3 has properties, 4 has message expiry, 5 has a due time,
+ *   version (1: always 1), flags (1: bits 0–1 QoS, 2 retain, 3 has properties, 4 has message expiry, 5 has a due time,
  *   6 left out), id incarnation (8), id number (8), delay s (4), message expiry s (4), due at wall ms (8),
  *   then, unless left out: topic (2 + n), publisher (2 + n), properties (2 + n), payload (the rest)
  *
- * A will over WILL_BYTES_MAX or over its node's budget is left out: only the header is stored, so that it can be
+ * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so that it can be
  * counted, and only its owner can publish it. Numbers are big-endian; the 8-byte ones are doubles.
  */
 import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'

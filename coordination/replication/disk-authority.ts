@@ -96,7 +96,7 @@ export class DiskAuthority {
     return record !== undefined && predatesDiskMark(record, title) ? title : undefined
   }
 
-  /** True if the node's current data is not on this disk: after a failover, or a rename that no record lists yet. */
+  /** True if the node's current data is not on this disk: it was failed over, or the disk's data belongs to another node id. */
   #isElsewhere(record: ReplicaRecord | undefined): boolean {
     const { disk, isRenamed } = this.#context
     if (disk === undefined || record?.disks.includes(disk) === true) return false

@@ -33,8 +33,8 @@ export interface FailoverContext extends CoordinationContext {
 
 const FAILURE_CHECK_INTERVAL_MS = 100
 /**
- * Failover delay for a node that migrated all its sessions, unless its machine has joined under another id. It is long, as a failover would
- * block its restart until down nodes return.
+ * Failover delay for a node that migrated all its sessions, unless its machine has joined under another id. It is long, as only outboxes
+ * for down nodes remain: a promoted replica would hold the node's id until those nodes return, so the node could not restart under it.
  */
 const MIGRATED_RETURN_GRACE_MS = 600_000
 
@@ -120,7 +120,7 @@ export class Failover {
     if (awayMs !== Infinity && postponesFailover(notice)) return false
     // Start this asynchronous check early; its result is read below.
     this.#context.mayTakeFrom(nodeId, life.incarnation)
-    // A missing `relies/` key shows that the node stopped cleanly, so it gets `returnGraceMs` to come back.
+    // A node that stopped cleanly (it deleted its witness list) or whose process still runs gets `returnGraceMs` to come back.
     const { entry: relied } = await store.get(keys.relies(nodeId, life.incarnation))
     if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, life.incarnation)) return false

@@ -137,7 +137,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     if (outcome.outcome !== 'unknown') this.#unsettled = unsettled
     if (outcome.outcome !== 'done') return false
     const stored = await this.#read()
-    // A promoted replica is no longer listed, but commits must keep waiting for it: later writes would be lost with this disk.
+    // Ignore a record of this node's own failover: its empty replica list would let writes commit on this disk, which is now stale.
     if (!this.#isPromotion(stored.record)) this.#adopt(stored)
     return false
   }

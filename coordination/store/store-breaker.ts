@@ -67,7 +67,7 @@ export class StoreBreaker {
   failed(reason: string): void {
     this.#failures++
     this.#lastReason = reason
-    // Calls started before the breaker opened may still fail.
+    // A late failure of a call that started before the breaker opened must not extend the pause.
     if (this.#state === 'open') return
     if (this.#state === 'closed') {
       if (this.#failures < FAILURES_TO_OPEN) return

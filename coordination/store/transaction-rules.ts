@@ -5,7 +5,7 @@ import type {
 } from '../../src/core/ports/coordination-store.ts'
 
 /**
- * Validates a transaction as etcd does. It rejects too many operations, a key written twice on one execution path,
+ * Validates a transaction at least as strictly as etcd. It rejects too many operations, a key written twice on one execution path,
  * nesting deeper than one level, and invalid keys or oversized values. All store implementations share it, so what
  * passes in a simulation passes in etcd.
  *

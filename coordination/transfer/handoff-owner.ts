@@ -97,7 +97,7 @@ export class HandoffOwner {
     claimant: NodeId,
   ): Promise<HandoffAnswer> {
     if (!this.#owned.mayRelease(clientId, token)) return 'retry'
-    // The session's state is staged here, and the record may already name this node as owner; this node's next claim finds out.
+    // A staged session is not active yet, but the record may already name this node. Consenting without its state would lose it.
     if (!cleanStart && this.#transfer.isStaged(clientId)) return 'retry'
     const expirySeconds = this.#held.expiryOf(clientId) ?? 0
     if (cleanStart || expirySeconds === 0) return this.#transfer.consentClean(clientId, token, claimant)

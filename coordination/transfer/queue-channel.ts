@@ -1,7 +1,7 @@
 /**
  * Messages between nodes about durable queues and their consumers, on the `session` channel (WIRE.md).
  *
- * Messages from one event loop turn are sent as one frame, because frames are rate limited per member.
+ * Messages from one event loop turn share frames of about `FRAME_BYTES` at most, because frames are rate limited per member.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock } from '../../src/core/ports/clock.ts'
@@ -83,7 +83,7 @@ export class QueueChannel implements QueueLinks {
   }
 }
 
-/** Layout: length, head length, head as JSON, then for a `give` the properties and payload. */
+/** Layout: length, head length, head as JSON, then the properties and payload if the message carries a publication (type `give`). */
 function encode(frame: QueueFrame): Uint8Array {
   const head: Head = frame.type === 'give' ? headOf(frame) : { frame }
   const text = Buffer.from(JSON.stringify(head))

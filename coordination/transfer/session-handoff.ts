@@ -3,7 +3,7 @@
  * (PROTOCOL 5.6). This is the claimant's side; `handoff-owner.ts` is the owner's.
  *
  * Only request and answer go through the store, at `handoff/<owner>/<incarnation>/<claimant>/<incarnation>/<number>`.
- * State is relayed by a third node in two ordinary migrations, so the store is used only after `LINK_WAIT_MS` without a
+ * State is relayed by a third node in two ordinary migrations. That is costly, so the store is used only after `LINK_WAIT_MS` without a
  * link. Invariant: `consent` is returned only if the owner wrote it for this request; every request settles exactly
  * once in bounded time, and its key is deleted or on this incarnation's lease.
  */

@@ -83,7 +83,7 @@ export class TransferClaimant {
     return this.#staged.has(clientId)
   }
 
-  /** Sends `moved` to the old owner. Call once the claim has succeeded with the staged session state. */
+  /** Tells the old owner that the session has moved. Call once the claim has succeeded with the staged session state. */
   taken(clientId: ClientId): void {
     const from = this.#staged.get(clientId)
     if (from === undefined) return

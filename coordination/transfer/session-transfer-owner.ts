@@ -44,7 +44,7 @@ interface Migration {
 
 /** Freeze timeout. Freezing waits until members, which may be unreachable, have accepted the client's publications. */
 const FREEZE_MS = 3000
-/** Wait for `moved` after the last frame before the outcome is settled in the store; a lost link ends it early. Longer than a claim takes. */
+/** Time for the claimant to claim a sent session and report that; then, or if the link is lost, the outcome is settled in the store. */
 const OUTCOME_MS = 4000
 const RETRY_MS = 1000
 /** Snapshot frames that one migration sends before it yields to the event loop. */
@@ -89,7 +89,7 @@ export class TransferOwner {
   resume(): void {
     for (const { clientId, token, departure } of this.#held.leaving()) {
       const move = this.#newMigration(clientId, token, departure.to, 0, departure.nextPosition)
-      // A claimant with consent may still swap, so wait before deciding.
+      // A claimant that has the snapshot may still swap the ownership record, so wait before settling the outcome.
       this.#wait(move, 'offered', OUTCOME_MS)
     }
   }
@@ -116,7 +116,7 @@ export class TransferOwner {
     else this.#answer(from.nodeId, id, this.#surrender(clientId))
   }
 
-  /** False if the session is promised to another claimant or `token` is stale; `to` must then reread the record. */
+  /** False if the session is migrating to another node or `token` is stale; `to` must then reread the record. */
   #mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
     return this.#departures.mayBeGiven(clientId, token, to) && this.#owned.mayRelease(clientId, token)
   }

@@ -34,7 +34,7 @@ export interface TailPorts {
   readonly outcomes: SessionOutcomes
   /** Limits how many tails that need several frames send at once; shared by all tails of this node. */
   readonly turns: TailTurns
-  /** Nodes that send `routed` unprompted once their routes are applied everywhere. Polling them is only a fallback. */
+  /** Nodes that report unprompted (frame `routed`) when every node routes a migrated session to them. Polling them is only a fallback. */
   readonly routedSenders: ReadonlySet<NodeId>
   /** True if this node has seen every member that had joined by that epoch and revision. */
   hasSeen(join: FencingToken): boolean
@@ -91,7 +91,7 @@ export class TransferTail implements WaitingTail {
     this.#subject = subject
     this.#position = subject.position
     this.#to = to
-    this.#isPolling = ports.routedSenders.has(to) // do not ask yet: the new owner will send `routed` unprompted
+    this.#isPolling = ports.routedSenders.has(to) // do not ask yet: the new owner will report when every node routes to it
   }
 
   /** Sends the next frame or polls the new owner. With `waitsForTurn`, a long tail waits for a `TailTurns` slot. */
@@ -104,7 +104,7 @@ export class TransferTail implements WaitingTail {
     }
     const isPolling = this.#isPolling
     this.#isPolling = false
-    // Changes made while a frame was in flight may not have been reported yet.
+    // Only an idle tail may skip sending: changes made while a frame was in flight may not have been reported yet.
     if (isPolling && !this.#advance() && this.#hasNothingToSend()) {
       this.#poll()
       return
@@ -265,7 +265,7 @@ export class TransferTail implements WaitingTail {
 
   /**
    * Reads the record to see whether the session has migrated again. `refusedBy` is an owner that answered `gone`.
-   * Several lookups may complete together after a store outage.
+   * After a store outage several lookups may complete together, so only one that reveals or first confirms the owner restarts sending.
    */
   #lookUp(refusedBy?: NodeId): void {
     const { clientId, token } = this.#subject

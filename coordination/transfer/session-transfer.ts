@@ -119,7 +119,7 @@ export class SessionTransfer {
     return this.#claimant.isStaged(clientId)
   }
 
-  /** Sends `moved` to the old owner. Call once the claim has succeeded with the staged session state. */
+  /** Tells the old owner that the session has moved. Call once the claim has succeeded with the staged session state. */
   taken(clientId: ClientId): void {
     this.#claimant.taken(clientId)
   }

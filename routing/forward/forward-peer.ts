@@ -17,7 +17,7 @@ export class ForwardPeer {
   readonly nodeId: NodeId
   incarnation: Incarnation
   readonly queue: PeerQueue
-  /** True once RESUME has arrived on the current link, which allows sending. */
+  /** True once the peer has said on this link which sequence it last accepted (RESUME). QoS ≥ 1 messages are not sent before that. */
   isResumed = false
   /** True if this incarnation announced that it is leaving and holds no sessions. */
   isLeaving = false

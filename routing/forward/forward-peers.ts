@@ -90,7 +90,7 @@ export class ForwardPeers {
     for (const [nodeId, outbox] of outboxes) this.#setOffline(this.#add(nodeId, 0, outbox))
   }
 
-  /** Replaces the members. A departed one is spooled for, unless it sent FORGET and its queue is all in memory. */
+  /** Replaces the members. Messages for a departed one are spooled, unless it left holding no sessions and its whole queue is in memory. */
   setMembers(members: readonly PeerAddress[]): void {
     const now = new Set(members.map(({ nodeId }) => nodeId))
     this.#members = [...now]
@@ -155,7 +155,7 @@ export class ForwardPeers {
     const { nodeId } = peer
     // An outbox with unread records is kept: its shared-subscription messages are redispatched when the node returns and refuses them.
     if (peer.isLeaving && peer.queue.isInMemory) {
-      // Redispatch at any QoS: before FORGET, the node accepted every message that it delivered to a group member.
+      // Even QoS 2 is safe to redispatch: before leaving, the node accepted every message that it delivered to a group member.
       const shared = peer.queue.takeBack(({ frame }) => isForGroup(frame))
       this.#discard(peer)
       for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)

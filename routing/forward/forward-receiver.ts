@@ -42,7 +42,7 @@ const NO_SENDER: Sender = { nodeId: undefined, incarnation: 0 }
 
 interface Source {
   readonly incoming: IncomingForwards
-  /** True once RESUME has been sent on the current link. */
+  /** True once the peer has been told on this link which sequence was last accepted (RESUME). */
   isGreeted: boolean
   /** Sequences of refused publications; the oldest are evicted. */
   readonly refused: Set<number>
@@ -85,7 +85,7 @@ export class ForwardReceiver {
     else this.#supportsHold.delete(nodeId)
   }
 
-  /** Sends RESUME, once per link, with the sequence accepted from this incarnation. */
+  /** Tells the peer, once per link, the last sequence accepted from this incarnation (RESUME), so that it sends from there. */
   greet(nodeId: NodeId, incarnation: Incarnation): void {
     let sender = this.#senders.get(nodeId)
     if (sender?.incoming.incarnation !== incarnation) {
@@ -99,7 +99,7 @@ export class ForwardReceiver {
       this.#senders.set(nodeId, sender)
     }
     if (sender.isGreeted) return
-    // Refusals must precede RESUME, which makes the peer drop those publications.
+    // Report refusals first: RESUME accepts everything up to its sequence, after which the peer could no longer redispatch them.
     sender.unreported = [...sender.refused]
     if (!this.#sendRefusals(nodeId, sender)) return
     const { accepted } = sender.incoming
@@ -216,7 +216,7 @@ export class ForwardReceiver {
     const matchCount =
       id === undefined ? local.deliverOrdinary(publication, from) : local.deliverOnce(publication, id, from)
     if (matchCount === 0 && stamp === undefined) this.#countUnmatched(from.nodeId)
-    // The original of a duplicate may not be on disk yet.
+    // A duplicate waits for the journal too, because its first delivery may not be on disk yet.
     const { appended } = journal
     return isRetained || matchCount === DUPLICATE || appended > before ? appended : 0
   }

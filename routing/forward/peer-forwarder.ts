@@ -166,7 +166,7 @@ export class PeerForwarder implements Forwarder {
     this.#receiver.backPressure = subscribers
   }
 
-  /** Replaces the members (see `ForwardPeers.setMembers`) and sends RESUME to those that are linked. */
+  /** Replaces the members (see `ForwardPeers.setMembers`) and tells the linked ones which sequence to resume sending from. */
   setMembers(members: readonly PeerAddress[]): void {
     this.peers.setMembers(members)
     for (const { nodeId } of members) this.#greet(nodeId)
@@ -231,7 +231,7 @@ export class PeerForwarder implements Forwarder {
     attempt: number,
   ): void {
     const peer = this.#byId.get(nodeId)
-    if (peer === undefined || peer.presence === 'forgotten' || this.#isStopped) return // the peer left in this turn
+    if (peer === undefined || peer.presence === 'forgotten' || this.#isStopped) return
     const { current } = this.#point
     if (current === undefined) {
       const { packet } = publication
@@ -324,7 +324,7 @@ export class PeerForwarder implements Forwarder {
     if (queue.isDurable) queue.refill(peer.onRefilled)
   }
 
-  /** False until the receipt of a QoS 2 PUBLISH is on disk: after a crash, the client's retransmission would get a new message id. */
+  /** False until a QoS 2 PUBLISH is recorded on disk. Otherwise a client's resend after a crash would get a new id and arrive twice. */
   #maySend(peer: ForwardPeer, entry: OutgoingForward): boolean {
     peer.isHeldBack = (entry.gate?.sendAfter ?? 0) > this.#components.journal.committed
     if (!peer.isHeldBack) entry.gate = undefined
@@ -339,7 +339,7 @@ export class PeerForwarder implements Forwarder {
     this.#greet(nodeId)
   }
 
-  /** Sends RESUME once the link and the membership agree on the peer's incarnation. */
+  /** Tells the peer which sequence to resume sending from, once the link and the membership agree on its incarnation. */
   #greet(nodeId: NodeId): void {
     const peer = this.#byId.get(nodeId)
     if (peer === undefined || this.#links.get(nodeId) !== peer.incarnation) return
@@ -348,8 +348,8 @@ export class PeerForwarder implements Forwarder {
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
     if (this.#links.get(nodeId) === incarnation) this.#links.delete(nodeId)
-    // The link may be closing because the member is now another incarnation, even an earlier one if the coordination
-    // store was restored.
+    // Notify the receiver even if the membership already names another incarnation: a restore of the coordination store can bring this
+    // one back, and it then needs a RESUME frame on its new link before it sends again.
     this.#receiver.linkDown(nodeId, incarnation)
     const peer = this.#byId.get(nodeId)
     if (peer?.incarnation !== incarnation) return
@@ -367,7 +367,7 @@ export class PeerForwarder implements Forwarder {
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {
-    // Accept PUBLISHER even before the sender is known as a member: its later publications depend on this frame.
+    // A PUBLISHER frame names the client of the publications that follow, so handle it even before the sender is known as a member.
     if (frame[0] === frameKind.publisher && this.publishers.take(from.nodeId, frame)) return
     const peer = this.#byId.get(from.nodeId)
     if (peer === undefined || peer.incarnation !== from.incarnation || this.#isStopped) return
@@ -431,9 +431,9 @@ export class PeerForwarder implements Forwarder {
     { frame, expiresAtMs, acceptance, attempt, publisher }: Undelivered,
     wasRefused: boolean,
   ): void {
-    stampPublish(frame, 1, 0) // a frame that was never sent has no valid sequence
+    stampPublish(frame, 1, 0) // decoding needs a valid sequence, which an unsent frame lacks
     const decoded = decodePublish(frame, 0, publisher)
-    // Without a target, the peer refused a message that was not for a shared subscription.
+    // Only a message for a shared subscription or a durable queue has a target; any other cannot be redispatched.
     if (decoded?.target !== undefined) {
       const publication = { ...decoded.publication, expiresAtMs }
       this.#onUndelivered(nodeId, publication, decoded.target, acceptance, attempt + 1, wasRefused)

@@ -2,8 +2,8 @@
  * Records which node received each QoS 2 publication of a shared subscription, so that a retransmission, even after
  * this node restarts, reaches the same member and no other (PROTOCOL 12.2).
  *
- * Invariant: a first dispatch, if persisted, is committed with the record that its QoS 2 PUBLISH was received; a redispatch is written later.
- * The oldest entries are evicted.
+ * Invariant: if the first choice of node is persisted, it is committed together with the session's record of receiving the PUBLISH. A
+ * later choice (redispatch) is written separately. The oldest entries are evicted.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { evictOldest } from '../../src/core/collections/evict-oldest.ts'

@@ -163,7 +163,7 @@ export class HashedRemoteIndex implements RemoteIndex {
   }
 
   #answer(topic: string): Answer {
-    // Consecutive messages from a publisher usually share a topic.
+    // Skip hashing if the topic repeats, as it usually does in consecutive messages from a publisher.
     if (this.#latest?.topic === topic) return this.#refresh(this.#latest)
     const hasher = this.#hasher
     hasher.hash(topic)

@@ -3,7 +3,7 @@
  * 12). That node picks the member with the same strategy.
  *
  * Members that can receive the message now come first, then connected members with queue space, then sessions that can
- * store it. Nodes are weighted by their number of such members. Remote member counts may be stale, so a node refuses a
+ * store it. Nodes are weighted by their announced member counts. Remote member counts may be stale, so a node refuses a
  * message that no requested member can take, and is then skipped for a while. Offline nodes are chosen only if no other
  * node has a member. Invariant: the chosen node has a member as far as is known here, and is not one that the caller
  * excluded.

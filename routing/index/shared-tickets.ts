@@ -35,7 +35,7 @@ export class SharedTickets {
   }
 }
 
-/** A 32-bit hash: FNV-1a over UTF-16 units, then the MurmurHash3 finalizer, because modulo uses the low bits. */
+/** A 32-bit hash: FNV-1a over UTF-16 units, then the MurmurHash3 finalizer to mix the low bits, which select the member by modulo. */
 function keyOf(text: string): number {
   let value = 0x811c9dc5
   for (let i = 0; i < text.length; i++) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193)

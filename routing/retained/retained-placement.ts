@@ -49,7 +49,7 @@ export class RetainedPlacement implements RetainedPayloads {
   readonly #misplaced = new Set<string>()
   /** For each payload that this node wants to release: the first holder that confirmed storing it. */
   readonly #confirmedBy = new Map<string, NodeId>()
-  /** HELD responses to OFFER frames, each sent once the journal has committed `sequence`. */
+  /** Confirmations (HELD frames) that this node stores a payload, each sent once the journal has committed `sequence`. */
   #confirmations: { readonly to: NodeId; readonly frame: Uint8Array; readonly sequence: number }[] = []
   /** This node's retained messages. Set by `serve`, because they are constructed after this object. */
   #replica!: RetainedReplica

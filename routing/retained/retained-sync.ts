@@ -1,11 +1,11 @@
 /**
- * Anti-entropy for retained messages: keeps this node's replica equal to the other members' (PROTOCOL 10).
+ * Anti-entropy for retained messages: keeps this node's set of them equal to the other members' (PROTOCOL 10).
  *
  * Changes normally arrive with the messages, which go to every node. Anything missed (QoS 0 without a link, an offline
  * or new node) is found by comparing the overall checksum, then bucket checksums, then the versions in the buckets that
  * differ. The newer entry is sent to the other side; `RetainedPlacement` handles large payloads. A *pass* is one
- * comparison, requested by the node that noticed the difference, and ends when all its entries have arrived. The
- * replica decides which entry wins. Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
+ * comparison, requested by the node that noticed the difference, and ends when all its entries have arrived.
+ * `RetainedReplica` decides which entry wins. Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
@@ -339,7 +339,7 @@ export class RetainedSync {
         }
         pendingReads++
         this.#replica.read(entry, whole => {
-          // An entry that was replaced meanwhile is left to the next pass.
+          // An entry that was replaced during the read is skipped; the next anti-entropy pass sends the new version.
           if (whole !== undefined) read.push(whole)
           if (--pendingReads === 0 && isWaiting) peer.pump.pump()
         })

@@ -59,7 +59,7 @@ export class TracedPublication {
   }
 }
 
-/** Wraps an `Acceptance` and records its settlement, storage and holds as span events. */
+/** Wraps an `Acceptance` and records a span event when the peer accepts the message, it enters an outbox, or its publisher is paused. */
 class TracedAcceptance implements Acceptance {
   readonly #acceptance: Acceptance | undefined
   readonly #span: OpenSpan

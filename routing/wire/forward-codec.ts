@@ -41,7 +41,7 @@ const STAMP = 0b0100_0000
 const SHARED = 0b1000_0000
 
 const SEQUENCE_OFFSET = 2
-/** Offset of `Publication.growth`, the queue resize number in effect where it was routed. The remaining expiry time follows. */
+/** Offset of `Publication.growth`, which identifies the latest resize of a durable queue in effect on the node that routed it. */
 const GROWTH_OFFSET = 10
 const EXPIRY_OFFSET = 12
 const FIXED_BYTES = 18
@@ -155,7 +155,7 @@ export function stampPublish(frame: Uint8Array, sequence: number, remainingMs: n
   writeUint32(frame, EXPIRY_OFFSET + 2, remainingMs % TWO_32)
 }
 
-/** Whether a PUBLISH frame has a target: a shared subscription, every group, or a queue offer (`QueueOffers`). */
+/** True if a PUBLISH frame is addressed to shared subscriptions or a durable queue instead of ordinary subscribers. */
 export function isForGroup(frame: Uint8Array): boolean {
   return ((frame[1] as number) & SHARED) !== 0
 }

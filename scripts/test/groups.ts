@@ -54,7 +54,7 @@ function groupOf(path: string, own: string, all: string): Group {
   return SIMULATED_CLUSTER.test(all) ? simulation : 'unit'
 }
 
-/** True if the sources run the program: `spawn('name', …)`, `'name',` on its own line, or `name.launch()`. */
+/** True if the sources run the program: `spawn('name', …)`, `'name',` on its own line, `name.launch()`, or a helper that starts it. */
 function isUsed(program: Program, sources: ReadonlyMap<string, string>): boolean {
   if (programs[program] === 'postgresql')
     return [...sources.values()].some(source => source.includes('PostgresServer.start('))

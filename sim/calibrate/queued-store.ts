@@ -2,7 +2,7 @@
  * A simulated store with etcd's group commit: each log write covers everything that arrived during the previous one. A
  * write has a fixed cost plus costs per transaction and per session claim, and some responses are delayed further.
  *
- * The cost does not depend on the kind of operation. Invariant: transactions execute in request order.
+ * Each nested transaction is charged as one claim, with a minimum of one per request. Invariant: transactions execute in request order.
  */
 import { BATCHES_UNDER_WAY_MAX, OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
 import type {

@@ -55,7 +55,7 @@ export function coordinationLoad(
   const { clients, nodes, workers, persistentShare } = workload
   const minutes = profile === 'storm' ? workload.stormMinutes : workload.reconnectMinutes
   const connectsPerSecond = clients / (minutes * 60)
-  // A machine assigns clients to workers by client id, so a client that returns to the machine returns to its worker.
+  // Assumes plain TCP, where workers are chosen by client id: a client that returns to the same machine needs no migration.
   const movesPerSecond = profile === 'sticky' ? 0 : (connectsPerSecond * (nodes - workers)) / nodes
   const clean = connectsPerSecond * (1 - persistentShare)
   const claimsPerSecond = movesPerSecond * persistentShare + clean

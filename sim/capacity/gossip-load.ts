@@ -48,8 +48,8 @@ export function gossipLoad(
   const copies = isByGossip ? batches * nodes * Math.min(peers, GOSSIP_COPIES_PER_NODE) : batches * peers
   const batchBytes = bytesOfBatch(batches === 0 ? 0 : perNode / batches)
   const apply = perNode * peers * values['node.cpuUsPerAppliedChange'].value
-  // The receiver acknowledges each delta with a frame. On streams, that frame shares a write with the receiver's own
-  // next delta, unless a high change rate has lengthened the batch interval.
+  // The receiver acknowledges each batch with a frame. On streams, that frame shares a write with the receiver's own
+  // next batch, unless a high change rate has lengthened the batch interval.
   const more = values['node.cpuUsPerForwardOut'].value + values['node.cpuUsPerForwardIn'].value
   const acknowledge =
     batches * peers * (isByGossip || intervalMs > streamMs ? 2 * values['stream.cpuUsPerFrame'].value : more)

@@ -1,5 +1,5 @@
 /**
- * Builds one node's local index at full size, with its sessions' subscription maps and its counting Bloom filter. The
+ * Builds one node's local index for `task.clients` clients, with its sessions' subscription maps and its counting Bloom filter. The
  * index and the filter are production structures.
  *
  * Clients are stubs here. A separate constant covers the memory of a connected client apart from its subscriptions.

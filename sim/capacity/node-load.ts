@@ -62,7 +62,7 @@ export function expectedStructures(workload: Workload): Structures {
   }
 }
 
-/** Returns the Bloom filter lookups per message: per remote node, one for the topic and one per wildcard shape. */
+/** Returns the Bloom filter lookups per message: per remote node, one for the topic and one per summary of per-device wildcards. */
 export function probesPerMessage(workload: Workload): number {
   const { clients, deviceShapes } = nodeSubscriptions(workload)
   return (workload.nodes - 1) * (1 + (clients > limits.verbatimWildcardsPerShapeMax ? deviceShapes : 0))

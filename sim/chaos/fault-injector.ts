@@ -25,7 +25,7 @@ export class FaultInjector {
   readonly #activeFaults = new Set<() => void>()
   readonly #calm: GossipFaultRates
   #storms = 0
-  /** For each node that has lost its disk or power, the generation of its replica record at that time. A higher one shows that it has failed over. */
+  /** By node, the `generation` in its replica record when it lost its disk or power. A higher value later means it has failed over. */
   readonly #lostNodes = new Map<NodeId, number>()
 
   constructor(world: World, faults: readonly Fault[]) {
@@ -229,8 +229,8 @@ export class FaultInjector {
   }
 
   /**
-   * True if no promoted replica is running, every lost node has been failed over, and every replaced node has rejoined.
-   * Until it rejoins, only the coordination store records that its disk is obsolete.
+   * True if no promoted replica is running, every lost node has been failed over, and every failed-over node has rejoined.
+   * Until such a node rejoins, only the coordination store records that its disk is obsolete.
    */
   #isFullyReplicated(): boolean {
     const { state } = this.#world.service

@@ -34,7 +34,7 @@ export interface Outcome {
   readonly storeReplacedMs: readonly number[]
   /** Every start of a process or promoted replica, in order; see `World.starts`. */
   readonly starts: readonly ProcessStart[]
-  /** Times at which a machine's node ended permanently. Later processes on that machine are a different node. */
+  /** Times at which a node lost its disk or power, or was failed over. The checkers treat its later processes as a different node. */
   readonly permanentEnds: readonly ProcessStart[]
   /** Largest single jump of a node's wall clock, in either direction. Overlapping jumps are not added up. */
   readonly clockAheadMs: number

@@ -1,6 +1,6 @@
 import { type Checker, seconds, type Violation } from './checker.ts'
 
-/** The configured lease TTL of the simulated nodes. Replication shortens the lease, but shorter pauses are not checked. */
+/** The configured lease TTL of the simulated nodes. Shorter pauses are not checked, even where replication shortens the lease. */
 const LEASE_MS = 10_000
 
 /**

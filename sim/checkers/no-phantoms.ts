@@ -8,7 +8,7 @@ export const noPhantoms: Checker = ({ history }) => {
     attempts.set(payloadOf(publisher, sequence), topic)
   for (const { will } of history.connections) if (will !== undefined) attempts.set(will.payload, will.topic)
   const filters = new Map<string, Set<string>>()
-  // A SUBSCRIBE takes effect even if its SUBACK was lost.
+  // Include every SUBSCRIBE that was sent, because it can take effect even if its SUBACK is lost.
   for (const { clientId, filter } of [...history.subscriptions, ...history.attempts]) {
     const known = filters.get(clientId) ?? new Set()
     filters.set(clientId, known.add(filter))
@@ -16,7 +16,7 @@ export const noPhantoms: Checker = ({ history }) => {
   const violations: Violation[] = []
   for (const { clientId, payload, topic, atMs, isRetained } of history.deliveries) {
     const published = attempts.get(payload)
-    // Deleting a retained message delivers an empty message to subscribers.
+    // Skip the empty message that subscribers receive when a retained message is deleted: it has no payload to identify it.
     if (payload === '' && !isRetained) continue
     if (
       published === topic &&

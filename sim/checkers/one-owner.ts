@@ -37,7 +37,7 @@ export const oneOwner: Checker = ({ history, ownerships, storeReplacedMs }) => {
     const before = latest.get(change.clientId)
     latest.set(change.clientId, change)
     if (before === undefined || before.nodeId === change.nodeId) continue
-    // A restored store has lost its history, so rewritten records may start from any remembered token.
+    // Do not compare tokens across an emptied or restored store: nodes rewrite the lost records with tokens that may be older.
     if (storeReplacedMs.some(atMs => atMs >= before.atMs && atMs <= change.atMs)) continue
     const isNewer =
       change.epoch > before.epoch ||

@@ -47,7 +47,7 @@ export const inOrder: Checker = outcome => {
     const publish = publishes.get(payload)
     if (publish === undefined || isRetained || sharers.has(clientId)) continue
     if (atMs >= (tailsLate.get(clientId) ?? Infinity)) continue
-    // A client still reads an abandoned socket, but the arrival time there is meaningless.
+    // Skip messages read from an abandoned socket: their order relative to those on the client's next connection is arbitrary.
     if (connection.abandonedMs !== undefined && atMs >= connection.abandonedMs) continue
     const session = connection.expirySeconds === 0 || qos === 0 ? `#${connection.number}` : clientId
     const isDue = byClient

@@ -20,7 +20,7 @@ export const sessionPresentIsTrue: Checker = ({ history }) => {
     const since = history.connections.filter(other => {
       if (other.clientId !== clientId || other === connection) return false
       if (other.reasonCode === undefined) return other.connectSentMs < (connackWrittenMs ?? 0)
-      // A CONNECT that waits for a session without an owner may be answered after a later CONNECT.
+      // The previously accepted connection counts even if it was opened after this one: CONNECTs can be answered out of order.
       return other === before || (other.number < number && other.number >= (before?.number ?? 0))
     })
     if (!sessionPresent && since.some(other => sessionMayHaveEnded(other, connackWrittenMs ?? 0))) continue

@@ -124,7 +124,7 @@ function sentToOfflineMember(
         connection.clientId === clientId && connection.connectSentMs <= toMs && endOf(connection) >= fromMs,
     )
   if (first !== undefined && !isOffline(first.clientId)) return []
-  // A QoS 0 message may have been in flight to a member that had just left.
+  // Losing a QoS 0 message is allowed if a member had just left, because the message may have been on its way to that member.
   const hasJustLeft = [...connections.map(endOf), ...takenBackMs].some(
     goneMs => goneMs >= readMs - PROPAGATION_MS && goneMs <= toMs,
   )

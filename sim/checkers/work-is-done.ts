@@ -44,7 +44,7 @@ export const workIsDone: Checker = ({ work, faultPeriods, ownerships }) => {
         detail: `${clientId} received ${payload}, which was never published`,
       })
   violations.push(...outOfOrder(work))
-  // In runs with faults, messages accepted for an unreachable node may find its queue full and displace older ones.
+  // With faults, small queues may lose messages: those accepted while a queue's node is unreachable can overflow it later.
   violations.push(...neverCompleted(work, faultPeriods.length > 0))
   return faultPeriods.length === 0 ? [...violations, ...deliveredTwice(work, ownerships)] : violations
 }
@@ -62,7 +62,7 @@ function outOfOrder({ queues, history }: QueueOutcome): Violation[] {
   const violations: Violation[] = []
   for (const delivery of history.deliveries) {
     const { clientId, payload, topic, atMs, isRetransmission } = delivery
-    // Another consumer may have completed a message that was long in transit.
+    // Skip messages that are already completed: another consumer may have completed one while this delivery was in transit.
     if (!ordered.has(queueOf.get(clientId) ?? '') || isRetransmission || isOver(payload, atMs)) continue
     const before = current.get(topic)
     current.set(topic, delivery)
@@ -134,7 +134,7 @@ function deliveredTwice(
     const goneMs = Math.min(closedMs ?? Infinity, abandonedMs ?? Infinity, disconnectSentMs ?? Infinity)
     const answerMs = queues.find(queue => queue.name === name)?.answerMs ?? Infinity
     if (goneMs <= delivery.atMs) continue
-    // After a migration, the queue's new node redelivers all unacknowledged messages.
+    // A second delivery is allowed after a migration, because the queue's new node redelivers all unacknowledged messages.
     const hasMoved = ownerships.some(
       ({ clientId, atMs }) =>
         queueOfPartition(queueNameOf(clientId) ?? '') === name && atMs > before.atMs && atMs <= delivery.atMs,

@@ -92,7 +92,7 @@ export class ClientSubscriptions {
     if (request.attempt === undefined) {
       const record = this.#active.get(key)
       if (record !== undefined) {
-        // The UNSUBSCRIBE may have been sent before the SUBACK, and the subscription may be desired again by now.
+        // The send time can still be unset if the UNSUBSCRIBE was sent before the SUBACK created this record.
         record.unsubscribeSentMs ??= request.sentMs
         record.unsubackMs = clock.now()
       }

@@ -39,7 +39,7 @@ export interface SharedCosts {
   readonly sessionRecords: Figure
   /** Total bytes of all subscription records. */
   readonly subscriptionRecords: Figure
-  /** Total bytes for retained messages. */
+  /** Assumed total bytes of retained messages in a central store that holds small ones whole and only the metadata of large ones. */
   readonly hybridRetained: Figure
   /** Assumed time for a gossip message to reach all nodes with hashicorp/memberlist. */
   readonly memberlistPropagationMs: Figure

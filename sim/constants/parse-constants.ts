@@ -12,8 +12,8 @@ const names = Object.keys(constantMeanings) as ConstantName[]
 const OPTIONAL = /^(queue\.|copy\.|node\.cpuUsPerKeptAlone$)/
 
 /**
- * Parses a file written by `sim calibrate`; `source` names it in errors. Throws CONFIG_INVALID listing every missing,
- * unknown or invalid field, because a partial calibration gives meaningless results.
+ * Parses a file written by `sim calibrate`; `source` names it in errors. Throws CONFIG_INVALID listing every missing
+ * or invalid field and every unknown constant, because a partial calibration gives meaningless results.
  */
 export function parseConstants(text: string, source: string): Constants {
   let document: unknown

@@ -12,7 +12,7 @@ import { MissCount, percentilesOf } from './propagation-log.ts'
 
 /** A cluster that has not formed within this time is overloaded. */
 const FORMING_MS_MAX = 120_000
-/** A change still unapplied this long after the last change or the end of the partition counts as never applied. */
+/** A change still unapplied this long after the workload ends counts as never applied. */
 const SETTLING_MS_MAX = 20_000
 /** Delay after SUBACK from which a missed message counts as a false negative, whatever the barrier. */
 const SETTLED_MS = 100

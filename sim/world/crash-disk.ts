@@ -15,7 +15,7 @@ import { MemoryStore } from '../../src/storage/memory-store.ts'
 /** Time until a committed batch would survive a power cut, as with `storage.sync: batch`. */
 const SYNC_MS = 100
 
-/** Returns a source of ids for store openings. Disks whose stores can meet in replication must share one. */
+/** Returns a generator of ids, one each time a store is opened. Disks that replicate to each other must share it, to keep ids unique. */
 export function openingIds(): () => string {
   let count = 0
   return () => String(++count).padStart(9, '0')

@@ -65,7 +65,7 @@ export class MeshNetwork {
     if (conditions.isBlocked(from.nodeId, other.nodeId) || conditions.isBlocked(other.nodeId, from.nodeId))
       return false
     if (other.hasEndTo(from.self.peerId)) {
-      // The other end has not yet noticed that the previous link is down.
+      // The other end has not yet noticed that the previous link is down. Close it, so that a later dial succeeds.
       other.closeEndTo(from.self.peerId)
       return false
     }

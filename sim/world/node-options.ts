@@ -2,7 +2,7 @@ import type { BrokerOptions } from '../../src/node/broker-ports.ts'
 import type { NodeId } from '../../src/core/ids.ts'
 import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
 
-/** The value of `sessions.standInAfterMs`: the lease TTL of a replicated node, and the shortest outage that causes its failover. */
+/** The value of `sessions.standInAfterMs`: the lease TTL of a replicated node, and the time from its crash to failover. */
 export const FAILOVER_AFTER_MS = 3000
 
 /** The value of `sessions.restartGraceMs`, short enough to expire within a simulated run. */

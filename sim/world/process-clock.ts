@@ -106,7 +106,7 @@ export class ProcessClock implements Clock {
       if (timer.isCancelled) return
       this.deliver(() => {
         if (timer.isCancelled) return
-        // After a suspension, the timer is not yet due by this clock.
+        // A suspension halts this clock, so the timer may not be due yet and must then be scheduled again.
         if (this.now() < dueMs - 1e-6) this.#arm(timer, dueMs, task)
         else task()
       })

@@ -28,12 +28,12 @@ import { StoreClient } from './store-client.ts'
 import type { World } from './world.ts'
 
 const RESTART_MS = 1000
-/** Time that a broker needs to persist a jump of its wall clock. If it ends sooner, it may miscalculate its downtime at the next start. */
+/** Time that a broker needs to persist a jump of its wall clock. After an earlier exit, it may miscalculate its downtime on restart. */
 const CLOCK_SAVED_MS = 2000
 /** Maximum drain time during a graceful shutdown. */
 const DRAIN_MS = 10_000
 const DRAIN = { ratePerSecond: 100, isForced: false }
-/** How long a starting node waits for its previous member name to become available. */
+/** How long a starting node waits for its own failover to end, before it joins under its configured id plus a suffix. */
 const NAME_TIMEOUT_MS = 5000
 const REPLICATION = { lagMs: 1000, backlogBytesMax: 100_000, changesBytesMax: 100_000 }
 const CHANGE_LOG_ENTRIES = 32
@@ -61,7 +61,7 @@ export class SimNode {
   #mayLackWrites = false
   readonly #world: World
   #process: SimProcess | undefined
-  /** A starting process that is still determining its member name, which gets a new suffix after a failover. */
+  /** A starting process that is still determining its member name, which gets a suffix if the node's failover does not end in time. */
   #settling: { readonly clock: ProcessClock; readonly store: StoreClient } | undefined
   #name: NodeId
   /** The name last used to join from this disk. */
@@ -131,7 +131,7 @@ export class SimNode {
     else this.#resolveNodeId(clock)
   }
 
-  /** Records a start under `name` and, if that has a failover suffix, also under the configured id, which clients use. */
+  /** Records a start under `name` and, if that has a suffix, as in `node-0.2`, also under the configured id, which clients use. */
   #noteStart(name: NodeId): void {
     const atMs = this.#world.clock.now()
     for (const nodeId of new Set([name, name.split('.')[0] ?? name]))
@@ -283,7 +283,7 @@ export class SimNode {
     return { store, copying, standIns }
   }
 
-  /** If `name` is this node's current member name, records that the member will never return. */
+  /** If `name` is this node's current member name, records in `World.permanentEnds` that its sessions may not resume from its disk. */
   recordPermanentEnd(name: NodeId): void {
     if (name === this.#name)
       this.#world.permanentEnds.push({ nodeId: this.nodeId, atMs: this.#world.clock.now() })

@@ -187,7 +187,7 @@ export class StoreClient implements CoordinationStore {
     for (const watched of this.#watched) watched.detach?.()
     this.#responses.close()
     this.#responses = this.#openPipe(STORE, this.#site)
-    // Requests sent on the old connection may still arrive.
+    // Leave the old request pipe open: requests sent on the old connection may still arrive.
     this.#requests = this.#openPipe(this.#site, STORE)
     this.#process.schedule(RECONNECT_MS, () => {
       this.#isReconnecting = false

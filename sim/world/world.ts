@@ -62,7 +62,7 @@ export class World {
   readonly uncaughtErrors: string[] = []
   /** Every start of a process, under its configured id, and of a promoted replica, under both its member name and its configured id. */
   readonly starts: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Times at which a member ended permanently, because its machine was lost or its replica was promoted. */
+  /** Times at which a node lost its machine or its power, or its replica was promoted, so its sessions may not resume from its disk. */
   readonly permanentEnds: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
@@ -79,7 +79,7 @@ export class World {
   readonly renewals: { readonly nodeId: NodeId; readonly atMs: number; readonly isPromoted?: boolean }[] = []
   /** Called after `replaceStore` has replaced the content of the coordination store. */
   onStoreReplaced: () => void = () => undefined
-  /** Opening ids reach replication frames and so the trace hash, which must not depend on other worlds. */
+  /** Issues an id whenever a store is opened. Each world has its own counter, because the ids appear in frames and so in the trace hash. */
   readonly nextOpening = openingIds()
   readonly storeContext: StoreClientContext
   /** Called for each node's own broker before it starts. Tests use it to inject bugs. */

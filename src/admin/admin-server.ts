@@ -80,7 +80,7 @@ export interface AdminServerOptions extends AdminTokens {
    * the mesh and merges their responses.
    */
   readonly workers?: readonly string[] | undefined
-  /** Returns the member id of a node or worker, which differs from its configured id after a failover. */
+  /** Returns the member id for a node's or worker's configured id. They differ if it rejoined while its failover was still pending. */
   readonly memberIdOf?: (name: string) => string
 }
 
@@ -170,7 +170,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
 
 /** Authenticates requests and refuses cross-site ones. */
 function guard(app: FastifyInstance, callers: Callers): void {
-  // Browsers send cross-site forms and plain text without a CORS preflight, but not JSON.
+  // Accept only JSON bodies: a browser sends cross-site forms and plain text without a CORS preflight, but not JSON.
   app.removeContentTypeParser('text/plain')
   app.addHook('onRequest', async (request, reply) => {
     const isMutating = request.method !== 'GET' && request.method !== 'HEAD'

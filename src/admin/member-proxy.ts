@@ -66,7 +66,7 @@ export function addMemberProxy(
   app.route<{ Params: { nodeId: string } }>({
     method: ['GET', 'POST', 'PUT', 'DELETE'],
     url: `${PREFIX}:nodeId/*`,
-    // The target node authorizes and audits the request.
+    // Read-only for every method, because the target node checks the caller's role and audits the request.
     config: { isReadOnly: true },
     handler: async (request, reply) => {
       const { caller } = request

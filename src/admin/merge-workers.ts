@@ -1,6 +1,6 @@
 /**
- * Makes a node with several workers respond as one: the first worker, which runs the admin server, queries all workers
- * and merges their responses. Routes about the whole cluster need no merging. Explain, routes and rebalance show the first worker only.
+ * Makes a node with several workers respond as one: the first worker, which listens on the admin port, queries all workers and merges their
+ * responses. Cluster-wide routes need no merging. `/api/v1/explain`, `/api/v1/routes` and `/api/v1/rebalance` cover the first worker only.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type {

@@ -41,7 +41,7 @@ export function describeRoutes(app: FastifyInstance, top: Readonly<Record<string
   app.addHook('onRoute', route => {
     // Routes without a summary are undocumented: the dashboard's files and the proxy to other nodes.
     if ((route.schema as RouteSchema | undefined)?.summary === undefined) return
-    // Fastify adds a HEAD route for every GET.
+    // Omit the HEAD route that Fastify adds for every GET.
     for (const method of [route.method].flat())
       if (method !== 'HEAD') operations.push(describeRoute(route, method))
   })

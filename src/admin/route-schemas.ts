@@ -58,7 +58,7 @@ export function schemaErrorFormatter(errors: FastifySchemaValidationError[], pla
   const faults = errors.map(({ keyword, instancePath, params, message }) => {
     if (keyword === 'additionalProperties')
       return `${place} has ${JSON.stringify(params['additionalProperty'])}, which is not a known field`
-    // A union of literals yields one error per literal and one for the union.
+    // A union of literals yields one error per literal and one for the union. Give them the same text, so that it is reported once.
     const allowed = allowedAt(instancePath)
     if (allowed.length > 0) return `${place}${instancePath} must be one of ${allowed.join(', ')}`
     return `${place}${instancePath} ${message ?? 'is not valid'}`

@@ -4,8 +4,8 @@
  *   [{ "permission": "allow", "action": "publish", "topic": "t/${clientid}", "qos": [0, 1], "retain": false }, …]
  *   { "pub": ["t/${username}"], "sub": ["eq t/#"], "all": ["t/#"] }
  *
- * The first matching rule decides. Read access is checked on delivery; unless `auth.refuseUnreadable` is set, only `eq` rules with wildcards
- * can refuse a SUBSCRIBE. Invariant: a part of a rule that cannot be evaluated widens a deny rule and disables an allow rule.
+ * The first matching rule decides. Read access is checked on delivery; unless `auth.refuseUnreadable` is set, a SUBSCRIBE can be
+ * refused only if it overlaps a wildcard `eq` rule. A part of a rule that cannot be evaluated widens a denial and disables an allow rule.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Access, AccessClient, FilterVerdict, PerClientAcl } from '../core/ports/access-policy.ts'

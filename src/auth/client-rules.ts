@@ -37,7 +37,7 @@ class CachedRights implements ClientRights {
   readonly #own: PerClientAcl | undefined
   readonly #reads = new DecisionCache()
   /**
-   * Caches of write decisions, indexed by QoS and RETAIN, on which rules can depend. Most clients use one combination.
+   * One cache of write decisions per combination of QoS and RETAIN, because rules can depend on both. Each is created on first use.
    */
   readonly #writes: DecisionCache[] = []
 

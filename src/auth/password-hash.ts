@@ -21,7 +21,7 @@ export type PasswordHash =
 export const ITERATIONS_MAX = 10_000_000
 const MEMORY_KIB_MAX = 1024 * 1024
 const PASSES_MAX = 1000
-/** Salt length of new hashes. Mosquitto reads no other length in a `$7$` hash. */
+/** Salt length of new hashes. Mosquitto 2.0 reads no other length in a `$7$` hash. */
 const SALT_BYTES = 12
 const KEY_BYTES = 64
 

@@ -32,7 +32,7 @@ const TERM = /(\d{1,16}(?:\.\d{1,9})?)\s*([a-z]+)\s*/giy
 
 /**
  * Converts text with a unit suffix to a whole number of `unit`, rounding sizes up. Returns undefined for other text,
- * plain numbers included, and for a fractional duration, since rounding to 0 could mean "no limit".
+ * plain numbers included, and for a duration that is not a whole number of `unit`, since rounding to 0 could mean "no limit".
  */
 export function parseQuantity(text: string, unit: Unit): number | undefined {
   const terms = [...text.matchAll(TERM)]

@@ -40,7 +40,7 @@ export const configSchema = z.strictObject({
         .describe('cluster name; only nodes with the same name form a cluster'),
       zone: z
         .string()
-        // Kubernetes passes an empty value for a label that a pod does not have.
+        // An empty zone is accepted, because Kubernetes passes an empty value for a label that a pod does not have.
         .refine(zone => zone === '' || isNodeId(zone), IDENTIFIER_EXPECTED)
         .optional()
         .describe(

@@ -2,7 +2,7 @@
  * Error codes reported to operators. Peer and client errors are values (reason codes) and do not appear here; a broken
  * invariant throws a plain `Error` and stops the node.
  *
- * Every message says on one line what happened, what it means and what to do.
+ * Every message says what happened, what it means and what to do.
  */
 export const errorCodes = {
   CONFIG_INVALID: 'the configuration is invalid; the node was not started',
@@ -43,7 +43,7 @@ export const errorCodes = {
 
 export type ErrorCode = keyof typeof errorCodes
 
-/** An error with a code and a one-line message for operators. `cause` holds the original error. */
+/** An error with a code and a message for operators. `cause` holds the original error. */
 export class GrapevineError extends Error {
   override readonly name = 'GrapevineError'
   readonly code: ErrorCode

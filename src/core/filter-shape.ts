@@ -49,7 +49,7 @@ export function filterOfShape(shape: string, topic: string): string | undefined 
 
 /*
  * A node announces each shape whose filters are in its Bloom filter under a group name of this form (gossip/WIRE.md).
- * Release 0.1.0 reads the name as a queue's only partition, and forwards all that match the announced filter. No queue name has `*`.
+ * A 0.1.0 peer takes it for a queue partition, and so forwards every message that matches the announced filter. No real queue name has `*`.
  */
 const SUMMARY_PREFIX = '#*'
 const SUMMARY_SUFFIX = ' 0 1 0'

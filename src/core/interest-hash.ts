@@ -6,7 +6,7 @@
  * one, so a Bloom filter can be widened by repeating it.
  */
 
-/** Bloom filter positions per topic filter. Fixed by the wire format, which has one bit for each in a removal. */
+/** Bloom filter positions per topic filter. Fixed by the wire format: a filter's removal carries one flag bit per position. */
 export const HASH_POSITIONS = 7
 /** log2 of the positions per segment (4 KiB of bits). A segment is the unit of checksums and repair. */
 export const SEGMENT_BITS = 15

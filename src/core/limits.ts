@@ -33,7 +33,7 @@ export const limits = {
   bansMax: 10_000,
   queuesMax: 1000,
   queuePartitionsMax: 64,
-  /** Recent message ids that a queue remembers for deduplication, across restarts. Also bounds unconfirmed acknowledgements per queue. */
+  /** Per queue partition: message ids kept across restarts for deduplication, and consumer acknowledgements awaiting its owner. */
   queueIdsMax: 65_536,
   /** Filters per durable queue, and topic mappings per bridge. */
   queueFiltersMax: 1000,
@@ -96,10 +96,10 @@ export const limits = {
   offlineNodesMax: 1024,
   /** Refused shared-subscription publications remembered per peer, so that a resend after a link loss is refused too. */
   refusalsMax: 1024,
-  /** Offers of a shared-subscription message to ready members before any member will do; `sharedOffersPerNode` × nodes if that is more. */
+  /** Attempts to give a shared-subscription message to a member that is not busy; `sharedOffersPerNode` × nodes if that is more. */
   sharedOffersMin: 64,
   sharedOffersPerNode: 3,
-  /** Attempts after a shared-subscription message's offers have run out: this many, or one per node if more. Then it is dropped. */
+  /** Further attempts after `sharedOffersMin`, busy members included; one per node if that is more. Then the message is dropped. */
   sharedFallbackAttemptsMin: 8,
   /** How long a node's refusal of a shared-subscription message is remembered when choosing a node for the group. */
   sharedRefusalMs: 100,
@@ -224,8 +224,8 @@ export const limits = {
   /** Like `pendingForwardsMax`, in bytes. */
   pendingForwardBytesMax: 8 * 1024 * 1024,
   /**
-   * Deduplication watermarks of a migrated session, one per incarnation. Beyond it, those of incarnations that the old owner has
-   * not heard from are dropped first, and a late duplicate from one of them may be delivered.
+   * Deduplication watermarks of a migrated session: per incarnation, the message number up to which it has received everything.
+   * Beyond it the least recently raised one is dropped, and a late duplicate from that incarnation may be delivered.
    */
   watermarksMax: 256,
   /** Message ids that a migrated session remembers above its deduplication watermarks; beyond it a duplicate is possible. */
@@ -235,13 +235,13 @@ export const limits = {
    * reach it. The wire format counts them in one byte.
    */
   gapsMax: 255,
-  /** Shared-subscription messages of ended sessions redistributed per event-loop turn; the last page may take a turn beyond this. */
+  /** Shared-subscription messages of ended sessions redistributed per event-loop turn; the turn's last batch may exceed it. */
   orphanedMessagesPerTurnMax: 256,
   /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */
   orphanedPageMessagesMax: 64,
-  /** Will ids that a session keeps for deduplication, as many as two of the leader's transactions hold. Older wills may be repeated. */
+  /** Ids of received wills that a session keeps for deduplication: two of the leader's batches of wills. Older ones may be repeated. */
   recentWillIdsMax: 128,
-  /** Concurrent session requests made through the coordination store to unlinked owners; later ones fail at once. */
+  /** Concurrent requests for a session, sent through the coordination store because its owner has no link here; more fail at once. */
   handoffsInFlightMax: 64,
   /** Concurrent migration offers of a draining node, and consecutive offers to the same member. */
   drainOffersInFlightMax: 256,

@@ -93,7 +93,7 @@ export function withoutOption(filter: string): string {
 
 export interface QueueFilter {
   readonly name: string
-  /** Prepended to delivered topics, for clients that dispatch by filter. Undefined: topics are unchanged. */
+  /** Prepended to delivered topics so that they match the subscribed filter, as some clients require. Undefined: nothing is prepended. */
   readonly prefix: string | undefined
   /** The filter after the queue name; it must be one of the queue's own filters. */
   readonly filter: string | undefined

@@ -69,8 +69,8 @@ export function queueOfPartition(name: string): string {
 const ROUTE_MARK = '#'
 
 /**
- * Returns the group under which a node announces a partition's filters, so that other nodes send it only that partition's messages.
- * Undefined for sessions and never-partitioned queues, whose filters are announced normally.
+ * Returns the shared-subscription group name under which a node announces a partition's filters, so that it is sent only that partition's
+ * messages. Undefined for client sessions and never-partitioned queues, whose filters are announced normally.
  */
 export function partitionRoute(declaration: QueueDeclaration | undefined): string | undefined {
   if (declaration?.part === undefined || declaration.name === declaration.part.of.name) return undefined

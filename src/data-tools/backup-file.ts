@@ -19,7 +19,7 @@ import type { StorePage } from '../core/ports/storage/store.ts'
 import type { DataDirIdentity } from '../node/data-dir.ts'
 
 export interface BackupHeader extends DataDirIdentity {
-  /** The member id of each worker, which differs from its configured id if the node was replaced during a failover. */
+  /** The member id of each worker: its configured id, with a suffix if the worker once rejoined before its failover had finished. */
   readonly members: readonly NodeId[]
   readonly version: string
   readonly takenAtMs: number

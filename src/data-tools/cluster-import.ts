@@ -119,7 +119,7 @@ async function claimSessions(
     for (const row of rows) {
       const record = refused.find(other => other.row === row)?.record
       count(report, row, record?.node)
-      // Tokens from different stores can coincide, and the node would then keep a session that another node owns.
+      // Another node owns the session, but tokens from different stores can coincide. This node would then mistake the record for its own.
       if (record !== undefined && compareTokens(record.token, row.session.token) === 0)
         voidSession(store, row)
     }
@@ -166,7 +166,7 @@ async function settleEpoch(
   return { epoch, isUnrelated: isStandalone || isBehind }
 }
 
-/** Advances the saved timeline by the downtime, so the node keeps its retained messages (PROTOCOL 10.2). */
+/** Moves the saved timeline to now. A node that sees a long downtime at start-up discards its retained messages (PROTOCOL 10.2). */
 async function preserveRetainedMessages(
   { clock, logger }: ImportContext,
   { store }: WorkerStore,

@@ -114,7 +114,7 @@ async function convert(
     if (options.isDryRun) return plan
     await setCoordination(dataDir, cluster, config.node.id, 'migrating')
     const report = await importIntoCluster(context, plan)
-    // The node's own marker comes last, because it declares the migration complete.
+    // The marker file of the top directory, which is worker 0's, comes last, because it declares the migration complete.
     for (const { dir, nodeId } of workers.toReversed()) await setCoordination(dir, cluster, nodeId, 'etcd')
     return report
   } finally {

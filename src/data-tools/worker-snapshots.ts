@@ -21,7 +21,7 @@ const SIGNAL = Buffer.of(1)
 const socketName = (index: number): string => `.backup-${index}`
 
 export interface WorkerSnapshot extends StoreSnapshot {
-  /** The worker's member id, which owns its sessions. It differs from the configured id after a failover. */
+  /** The worker's member id, which owns its sessions. It has a numeric suffix if the worker rejoined before its failover had finished. */
   readonly member: NodeId
 }
 

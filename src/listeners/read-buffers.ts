@@ -6,7 +6,7 @@ import { nursery, type Nursery } from './nursery.ts'
  */
 const BYTES_PER_COLLECTION = 24 * 1024 * 1024
 
-/** A higher limit during incremental marking: a pause of seconds on a large heap costs more than this memory. */
+/** A higher limit during V8's incremental marking, when a forced collection would finish marking in one pause: seconds on a large heap. */
 const BYTES_WHILE_MARKING = 10 * BYTES_PER_COLLECTION
 
 /** Smaller buffers are cheaper to leave to the garbage collector than to free explicitly. */

@@ -81,7 +81,7 @@ export class Revocations {
   ): string | undefined {
     const named = this.#lists.filter(list => list.issuer === issuer && list.isCompleteFor(certificate))
     if (named.length === 0) return isLeaf ? 'UNABLE_TO_GET_CRL' : undefined
-    if (issuers.length === 0) return undefined // a dead end; `check` demands one path to a root
+    if (issuers.length === 0) return undefined // no issuer to verify the CRLs with; `check` fails unless some path reaches a root
     const signed = named.filter(list => issuers.some(each => list.isSignedBy(each.certificate)))
     if (signed.length === 0) return 'CRL_SIGNATURE_FAILURE'
     const issued = signed.filter(list => list.thisUpdateMs <= nowMs)

@@ -26,7 +26,7 @@ export class SocketStream implements ByteStream {
   readonly remote: string
   listener: ByteStreamListener | undefined
   error: string | undefined
-  /** Number of writes so far, capped at two. */
+  /** Number of writes so far, capped at two: the second write disables Nagle's algorithm. */
   #writes = 0
   #isPaused = false
   /** Set once the connection is closing. From then on writes are refused and only `onClose` is reported. */
@@ -85,7 +85,7 @@ export class SocketStream implements ByteStream {
     }
   }
 
-  /** Starts a socket that was accepted paused, unless the listener has paused it since. */
+  /** Starts a socket that was accepted paused, unless `pause` has been called since. */
   startReading(): void {
     if (!this.#isPaused) this.#socket.resume()
   }

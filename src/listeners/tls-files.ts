@@ -65,7 +65,7 @@ export async function readTlsFiles(
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
     options.revocations = new Revocations(lists, authoritiesOf(String(options.ca)))
     if (options.revocations.coversWholeChains) options.crl = crl
-    // A resumed session lacks the intermediate certificates that the client sent, which `Revocations.check` then needs.
+    // Disable TLS session resumption: a resumed session lacks the client's intermediate certificates, which `Revocations.check` needs.
     else options.secureOptions = constants.SSL_OP_NO_TICKET
   }
   warnIfOutOfDate(certificate, certFile, clock.wallNow(), logger)

@@ -68,7 +68,7 @@ export class WebSocketStream implements ByteStream {
     return certificateOf(this.#socket)
   }
 
-  /** Includes the buffers of both the library and the socket, because the library does not copy what it sends. */
+  /** Includes the bytes queued in the `ws` library: it does not copy them, and callers reuse their buffers once this is 0. */
   get pendingBytes(): number {
     return this.#webSocket.bufferedAmount
   }

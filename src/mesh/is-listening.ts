@@ -5,8 +5,8 @@ const CONNECT_TIMEOUT_MS = 300
 
 /**
  * True if one of these multiaddrs accepts a TCP connection. The kernel accepts for a paused or overloaded process, but
- * not for one that has exited or whose machine is down. Addresses in `own` are skipped, since this node may have the
- * same bridge network address. Never rejects.
+ * not for one that has exited or whose machine is down. Addresses in `own` are skipped: containers on different machines can have the same
+ * private address, and this node would then connect to itself. Never rejects.
  */
 export async function isListening(addresses: readonly string[], own: readonly string[]): Promise<boolean> {
   const here = new Set(own.map(withoutPeerId))

@@ -49,7 +49,7 @@ export function tlsEncrypter(
         end === 'caller'
           ? connect({ socket, secureContext: context, rejectUnauthorized: false })
           : new TLSSocket(socket, { isServer: true, secureContext: context })
-      // A TLS error aborts the connection. libp2p sees a normal close on the underlying socket.
+      // libp2p watches only the underlying socket, so it notices a close by itself but must be told of a TLS error.
       tls.on('error', (error: Error) => connection.abort(error))
       await once(tls, end === 'caller' ? 'secureConnect' : 'secure', options)
       const remotePeer = await identify(tls, end, { privateKey, refuses }, options)

@@ -150,7 +150,7 @@ export interface CurrentAccess {
   policy: AccessPolicy
 }
 
-/** Services shared across a node's MQTT layer. Handlers `Pick` the ones they use. */
+/** Services shared across a node's MQTT layer. Components `Pick` the ones they use. */
 export interface MqttServices {
   readonly options: MqttOptions
   readonly clock: Clock

@@ -148,7 +148,7 @@ export class BrokerNode implements NodeStatusSource {
     this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
     await this.forwarder.peers.restore()
     await this.interest.gone.restore()
-    // Runs while the node waits for the coordination store.
+    // Awaited later, so that the interest loads while the node waits for the coordination store.
     const interestLoaded = this.interest.load()
     for (const id of delivered) this.localRouter.noteDelivered(id)
     const { standIn } = this.#options
@@ -169,7 +169,7 @@ export class BrokerNode implements NodeStatusSource {
     await this.#replicaManager?.begin(incarnation)
     this.bans.start(matches => this.mqtt.sessions.disconnectMatching(matches))
     const { sessions } = this.mqtt
-    // A promoted replica hands sessions to returning clients while it verifies the passive ones (PROTOCOL 16.6).
+    // A promoted replica verifies offline sessions without shared subscriptions last, so returning clients need not wait (PROTOCOL 16.6).
     sessions.departures.isVerifying = standIn !== undefined
     await this.#verify(sessions.unclaimed().filter(({ isPassive }) => standIn === undefined || !isPassive))
     const staged = sessions.arrivals.staged()

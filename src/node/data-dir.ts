@@ -126,7 +126,7 @@ export async function lastJoinedName(dir: string, nodeId: NodeId): Promise<NodeI
   return (await readNote(dir, NAME_FILE)) ?? nodeId
 }
 
-/** Records `name` as the node id under which the stored data is written. Call after joining. Throws DATA_DIR_UNWRITABLE. */
+/** Records `name` as the member id under which the stored data is written. Call after joining. Throws DATA_DIR_UNWRITABLE. */
 export function saveJoinedName(dir: string, nodeId: NodeId, name: NodeId): Promise<void> {
   return writeNote(dir, NAME_FILE, name === nodeId ? undefined : name)
 }
@@ -169,7 +169,7 @@ async function writeNote(dir: string, name: string, text: string | undefined): P
     if (text === undefined) return await rm(file, { force: true })
     await writeFile(`${file}.new`, `${text}\n`, { flush: true })
     await rename(`${file}.new`, file)
-    // Some file systems cannot fsync a directory.
+    // Errors are ignored, because some file systems cannot fsync a directory.
     await open(dir)
       .then(folder => folder.sync().finally(() => folder.close()))
       .catch(() => undefined)

@@ -62,7 +62,7 @@ export class OtlpSpanExporter implements SpanExporter {
 
   /** Flushes the queue and stops. Spans that cannot be sent are dropped with a warning. */
   async close(): Promise<void> {
-    // After a failed batch, the processor rejects without shutting down its exporter.
+    // If the last batch fails, the processor rejects without shutting down its exporter, so that is done here.
     await this.#batches.shutdown().catch(() => this.#exporter.shutdown())
   }
 }

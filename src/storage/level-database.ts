@@ -105,7 +105,7 @@ function unwrap(error: unknown): unknown {
  * files. It reports a missing manifest as an I/O error, and it skips corrupt log records.
  */
 async function findDamage(dir: string): Promise<string | undefined> {
-  // LevelDB creates a missing directory and reports an unreadable one.
+  // A missing or unreadable directory is not damage: LevelDB creates the former and reports the latter.
   const files = await readdir(dir).catch((): string[] => [])
   if (!files.includes('CURRENT')) {
     return files.some(file => LEVEL_FILE.test(file)) ? 'its file CURRENT is missing' : undefined

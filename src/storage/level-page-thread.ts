@@ -35,7 +35,7 @@ interface Thread {
 const ROWS_BEFORE_START = 30_000
 /** Pages that the thread may be ahead of the caller, so that a pause of either does not stop the other. */
 const PAGES_AHEAD_MAX = 4
-/** The thread gets one page further ahead per this many pages without a commit, since a commit wastes those pages. */
+/** Read-ahead grows by one page per this many pages read without a commit. It grows slowly because a commit invalidates it. */
 const PAGES_PER_STEP = 4
 /** A scan has ended if no page is requested for this long. */
 const IDLE_MS = 500

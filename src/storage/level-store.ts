@@ -160,7 +160,7 @@ export class LevelStore extends SequencedStore implements Store {
       if (operation.type === 'put') batch.put(operation.key, operation.value)
       else batch.del(operation.key)
     }
-    // LevelDB syncs only when it writes.
+    // LevelDB fsyncs only as part of a write, so an empty group needs a dummy operation.
     if (operations.size === 0) batch.del(SYNC_KEY)
     await batch.write({ sync })
   }

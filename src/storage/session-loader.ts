@@ -51,7 +51,7 @@ export class SessionLoader {
 
   /** Yields the sessions that the page completes; its final session stays in `this.last`. Throws STORE_CORRUPT. */
   *take(page: StorePage): Iterable<LoadedSession> {
-    // An index, because iterators allocate inside a generator.
+    // An indexed loop, because `for...of` allocates inside a generator.
     for (let i = 0; i < page.length; i++) {
       const { 0: key, 1: value } = page[i] as StorePage[number]
       const { last } = this

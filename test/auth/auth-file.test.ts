@@ -77,7 +77,7 @@ describe('authentication files', () => {
     assert.ok(countAtNextTurn < count)
   })
 
-  it('have the digest that released versions compute, which ignores comments and blank lines', async () => {
+  it('have the same content hash as in earlier releases, ignoring comments and blank lines, so that nodes can compare their files', async () => {
     await writeFile(path, '# comment\r\nuser "é"\r\n\r\n topic a ')
     const digest = createHash('sha256')
     await loadAclFile(path, digest)

@@ -38,7 +38,7 @@ async function run(scenarios: readonly Scenario[], peers: readonly BrokerPeer[] 
   })
 }
 
-// Uses real brokers and load processes, so a run waits for startup, warm-up and shutdown.
+// The timeout is long because each run waits for real brokers and load processes to start, warm up and stop.
 describe('runBench', function () {
   this.timeout(60_000)
 

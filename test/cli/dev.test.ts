@@ -75,7 +75,7 @@ describe('grapevine dev', function () {
       })
       void received.then(() => resolve())
     })
-    // The subscription may reach the other nodes shortly after its SUBACK.
+    // The subscription may reach the other nodes only after its SUBACK, so publish repeatedly until a message is received.
     const publish = () =>
       new Promise(resolve =>
         spawn('mosquitto_pub', [

@@ -54,7 +54,7 @@ for (const release of readdirSync(clusterDirectories)) {
 async function checkSessions({ mqttPort }: NodeProcess, clientIds: readonly string[]): Promise<void> {
   for (const clientId of clientIds) {
     let client!: RawClient
-    // Retry, because the node refuses or delays connections until failover is complete.
+    // Retry, because a client of a failed node may be refused until that node's replica has been promoted.
     let isPresent = false
     await eventually(async () => {
       let reasonCode: number

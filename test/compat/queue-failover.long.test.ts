@@ -76,7 +76,7 @@ describe('a queue on an upgraded node whose replica host runs the older release 
     await replicasInSync(lab, [NEW, OLD])
     await lab.stop(OLD)
     await untilStatus(NEW, 'jobs', ({ messages, nodeId }) => messages === COUNT && nodeId === NEW)
-    // Poll, because offsets are reported lower while the other partition's migration could still bring older messages.
+    // Poll, because the broker lowers a message's stream offset while another partition may still have an older message.
     await lab.until('the messages enqueued on the new node have their offsets', async () => {
       const after = await receive(NEW, '$stream/jobs', COUNT)
       assert.deepEqual(new Set(after.keys()), new Set(before.keys()))

@@ -24,7 +24,7 @@ export async function releasedSoftware(commit: string): Promise<string> {
     await rm(archive)
     await addDependencies(unfinished)
     await rename(unfinished, directory).catch((error: unknown) => {
-      // A test in another process may have finished first.
+      // The rename fails harmlessly if a test in another process has already extracted this release.
       if (!existsSync(directory)) throw error
     })
   } finally {

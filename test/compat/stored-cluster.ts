@@ -72,7 +72,7 @@ export class StoredCluster {
       'coordination.etcd.endpoints': this.#etcd.url,
       'sessions.expiryIntervalMax': String(0xffff_ffff),
       'routing.subackBarrier': 'all',
-      // With any other sync mode, a replica is not trusted after a reboot or on another machine.
+      // The fixture is opened after a reboot or on another machine, where a replica is trusted only if it was written in this mode.
       'storage.sync': 'always',
       ...flags,
     })

@@ -51,7 +51,7 @@ export function startStoredMesh(directory: string, nodes: number): DevProcess {
   return new DevProcess([...flags, '--data-dir', directory, '--nodes', String(nodes)])
 }
 
-/** Connects a client without Clean Start, and in MQTT 5 with no session expiry. Returns the CONNACK's result. */
+/** Connects a client without Clean Start; an MQTT 5 client asks for a session that never expires. Returns the CONNACK's result. */
 export async function resume(
   port: number,
   clientId: string,

@@ -221,7 +221,7 @@ describe('CONNECT and CONNACK (sections 3.1 and 3.2)', () => {
       const connack = await client.expect('connack')
       assert.equal(connack.bytes[2], 0, 'acknowledge flags')
       assert.equal(connack.bytes[3], 0, 'code')
-      await client.take('suback') // SUBACK may wait for other nodes; PINGRESP does not
+      await client.take('suback') // PINGRESP may arrive first, as SUBACK can wait for other nodes
       await client.take('pingresp')
       assert.deepEqual(await client.drain(), [])
     })

@@ -15,7 +15,7 @@ async function survives(port: number, destination: Omit<OutageDestination, 'payl
   const payloads: string[] = []
   const session = { clientId: 'subscriber', clean: false, resubscribe: false, reconnectPeriod: 200 }
   const subscriber = await mqtt.connectAsync(`mqtt://127.0.0.1:${port}`, session)
-  subscriber.on('error', () => undefined) // refused while the destination is down
+  subscriber.on('error', () => undefined) // Reconnects fail while the destination is down.
   subscriber.on('message', (_topic, payload) => payloads.push(payload.toString()))
   try {
     await subscriber.subscribeAsync('load/#', { qos: 1 })

@@ -45,7 +45,7 @@ describe('A connector in a simulated cluster', function () {
     assert.deepEqual([opens.length, stored.length], [openCount, storedCount])
   })
 
-  it('keeps sending after a migration while a third node is down, and counts the migration tail as late', async () => {
+  it('resumes sending after a migration when its wait for the tail times out because a third node is down, and counts the timeout', async () => {
     stage = await new ConnectorStage(3, SINK_LIMITS, 1).start()
     const owner = stage.ownerOf('out')
     const [next, third] = stage.world.nodes.filter(node => node !== owner) as [SimNode, SimNode]

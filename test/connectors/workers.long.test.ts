@@ -94,7 +94,7 @@ describe('connectors on nodes with two workers', function () {
     await assertCrosses('fleet/east', us, eu)
   })
 
-  it('resync every partition of a link', async () => {
+  it('apply an admin resync request to both partitions of a link, although different workers own them', async () => {
     await untilConnector(eu, 'us', ({ partitions }) => new Set(partitions.map(one => one.nodeId)).size === 2)
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' }
     const response = await fetch(`${eu.adminUrl}/api/v1/connectors/us/resync`, request)

@@ -100,7 +100,7 @@ export function coordinationStoreContract(
         assert.deepEqual(reading.results[1], { type: 'delete', deleted: 0 })
       })
 
-      it('reads, compares, deletes and watches a volatile key like any other key', async () => {
+      it('reads, compares, deletes and watches a volatile key (one that need not be persisted) like any other key', async () => {
         const recorder = await watching('v')
         const operation = { type: 'put', key: `${ROOT}v`, value: Buffer.from('1'), isVolatile: true } as const
         const created = await putAll(operation)
@@ -252,7 +252,7 @@ export function coordinationStoreContract(
         assert.equal(text(await get('a')), 'else')
       })
 
-      it(`limits a transaction to ${limits.coordinationTransactionOpsMax} operations, including nested ones`, async () => {
+      it(`limits a transaction to ${limits.coordinationTransactionOpsMax} operations, counting its own plus those of its largest nested transaction`, async () => {
         const nestedClaims = (count: number): CoordinationOperation[] =>
           Array.from({ length: count }, (_, i) => ({
             type: 'transaction',

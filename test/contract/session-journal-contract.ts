@@ -150,7 +150,7 @@ export function sessionJournalContract(
       assert.deepEqual(messages(later).map(plain), [plain(message(1))])
     })
 
-    it('ignores the release of a position that was already dequeued', async () => {
+    it('ignores the release (PUBREL) of a QoS 2 message that was already dequeued', async () => {
       journal.putSession(session('c'))
       journal.enqueue('c', message(1))
       journal.dequeue('c', 1)
@@ -257,7 +257,7 @@ export function sessionJournalContract(
     it('matches a reference model through 2,000 pseudo-random queue operations with commits and restarts', async () => {
       journal.putSession(session('c'))
       const expected = new Map<number, 'queued' | 'released'>()
-      // A deterministic walk over a few positions, so that they are reused within and across commit groups.
+      // A deterministic walk over a few positions, so that they are reused both within one commit and across commits.
       for (let step = 0, state = 1; step < 2000; step++) {
         state = (state * 48_271) % 2_147_483_647
         const position = state % 7

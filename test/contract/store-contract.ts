@@ -120,7 +120,7 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       assert.equal((await store.get('empty'))?.length, 0)
     })
 
-    it('applies the last operation on each key, whether or not its puts carry the isNew hint', async () => {
+    it('applies the last operation on each key, whether or not its puts declare that the key does not exist yet (isNew)', async () => {
       const last = Buffer.from('last')
       const fresh = (key: string): StoreOperation => ({ ...put(key), isNew: true })
       store.append([put('old'), put('older')])
@@ -128,7 +128,7 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       store.append([fresh('gone'), fresh('back'), fresh('again'), fresh('twice'), fresh('kept')])
       store.append([del('gone'), del('back'), { type: 'put', key: 'again', value: last }])
       store.append([fresh('back'), del('again'), del('old')])
-      // `isNew` is valid here because the key was just deleted, although it held a value when this commit group began.
+      // `isNew` is valid here because the key was just deleted, although that deletion is not committed yet.
       store.append([fresh('old')])
       store.append([del('old'), del('twice'), del('older')])
       store.append([fresh('twice'), fresh('older')])

@@ -17,7 +17,7 @@ describe('AwaitedOwners', () => {
     assert.deepEqual(owners.in(2), ['c'])
   })
 
-  it('ignores a member report that has no claimed epoch or an older one than already recorded', () => {
+  it('ignores a member that reports no epoch in which it reclaimed its sessions, or an older epoch than before', () => {
     owners.observe([{ nodeId: 'b', claimedEpoch: 2 }], new Set())
     assert.equal(owners.observe([{ nodeId: 'b', claimedEpoch: 1 }, { nodeId: 'old' }], new Set()), false)
     assert.deepEqual(owners.in(2), ['c'])

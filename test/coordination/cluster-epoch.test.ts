@@ -54,7 +54,7 @@ describe('ClusterEpoch', () => {
     epoch.close()
   })
 
-  it('reclaims the sessions of a replica host whose failover check reads a raised epoch before its watch does', async () => {
+  it('lets a replica host claim sessions in a new epoch that it learns of while checking for failed nodes, not from its watch', async () => {
     const host = cluster.create('a', new SimDisk('d'))
     const watch = host.store.watch.bind(host.store)
     host.store.watch = (prefix, listener) =>
@@ -579,7 +579,7 @@ describe('A cluster member', () => {
     assert.equal(b.coordinator.mayAcknowledge(), false)
   })
 
-  it('deletes its relies/ key, which lists the members that may grant it peer leases, when it leaves', async () => {
+  it('deletes its witness list from the coordination store when it leaves', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     await cluster.advance(1000)
     assert.equal(cluster.keys('/relies/').length, 2)

@@ -215,7 +215,7 @@ describe('Coordinator: claims', () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
     const from = { nodeId: 'a', token: (await claimed(a, 'x', kept)).token }
     const moved = await claimed(b, 'x', kept)
-    // b consents to a takeover that never happens.
+    // b gives the session up for a takeover that never happens, so its next claim rewrites the ownership record.
     assert.equal(b.coordinator.ownership.transfer.consentClean('x', moved.token, 'c'), 'consent')
     const { token } = await claimed(b, 'x', kept)
     assert.equal(recordOf('x')?.how, 'reconnect')
@@ -330,7 +330,7 @@ describe('Coordinator: claims', () => {
       })
     }
 
-    it('need Clean Start and a handoff through the store if the owner has rejoined without a peer link', async () => {
+    it('need Clean Start and the consent of the owner, requested through the store, if the owner has rejoined without a peer link', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await died(a)
@@ -347,7 +347,7 @@ describe('Coordinator: claims', () => {
       assert.equal(await refused(b, 'y', { cleanStart: true }), 'owner-unreachable')
     })
 
-    it('succeed with Clean Start as soon as the lease of the owner expires during a handoff request through the store', async () => {
+    it('succeed with Clean Start as soon as the lease of the owner expires while a takeover request sent through the store is unanswered', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       await claimed(a, 'x', kept)
       await a.kill()

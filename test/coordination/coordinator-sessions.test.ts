@@ -47,7 +47,7 @@ describe('Coordinator: session ownership', () => {
     assert.equal(a.store.transactions, before)
   })
 
-  it('answers a handoff request only after resumeMigrations has been called at startup', async () => {
+  it('answers a takeover request sent through the store only after it has resumed its interrupted migrations at startup', async () => {
     const [a] = (await cluster.start('a')) as [SimNode]
     Object.assign(a.sessions.held, { expiryOf: () => undefined })
     const keys = new CoordinationKeys('test')
@@ -390,7 +390,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual([a.surrendered, adopted], [['elsewhere'], ['own']])
     })
 
-    it('does not surrender a stored session that stops being listed by unclaimed() during the ownership check that follows a lost lease', async () => {
+    it('does not surrender a stored session that this node claims or starts to migrate during the ownership check that follows a lost lease', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = [{ clientId: 'x', token: (await claimed(a, 'x')).token }]
       const again = await restarted(a)

@@ -391,7 +391,7 @@ describe('LeaderDuties', () => {
       assert.deepEqual(cluster.keysWith('/dead/'), [])
     }).timeout(20_000)
 
-    it('deletes the list of peer lease grantors (relies/) and the death record (dead/) of an incarnation only once it can hold no peer leases', async () => {
+    it('deletes the witness list (relies/) and the death record (dead/) of an incarnation only once it can hold no peer leases', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
       const relies = cluster.keys.relies('b', b.incarnation)
       await cluster.write([{ type: 'put', key: relies, value: new TextEncoder().encode('["a/1"]') }])

@@ -73,7 +73,7 @@ describe('peer leases', () => {
       assert.deepEqual(names(b), ['a', 'b', 'c'])
     })
     assert.deepEqual(cluster.keys('/members/a/'), [])
-    // A takeover with consent still works.
+    // `a` is still reachable over the mesh, so it can hand the session over.
     assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     assert.deepEqual([...a.holding.keys()], [])
     a.store.setContact('open')

@@ -78,7 +78,7 @@ describe('SessionClaims', () => {
       assert.equal((await rig.claim(again, 'x')).status, 'claimed')
     })
 
-    it('refuses a claim by another node, even if the later incarnation would consent', async () => {
+    it('refuses a claim by another node, even if the later incarnation would agree to hand the session over', async () => {
       await rig.token(a, 'x')
       await rig.die('a')
       await rig.enter(new Claimant(rig, 'a'), 'a', 102)
@@ -91,7 +91,7 @@ describe('SessionClaims', () => {
     })
   })
 
-  it('stores a new expiry interval before responding if the record has expiry 0', async () => {
+  it('stores the expiry interval of a reconnecting client before granting the claim if the session record has expiry 0', async () => {
     const answer = await rig.claim(a, 'x', 0)
     assert.ok(answer.status === 'claimed')
     assert.equal((await rig.claim(a, 'x', 60)).status, 'claimed')
@@ -353,7 +353,7 @@ describe('SessionClaims', () => {
     b.answer = 'consent'
     const { store } = b
     const transact = store.transact.bind(store)
-    // After the consent every transaction has an unknown outcome, until the claim is refused.
+    // Once the owner has agreed to the migration, every transaction has an unknown outcome, until the claim is refused.
     store.transact = transaction =>
       b.asks === 0 ? transact(transaction) : Promise.resolve({ outcome: 'unknown', reason: 'no leader' })
     assert.equal((await rig.claim(b, 'x')).status, 'refused')

@@ -104,7 +104,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     assert.deepEqual(askedNodes, ['node-0', 'node-0'])
   })
 
-  it('does not ask other nodes to flush until it has seen the latest member join that the new owner knows', () => {
+  it('does not ask other nodes to flush until it knows every member that the new owner has seen join', () => {
     const from = { nodeId: 'node-0', incarnation: 1, peerId: '', addresses: [] }
     const kept = { ...token, state: 'kept', position: 1, isRouted: true, end: 'more' }
     const lastJoin = { epoch: 1, revision: 101 }
@@ -117,12 +117,12 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     assert.equal(tail.onAnswer(from, { ...kept, lastJoin: { epoch: 1 } }), false)
   })
 
-  it('asks other nodes to flush immediately if the new owner runs an older release that omits lastJoin', () => {
+  it('asks other nodes to flush without waiting to learn of new members if the new owner does not report which members it has seen join', () => {
     tail.onRouted('node-0', token)
     assert.equal(flushes.length, 1)
   })
 
-  it('contacts the new owner again after a `later` response, if the flush completed while the poll was in flight', async () => {
+  it('polls the new owner again when told to retry later, even if the other nodes finished flushing while the first poll was in flight', async () => {
     tail.close()
     routedSenders.add('node-0')
     hasMore = false

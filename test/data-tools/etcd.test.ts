@@ -99,7 +99,7 @@ describe('data directories and etcd', function () {
       await assertSample(b, 'sample')
     })
 
-    it('does not let new messages from a cluster member be dropped as duplicates of messages from before the migration', async () => {
+    it('does not let new messages from a cluster member be dropped as duplicates of messages from before the move to etcd', async () => {
       // A fresh etcd issues the same first incarnation as an embedded store, and therefore the same message ids.
       const fresh = await startPrivateEtcd()
       try {

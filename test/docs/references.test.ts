@@ -49,7 +49,7 @@ describe('docs/ERRORS.md', () => {
     const source = globSync('src/admin/**/*.ts', { cwd: root }).map(read).join('\n')
     for (const code of Object.keys(adminErrorCodes)) assert.ok(source.includes(`'${code}'`), code)
     const sent = [...source.matchAll(/\b([45]\d\d)(?:\)\s*\.send\(\s*errorBody\(|,)\s*'([A-Z_]+)'/g)]
-    // Most routes use `sendError`, which takes the status from the table. These state it themselves.
+    // Most routes use `sendError`, which takes the status from the table. `sent` holds the responses with a literal status.
     assert.ok(sent.length > 0)
     for (const [, status, code = ''] of sent) {
       if (code in adminErrorCodes && code !== 'BAD_REQUEST')

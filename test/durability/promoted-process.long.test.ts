@@ -73,7 +73,7 @@ describe('The process of a promoted replica', function () {
     process.kill(orphan, 'SIGSTOP')
     try {
       await host.kill()
-      // The paused child is still a member, so the host becomes ready only after its lease has expired.
+      // The paused child is still a member, so the host becomes ready only after the child's lease has expired.
       await boot('b', LEASE)
     } finally {
       process.kill(orphan, 'SIGCONT')

@@ -13,7 +13,7 @@ import {
   tokenViolations,
 } from './ownership-checker.ts'
 
-/** Default `coordination.leaseTtlMs` of a node that has a replica. */
+/** Default lease TTL of a replicated node: `coordination.leaseTtlMs`, capped at `sessions.standInAfterMs`. */
 const LEASE_TTL_MS = 3000
 const nodeIds = ['n0', 'n1', 'n2']
 

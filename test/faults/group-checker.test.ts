@@ -26,7 +26,7 @@ describe('groupViolations', () => {
     assert.deepEqual(violations, ['lost: p-1 was acknowledged and reached no member'])
   })
 
-  it('reports a message that two members received, unless it is listed in `inDoubt`', () => {
+  it('reports a message that two members received, unless the caller lists it as a permitted duplicate', () => {
     const members = [member('a', ['p-0', 'p-1']), member('b', ['p-1'])]
     const violations = groupViolations([published(1)], members, none)
     assert.deepEqual(violations, ['two members: p-1 at QoS 1 came to a and b'])

@@ -8,7 +8,7 @@ import { groupViolations } from './group-checker.ts'
 
 export const LEASE_TTL_MS = 3000
 
-/** Pass as `config` to replace the short lease and the fsync of every write with the product's defaults. */
+/** Pass as `config` to replace this file's lease timing and its fsync of every write with the product's defaults. */
 export const DEFAULT_SETTINGS = { coordination: {}, storage: {} }
 
 const coordination = { leaseTtlMs: LEASE_TTL_MS, renewIntervalMs: 600, leaseMarginMs: 500 }

@@ -38,7 +38,7 @@ describe('tokenViolations', () => {
     return { clientId: 'c', nodeId, incarnation, token, askedAtMs, answeredAtMs: askedAtMs + 10 }
   }
 
-  it('accepts rising tokens, and any order among concurrent responses', () => {
+  it('accepts rising fencing tokens, and any order among concurrent responses', () => {
     const seen = [sighting('n0', 5, 0), sighting('n1', 7, 20), sighting('n0', 5, 25), sighting('n1', 7, 40)]
     assert.deepEqual(tokenViolations(seen), [])
   })

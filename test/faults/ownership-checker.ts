@@ -2,7 +2,7 @@ import { compareTokens } from '../../src/core/ids.ts'
 import type { ConnectionHistory } from './lab-client.ts'
 
 /**
- * Checks connections against PROTOCOL 15.6, 15.7 and 15.15. Returns one line for each pair of connections with the same
+ * Checks connections against PROTOCOL 15.6 and 15.15. Returns one line for each pair of connections with the same
  * client id where the older one had a message acknowledged that it sent after the newer one was established. Messages
  * sent earlier may be acknowledged late, since bytes in transit cannot be recalled.
  */

@@ -111,7 +111,7 @@ const addProperties = onOne((packet, choices, version) => {
   try {
     return withProperties(packet, Buffer.concat(Array.from({ length: count }, () => one))) ?? packet
   } catch (error) {
-    if (error instanceof RangeError) return packet // an earlier mutation removed its fields
+    if (error instanceof RangeError) return packet // an earlier mutation truncated the packet, so skip this one
     throw error
   }
 })

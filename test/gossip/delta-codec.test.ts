@@ -49,7 +49,7 @@ function decodeExact({ exact }: InterestDelta): Exact[] {
   return changes
 }
 
-describe('delta codec', () => {
+describe('the codec for deltas (batches of subscription changes)', () => {
   it('round-trips deltas', () => {
     fc.assert(
       fc.property(delta, original => {

@@ -174,7 +174,7 @@ describe('FeedWriter, which writes the interest of a node to the coordination st
     await node.clock.advance(200)
     node.records.next = 'lost'
     node.records.values.clear()
-    await node.clock.advance(10_000) // no changes: the idle probe detects the loss
+    await node.clock.advance(10_000) // nothing changes, so the writer detects the loss with its periodic check
     assert.equal(node.records.clears, 2)
     assert.equal(node.writer.isWritten, true)
     node.assertComplete()

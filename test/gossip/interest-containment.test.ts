@@ -117,7 +117,7 @@ describe('InterestExchange, given forged, malformed or excessive input,', () => 
     ['an empty frame', [new Uint8Array(0)]],
     ['the format of another version', [Uint8Array.of(1, 2)]],
     ['an unsolicited repair', [repair]],
-    ['segments outside a repair', [encodeSegments([segment], 0).frame]],
+    ['Bloom filter segments outside a repair', [encodeSegments([segment], 0).frame]],
     ['patterns outside a repair', [encodePatterns([{ group: '', filter: '#', members: 1 }], 0).frame]],
     ['a repair end without a repair', [encodeRepairEnd()]],
     ['a digest of another incarnation', [encodeDigest({ ...empty, incarnation: 2 })]],

@@ -28,7 +28,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ what: fc.constant('restart' as const), node: fc.nat(2) }) },
 )
 
-/** Applies `fates` in turn to the gossip for `node`: 0 delivers, 1 drops, 2–3 delay, 4 and above also duplicate. */
+/** Each gossip message for `node` takes the next of `fates`: 0 delivers it, 1 drops it, 2–3 delay it, 4 and above also duplicate it. */
 function worsen(world: InterestWorld, node: InterestNode, fates: readonly number[]): void {
   let at = 0
   node.gossip.loses = (message, from) => {

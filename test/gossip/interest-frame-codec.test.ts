@@ -52,7 +52,7 @@ describe('interest frame codec', () => {
     assert.deepEqual(decodeInterestFrame(encodeRepairEnd()), { type: 'repair-end' })
   })
 
-  it('round-trips any segments, in frames of at most 64 KiB', () => {
+  it('round-trips any Bloom filter segments, in frames of at most 64 KiB', () => {
     fc.assert(
       fc.property(segments, original => {
         const read: Segment[] = []

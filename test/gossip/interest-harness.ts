@@ -268,7 +268,7 @@ export class InterestWorld {
   }
 }
 
-/** Encodes a first-generation delta that adds exact filters. */
+/** Encodes a delta (a batch of subscription changes) that adds exact filters to a Bloom filter that was never rebuilt. */
 export function exactDelta(
   nodeId: string,
   incarnation: number,

@@ -110,7 +110,7 @@ describe('a route barrier (the wait until other members have applied a subscript
     assert.deepEqual(outcomes, [true])
   })
 
-  it('treats unseen members (running, but not in the member list) as not having applied the change, which blocks `all` and can block `quorum`', async () => {
+  it('treats unseen members (possibly running, but not in the member list) as not having applied the change, which blocks `all` and can block `quorum`', async () => {
     await cluster(3)
     a.exchange.setUnseen(1)
     a.subscribe('new')

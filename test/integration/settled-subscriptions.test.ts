@@ -33,7 +33,7 @@ describe('a subscription in a mesh of three nodes, with default settings', () =>
         for (const [i, topic] of topics.entries()) {
           const startedMs = performance.now()
           await subscriber.subscribeAsync(topic, { qos: 1 })
-          // On a stalled machine the barrier times out and guarantees nothing. The 10 ms allow for early timers.
+          // After a barrier timeout the message may be missed, so exempt this topic. The 10 ms allow for timers that fire early.
           if (performance.now() - startedMs > limits.settledMs - 10) timedOut.add(topic)
           await publishers[i % 2]?.publishAsync(topic, '', { qos: 1 })
         }

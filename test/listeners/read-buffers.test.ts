@@ -37,7 +37,7 @@ describe('ReadBuffers', () => {
 
   it('frees unreferenced off-heap buffers without a major collection', async () => {
     const before = process.memoryUsage().arrayBuffers
-    // Earlier tests may have started incremental marking, which postpones the collection.
+    // `isHeapMarked` is forced to false: incremental marking started by earlier tests would postpone the collection.
     const buffers = new ReadBuffers({ isHeapMarked: false, empty: () => nursery().empty() })
     for (let i = 0; i < 1024; i++) {
       buffers.read(Buffer.allocUnsafeSlow(64 * 1024), false)

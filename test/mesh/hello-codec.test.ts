@@ -14,7 +14,7 @@ const hello = fc.record(
   { noNullPrototype: true },
 )
 
-describe('hello codec', () => {
+describe('the codec for the handshake between nodes (hello and ready frames)', () => {
   it('round-trips a hello', () => {
     fc.assert(fc.property(hello, hello => assert.deepEqual(decodeHello(encodeHello(hello)), hello)))
   })

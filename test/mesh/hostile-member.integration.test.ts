@@ -62,7 +62,7 @@ describe('a misbehaving member of a real mesh', () => {
     return await (await rogue.connect(victim, signal)).newStream(protocol, { signal })
   }
 
-  /** Opens a link like a real member, but with the given identity in its hello. Returns the streams. */
+  /** Opens a link like a real member, but with the given identity in its handshake. Returns the streams. */
   async function link(nodeId: string, incarnation: number): Promise<Stream[]> {
     const hello = encodeHello({
       ...{ wireVersion: LINK_WIRE_VERSION, linkId: '0123456789abcdef', cluster: 'test', nodeId, incarnation },
@@ -197,7 +197,7 @@ describe('a misbehaving member of a real mesh', () => {
       await harness.advance(50)
     }
     await isUndisturbed()
-    // A node that stored the topics would need a few hundred bytes for each.
+    // A node that stored the topics would need a few hundred bytes for each, and exceed this bound.
     assert.ok(keptBytes() - before < 100 * 1024 * 1024)
   }).timeout(60_000)
 })

@@ -80,7 +80,7 @@ describe('MeshHost', () => {
   })
 
   it('names the listen address when it does not belong to this machine', async () => {
-    // The query must not reach a name server.
+    // Mock the lookup so that the test sends no query to a name server.
     const lookup = mock.method(dns, 'lookup', () => Promise.reject(new Error('ENOTFOUND')))
     syncBuiltinESMExports()
     try {

@@ -88,7 +88,7 @@ describe('a mesh of real libp2p hosts', () => {
         onPeerDown: ({ nodeId }) => events.push(`down ${nodeId}`),
       })
     }
-    outsider.transport.start('node-0', 1) // sorts first, so that it opens the links
+    outsider.transport.start('node-0', 1) // the node with the lower id opens the link, so the outsider dials
     outsider.transport.setMembers(addresses.slice(1))
     const refused = (line: string): boolean => line.includes('refused a connection from a non-member')
     await until(harness, 'two attempts', () => (nodes[1]?.logger.lines.filter(refused).length ?? 0) >= 2)

@@ -94,7 +94,7 @@ describe('batchSends', () => {
     assert.deepEqual(Buffer.concat(fake.sent), Buffer.of(0, 2))
   })
 
-  it('returns true for a withheld message even if the stream was full, since no drain may follow', async () => {
+  it('returns true for a withheld message even if the stream was full, so that the caller does not wait for a drain event that may never come', async () => {
     const { fake, stream } = batched(message => message[0] === 1)
     fake.answer = false
     stream.send(Uint8Array.of(0))

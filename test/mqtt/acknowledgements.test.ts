@@ -100,14 +100,14 @@ describe('the acknowledgement of a PUBLISH', () => {
 
   it('[MQTT-3.3.4-9] may be pending for Receive Maximum publishes; one more disconnects a v5 client with 0x93', async () => {
     const harness = new MqttHarness({ receiveMax: 2 })
-    harness.remote.node('node-1') // matches every topic and never accepts
+    harness.remote.node('node-1') // a node with unknown interest is sent every message; this one never accepts any
     const client = await harness.connect('c')
     for (const messageId of [1, 2, 3]) client.send(publish(messageId))
     await harness.settle()
     assert.equal(client.of('disconnect')[0]?.reasonCode, 0x93)
   })
 
-  it('if pending for Receive Maximum publishes of a 3.1.1 client, pauses reading from that client', async () => {
+  it('may be pending for Receive Maximum publishes of a 3.1.1 client; at that limit the broker stops reading from the client', async () => {
     const harness = new MqttHarness({ receiveMax: 4 })
     wantRemotely(harness.remote, 'node-1', ['a'])
     const client = await harness.connect('c', {}, 4)

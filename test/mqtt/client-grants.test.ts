@@ -16,7 +16,7 @@ const forAll: RuleSource = {
 }
 
 describe('the result of a successful authentication', () => {
-  /** The grant of each user name. */
+  /** The ACL or expiry time that authentication returns, by user name. */
   let grants: Record<string, Grant>
   let harness: MqttHarness
 

@@ -54,7 +54,7 @@ class Scene {
 }
 
 describe('the consumer of a durable queue that another node owns', () => {
-  it('understands the wire fields isToBeSaid and isNeeded that released versions send', async () => {
+  it('understands the JSON field names that released versions use in a delivery and in a request for credit', async () => {
     const scene = new Scene()
     const requests: boolean[] = []
     scene.consumer.requestCredit = hasPriority => requests.push(hasPriority)

@@ -5,7 +5,7 @@ import { ModeWorld, type ModeNode } from './support/mode-world.ts'
 const PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']
 const NODES = ['node-0', 'node-1', 'node-2']
 
-/** Offset of the first filter hash in a delta from a node with a six-byte name. In the coordination store, a delta has an extra prefix. */
+/** Offset of the first filter hash in a delta (a batch of subscription changes) from a node with a six-byte name. */
 const GOSSIP_HASH_AT = 1 + 1 + 8 + 8 + 1 + 6 + 4 + 4 + 1
 const LOG_HASH_AT = 2 + 4 + GOSSIP_HASH_AT
 
@@ -41,7 +41,7 @@ async function assertMode(world: ModeWorld, mode: SubscriptionMode): Promise<voi
   assert.ok(world.checks > 10_000)
 }
 
-describe('Subscription modes (gossip and etcd) and the switch between them:', () => {
+describe('Subscription modes (gossip and etcd) and the switch between them (phases: write-both, compare, cut-over, stop-old):', () => {
   it('etcd → gossip → etcd: both switches complete under subscription churn without a false negative in routing', async () => {
     const [world, [first, second]] = await switching('etcd')
     assert.ok(first !== undefined && second !== undefined)
@@ -179,7 +179,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them:', ()
     }).timeout(60_000)
   }
 
-  it('gossip → etcd: a corrupt delta record aborts the switch without losing a route', async () => {
+  it('gossip → etcd: a corrupt subscription change in the coordination store aborts the switch without losing a route', async () => {
     const [world, [first, second]] = await switching('gossip')
     assert.ok(first !== undefined && second !== undefined)
     second.store.alter = (key, value) => (key.includes('/d/') ? withCorruptHash(value, LOG_HASH_AT) : value)
@@ -192,7 +192,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them:', ()
     for (const { exchange } of world.nodes) assert.equal(exchange.stats.repairs, 0)
   }).timeout(60_000)
 
-  it('gossip → etcd: a corrupt snapshot aborts the switch', async () => {
+  it('gossip → etcd: a corrupt snapshot of a node’s interest aborts the switch', async () => {
     const [world, [first, second]] = await switching('gossip')
     assert.ok(first !== undefined && second !== undefined)
     world.hasChurn = false
@@ -205,7 +205,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them:', ()
     await world.assertConverged()
   }).timeout(60_000)
 
-  it('etcd → gossip: a delta corrupted in gossip aborts the switch without losing a route', async () => {
+  it('etcd → gossip: a subscription change corrupted in gossip aborts the switch without losing a route', async () => {
     const [world, [first, second, third]] = await switching('etcd')
     assert.ok(first !== undefined && second !== undefined && third !== undefined)
     third.gossip.alter = message => withCorruptHash(message, GOSSIP_HASH_AT)

@@ -228,7 +228,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     const wanting = await subscriber(dead, 'early')
     kill(dead)
     await until(() => keptOn(a) > 0)
-    a.setWatching(false) // it will receive the current state instead of the missed events
+    a.setWatching(false) // it later reads the coordination store's current state, not the changes that it missed
     a.stop()
     await world.clock.advance(DEATH_MS)
     await restart(dead)

@@ -3,7 +3,7 @@ import { queueClientId } from '../../src/core/queue-names.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 
 describe('a deleted queue', () => {
-  it('causes no client event', async () => {
+  it('adds nothing to the client history, although its partition is a session that ends', async () => {
     const stage = new Stage(1, 1)
     for (const node of stage.world.nodes) node.boot()
     await stage.pass(3)

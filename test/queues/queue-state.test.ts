@@ -61,7 +61,7 @@ describe('a durable queue on simulated nodes', function () {
     assert.deepEqual(got.toSorted((a, b) => a.offsetUs - b.offsetUs), got) // prettier-ignore
   })
 
-  it('does not redrive to a queue with consumer groups while a member on an older release could deliver the message to the groups too', async () => {
+  it('does not return dead letters (redrive) to a queue with consumer groups while a member on an older release could deliver them to the groups too', async () => {
     assert.deepEqual(await play('a redrive with an older member'), {
       mixed: { redriven: 0, remaining: 1 },
       upgraded: { redriven: 1, remaining: 0 },

@@ -50,7 +50,7 @@ describe('the forward codec', () => {
     )
   })
 
-  it('carries the publisher key of a shared-subscription message, if it has one', () => {
+  it('carries the publisher key by which a sticky shared subscription selects a member, if the message has one', () => {
     const message = {
       ...({ topic: 't', payload: new Uint8Array(3), qos: 0, retain: false, properties: undefined } as const),
       ...{ expiresAtMs: undefined, publisher: 'someone' },
@@ -71,7 +71,7 @@ describe('the forward codec', () => {
       assert.equal(decodePublish(encodePublish(message, { group: `g\0${key}`, filter: 't' }), 0), undefined)
   })
 
-  it('round-trips a target’s member eligibility in a form from which older versions still parse the publisher key', () => {
+  it('round-trips which members of a shared subscription may take a message, in a form that keeps the publisher key readable by older versions', () => {
     const message = {
       ...({ topic: 't', payload: new Uint8Array(3), qos: 0, retain: false, properties: undefined } as const),
       ...{ expiresAtMs: undefined, publisher: 'someone' },

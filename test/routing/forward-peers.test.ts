@@ -74,7 +74,7 @@ describe('ForwardPeers', () => {
     assert.equal(a.forwarder.stats.abandoned, 1)
   })
 
-  it('counts queue offers for an offline node as pending forwards of their publisher, but not shared-subscription messages', async () => {
+  it('counts messages addressed to a durable queue on an offline node as pending forwards of their publisher, but not shared-subscription messages', async () => {
     const forward = (number: number, group: string, filter: string): void => {
       const message = { ...publication(`${number}`, 1), id: { incarnation: 1, number } }
       a.forwarder.forwardToGroup('b', message, { group, filter }, new CountedAcceptance(), 0)

@@ -38,7 +38,7 @@ describe('PeerForwarder', () => {
     assert.equal(acceptance.outstanding, 0)
   })
 
-  it('keeps the order between raw QoS 0 packets of both MQTT versions and encoded publications', async () => {
+  it('keeps the order between QoS 0 packets that it forwards verbatim, in both MQTT versions, and publications that it re-encodes', async () => {
     const plain = (payload: string, version: 4 | 5): Publication => {
       const bytes = generate(
         { cmd: 'publish', topic: 't', payload, qos: 0, dup: false, retain: false },

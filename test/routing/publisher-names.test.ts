@@ -83,7 +83,7 @@ describe('client ids of forwarded publications', () => {
     assert.deepEqual(b.publishers, ['p', 'q'])
   })
 
-  it('are not sent to a peer that does not announce the publisher feature', async () => {
+  it('are not sent to a peer that does not announce support for them', async () => {
     await link()
     for (const listener of a.transport.peerListeners)
       listener.onPeerUp(b.address, ownFeatures & ~peerFeatures.publisher)

@@ -344,7 +344,7 @@ describe('a shared subscription across nodes', () => {
       assert.deepEqual([got.get('b'), got.get('c')], [[], ['1']])
     })
 
-    /** Lets `b` deliver three messages and crash with its ACCEPTs lost, publishes a fourth, and restarts `b`. */
+    /** Lets `b` deliver three messages and crash before the sender learns of it, publishes a fourth, and restarts `b`. */
     const returned = async (sender: ForwardingNode): Promise<ForwardingNode> => {
       const { transport } = b
       const send = transport.send.bind(transport)
@@ -440,7 +440,7 @@ describe('a shared subscription across nodes', () => {
     assert.equal(sender.shared.stats.nobody, 1)
   })
 
-  it('loses no message when a REFUSE frame is lost with the link', async () => {
+  it('loses no message when a node without members refuses it and the refusal is lost with the link', async () => {
     const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
     a.know(b, c, empty)
     empty.know(a)
@@ -467,7 +467,7 @@ describe('a shared subscription across nodes', () => {
     return again
   }
 
-  it('redispatches a message whose sender crashed before receiving the REFUSE', async () => {
+  it('redispatches a message whose sending node crashed before learning that the chosen node had refused it', async () => {
     const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
     const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
     sender.sharedElsewhere = [remoteGroup({ d: 1 })]

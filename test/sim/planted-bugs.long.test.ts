@@ -86,7 +86,7 @@ const planted: readonly Planted[] = [
   })),
 ]
 
-/** Only the disk bug needs faults. The other bugs run without, because checkers excuse violations during faults. */
+/** Of the bugs in `complaints`, only the disk bug needs faults. The others run without, because faults excuse some violations. */
 function optionsFor(checker: string, bug: PlantedBug): ChaosOptions {
   const keptFaults = bug === 'disks lose committed writes' ? undefined : []
   if (checker === 'work-is-done')

@@ -112,7 +112,7 @@ describe('LevelStore', function () {
 
   describe('a key that is put and deleted in quick succession', () => {
     for (const sync of ['always', 'batch', 'never'] as const) {
-      it(`is not written if the put is marked isNew, although both batches commit (sync ${sync})`, async () => {
+      it(`is not written if the put declares the key new, although both batches commit (sync ${sync})`, async () => {
         const store = await openLevelStore(dir, sync)
         const sizes: number[] = []
         for (const isNew of [true, false]) {

@@ -6,7 +6,7 @@ import { allocate, seal } from '../../src/storage/record-seal.ts'
 import { StoreSeenJournal } from '../../src/storage/store-seen-journal.ts'
 
 describe('StoreSeenJournal', () => {
-  it('loads the remembered message ids and shared-subscription keys in order, and the last incarnation', async () => {
+  it('loads the message ids and shared-subscription keys stored for deduplication in order, and the last incarnation', async () => {
     const clock = new VirtualClock()
     const store = new MemoryStore({ clock, entries: new Map() })
     const journal = (): StoreSeenJournal => new StoreSeenJournal(new JournalWriter(store))
@@ -24,7 +24,7 @@ describe('StoreSeenJournal', () => {
     await clock.advance(1)
     assert.deepEqual(await journal().load(), { ids, shared, life: 2 ** 48 + 9 })
   })
-  it('reads ids of older releases, which have no relayed flag', async () => {
+  it('reads message ids stored in the format of older releases', async () => {
     const clock = new VirtualClock()
     const key = 'seen/1'
     const record = allocate('seen id', 24)

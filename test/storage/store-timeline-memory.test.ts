@@ -13,7 +13,7 @@ describe('StoreTimelineMemory', () => {
     memory = new StoreTimelineMemory(writer)
   })
 
-  it('loads nothing at first, and the last saved pair of timestamps afterwards', async () => {
+  it('loads nothing at first, and the last saved timeline and wall-clock times afterwards', async () => {
     assert.equal(await memory.load(), undefined)
     memory.save({ atMs: 1, wallMs: 2 })
     memory.save({ atMs: 1_700_000_000_000, wallMs: 1_800_000_000_000 })

@@ -32,7 +32,7 @@ export interface OutageDestination {
  * Under QoS 1 load, the destination is down for a minute, during which the connector's owner is killed and its disk deleted. The next owner
  * is lost in the same way while it is sending. Asserts that every acknowledged message arrives, with first deliveries in order per topic.
  *
- * Returns the payloads that a publisher sent twice. Only those may arrive under two ids.
+ * Returns the payloads that a publisher sent twice. Only those may reach the destination under two different message ids.
  */
 export async function survivesOutage(destination: OutageDestination): Promise<ReadonlySet<string>> {
   const directory = await mkdtemp(join(tmpdir(), 'grapevine-outage-'))

@@ -10,7 +10,7 @@ describe('SystemClock', () => {
         const dueMs = clock.now() + delayMs
         return new Promise<boolean>(resolve => {
           clock.schedule(delayMs, () => resolve(clock.now() < dueMs))
-          // The clock's timers do not keep the process alive.
+          // Keeps the process alive until the task has run, which the clock's own timers do not.
           setTimeout(() => {}, delayMs + 1000)
         })
       }),

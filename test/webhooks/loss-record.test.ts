@@ -10,7 +10,7 @@ describe('LossRecord', () => {
 
   beforeEach(() => (text = undefined))
 
-  /** Starts a node whose receiver always responds with `status`. Not calling `stop` simulates a crash. */
+  /** Simulates the start of a node whose webhook receiver always responds with `status`. Not calling `stop` simulates a crash. */
   const start = async (status: number) => {
     const clock = new VirtualClock()
     const received: unknown[] = []

@@ -38,7 +38,7 @@ describe('node events of three processes with etcd and default replication', fun
     const events = ['node.joined', 'node.left']
     const config = {
       ...{ node: { id, dataDir: join(directory, id) }, mqtt: local, mesh: local, admin: local },
-      // The longer TTL only delays the failover of a paused node, so that a slow machine cannot cause one.
+      // A paused node is not failed over for one lease TTL. A long TTL lets the test resume it in time, even on a slow machine.
       coordination: { store: 'etcd', etcd: { endpoints: [etcd.url] }, leaseTtlMs: 30_000 },
       auth: { anonymous: true },
       webhooks: [{ name: 'ops', url: receiver.url, secret: 'a secret for this test', events }],
@@ -84,7 +84,7 @@ describe('node events of three processes with etcd and default replication', fun
     // The replica is promoted, joins as `a`, and leaves again.
     await until(() => /"standsInFor":"a"/.test(b.log + c.log))
     await until(async () => (await metric(b, 'stand_ins')) + (await metric(c, 'stand_ins')) === 0)
-    // A clean stop flushes the node's webhook queues.
+    // A clean stop flushes the node's webhook queues, so a second node.left for `a` would have arrived before the assertions.
     for (const { child } of [c, b]) if (child.kill()) await once(child, 'exit')
     assert.deepEqual(eventsOf('a').slice(before), ['node.left'])
     assert.deepEqual([eventsOf('b').at(-1), eventsOf('c').at(-1)], ['node.left', 'node.left'])

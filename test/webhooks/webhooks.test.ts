@@ -72,7 +72,7 @@ describe('webhooks', function () {
     await second.endAsync()
     await (await mesh.connect(1, 'roamer')).endAsync()
     await assert.rejects(mesh.connect(0, 'x'.repeat(5000)))
-    // A node that stops may drop the events that it has not sent yet.
+    // Wait for the events before stopping node-1, because a stopping node may drop those that it has not sent yet.
     for (const event of webhookEvents) if (event !== 'node.left') await awaitEvent(crm, { event })
     await mesh.node(1).stop()
 

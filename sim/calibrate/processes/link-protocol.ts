@@ -5,7 +5,7 @@ export type LinkRequest =
   | { kind: 'addresses' }
   /** Links every host to `peers`. Completes when all links are up. */
   | { kind: 'link'; peers: PeerAddress[] }
-  /** The first host publishes messages at a steady rate. */
+  /** The first host publishes gossip messages at a steady rate. */
   | { kind: 'gossip'; perSecond: number; forMs: number }
   /** The first host sends frames to each of `to` at a steady rate, or floods `to[0]` if `perSecond` is null. */
   | { kind: 'frames'; to: string[]; bytes: number; perSecond: number | null; forMs: number }

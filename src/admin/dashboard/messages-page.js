@@ -96,7 +96,7 @@ function retainedList() {
     /** @type {RetainedPageView['messages']} */
     const messages = []
     let next = from
-    // A page can be empty although later ones have matches: the node limits how many messages it scans per page.
+    // Skip empty pages: the node limits how many messages it scans per page, so later pages may still have matches.
     do {
       const query = new URLSearchParams(next === undefined ? { ...wanted, limit: '50' } : { next })
       /** @type {RetainedPageView} */

@@ -27,7 +27,7 @@ export class NodeChoice {
 
   /** @param {NodeStatusView} status */
   update({ cluster: { members, nodeId } }) {
-    // A promoted replica has no admin API.
+    // Omit promoted replicas, which have no admin API.
     const names = members.filter(({ standIn }) => standIn === undefined).map(member => member.nodeId)
     if (names.join('\n') === this.#names.join('\n')) return
     this.#names = names

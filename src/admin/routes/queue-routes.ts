@@ -297,7 +297,7 @@ export function addQueueRoutes(
       { params: nameSchema, body: updateSchema },
     ),
     async ({ params: { name }, body, caller }, reply) => {
-      // JSON Schema cannot validate topic filters and queue names.
+      // Validate again with zod, because the route's JSON Schema cannot check topic filters and queue names.
       const { error } = updateSchema.safeParse(body)
       if (error !== undefined) return reply.code(400).send(badRequest(error))
       const { force, ...changes } = body

@@ -1,7 +1,7 @@
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import { saslPrepared } from './saslprep.ts'
 
-/** Stored instead of a password (RFC 5802 section 3). A leaked verifier allows offline guessing, but not a login. */
+/** Stored instead of a password (RFC 5802 section 3). A leaked verifier allows offline guessing, but is not enough to log in. */
 export interface ScramVerifier {
   readonly iterations: number
   readonly salt: Uint8Array

@@ -5,8 +5,8 @@ import { clientOf, fetchExplanation } from './admin-requests.ts'
 type Question = Parameters<typeof fetchExplanation>[1]
 
 /**
- * Completes an explanation by asking each chosen node which of its shared-subscription members would receive the
- * message. `chosenClient` stays null if that node does not respond.
+ * Completes the result of `grapevine explain`. For each shared subscription that would be routed to another node, asks that node which
+ * member would receive the message. `chosenClient` stays null if that node does not respond.
  */
 export async function withRemoteGroupMembers(
   client: AdminClient,
@@ -20,7 +20,7 @@ export async function withRemoteGroupMembers(
   const answers = await Promise.all(
     names.map(async name => {
       try {
-        // `clientOf` does not know worker ids or ids with a failover suffix, so fall back to the proxy.
+        // `clientOf` throws for an id that `grapevine nodes` does not list, such as a worker's, so fall back to the proxy.
         const member = await clientOf(client, name).catch(() => client.viaProxy(name))
         return await fetchExplanation(member, question)
       } catch {

@@ -19,7 +19,7 @@ interface BenchCommandArguments {
   readonly sessions: string | undefined
 }
 
-/** Default of `--sessions`: the number of sessions per worker process in the target workload. */
+/** Default of `--sessions`: one worker's share of a cluster with ten million clients. */
 const FLEET_SESSIONS = '125000'
 
 export const benchCommand: CommandModule<object, BenchCommandArguments> = {

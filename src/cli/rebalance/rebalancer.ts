@@ -12,7 +12,7 @@ const ROUND_SECONDS = 10
 const ROUND_SHARE_MIN = 0.01
 const RECONNECT_TIMEOUT_MS = 30_000
 const RECONNECT_POLL_MS = 500
-/** A random load balancer over n nodes misses a given node 10 × n times in a row with probability below 0.0001. */
+/** Give up after 10 × n attempts without progress on n nodes. A random load balancer is that unlucky with probability < 0.0001. */
 const ATTEMPTS_PER_NODE = 10
 
 export interface Survey {
@@ -131,7 +131,7 @@ export class Rebalancer {
       await this.#recount()
       if (kind === 'connected' && !(await this.#awaitReconnects(total, done))) return
       attempts += Math.max(1, done)
-      // Round-robin sends 1 in n reconnects to an underloaded node; a quarter of that rate counts as progress.
+      // A round-robin load balancer sends 1 in n reconnects to an underloaded node; a quarter of that rate counts as progress.
       if (lowestSurplus - surplus() >= attempts / (4 * nodes.length)) {
         lowestSurplus = surplus()
         attempts = 0

@@ -84,7 +84,7 @@ class BridgeConverter {
       packetBytesMax: this.#take('bridge_max_packet_size', integer(0)) || undefined,
       topics: this.#topics.map(topic => this.#topic(topic)),
     }
-    // Mosquitto's man page says name.hostname, but the broker sends the host name first.
+    // Mosquitto's default client id is HOSTNAME.NAME, although its man page says name.hostname.
     if (connector.clientId === undefined)
       this.notes.push([
         this.#at,

@@ -57,7 +57,7 @@ export function setListeners(values: Values, endpoints: readonly Endpoint[], rep
 
 /** True if the top-level `auth` keys, set for `shared`, admit exactly the clients that `endpoint` admits. */
 function admitsAs({ source, anonymous, tls }: Endpoint, shared: Admission): boolean {
-  // With `mqtt.tls.clientCaFile`, the other top-level ports would refuse anonymous clients that send a user name.
+  // Setting `mqtt.tls.clientCaFile` would make an anonymous top-level port without a password file refuse clients that send a user name.
   if (source === 'certificate') return shared.source !== 'none' || !shared.anonymous
   return source === shared.source && anonymous === shared.anonymous && tls?.clientCaFile === undefined
 }

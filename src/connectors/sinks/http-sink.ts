@@ -55,7 +55,7 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
       if (isSuccess(status)) return 'accepted'
       const error = `${caller.name} responded with ${explain(status)}`
       if (!REJECTED.includes(status)) throw new Error(error)
-      // Many receivers return 400 for a wrong signature too. An empty batch then fails as well, so the message is retried.
+      // Many receivers also return 400 for a wrong signature. `probe` then throws, so the message is retried, not rejected.
       if (batch.length === 1) await probe()
       return { outcome: 'reject', error }
     },

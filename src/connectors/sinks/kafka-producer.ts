@@ -40,7 +40,7 @@ export function encodeRequest(
   records: KafkaRecord[],
   options: Options,
 ): Writer | Promise<Writer> {
-  // The client compresses gzip in the thread pool.
+  // Use the client's encoder for gzip: it compresses in the thread pool, without blocking the event loop.
   if (options.compression === 'gzip')
     return kafka.produceV11.createRequestAsync(acks, timeoutMs, records, options)
   const partitions = [...Map.groupBy(records, ({ partition }) => partition)].sort(([a], [b]) => a - b)

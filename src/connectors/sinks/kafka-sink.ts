@@ -50,7 +50,7 @@ export async function open(sink: KafkaSink, context: DriverContext): Promise<Des
     compression,
     retries: RETRIES,
     retryDelay: RETRY_DELAY_MS,
-    // Leaves time to try the other bootstrap brokers.
+    // A third of the timeout, so that an unreachable bootstrap broker leaves time to try the others.
     connectTimeout: Math.ceil(timeoutMs / 3),
     timeout: timeoutMs,
     requestTimeout: timeoutMs,

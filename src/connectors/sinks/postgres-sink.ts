@@ -14,7 +14,7 @@ import type { PostgresSink } from './sink-types.ts'
 const limits = { batchMessagesMax: 4096, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 4096 }
 const BYTEA_OID = 17
 
-/** Advice by SQLSTATE. */
+/** Hints for the operator that are appended to error messages, by SQLSTATE code. */
 const advice: Readonly<Record<string, string>> = {
   '28P01': 'check the user in url, and passwordFile',
   '42P01': 'create the table as in docs/CONNECTORS.md',
@@ -35,7 +35,7 @@ export async function open(
     FROM unnest($1::text[], $2::int8[], $3::text[], $4::bytea[], $5::int2[], $6::bool[], $7::text[], $8::jsonb[])
       AS batch (id, us, topic, payload, qos, retain, client_id, properties)
     ON CONFLICT DO NOTHING`
-  // With a query in progress, `end` destroys the socket.
+  // `end` destroys the socket if a query is in progress, so closing does not wait for a pending insert.
   const close = (): void => void client.end().catch(() => undefined)
   let isOpen = false
   client.on('error', error => {
@@ -83,7 +83,7 @@ async function clientConfig(sink: PostgresSink, context: DriverContext): Promise
     ssl: tls === undefined ? false : { ...(await readTls(tls, context)), host },
     application_name: `grapevine ${sink.name}`,
     connectionTimeoutMillis: timeoutMs,
-    // A statement that waits for a lock outlives its socket, so each retry would leave a server process behind.
+    // Server-side timeout. Without it, a statement waiting for a lock outlives its socket, and each retry leaves a server process behind.
     statement_timeout: timeoutMs,
     // Client-side timeout. Without it, `open` would hang on a server that stops responding.
     query_timeout: 2 * timeoutMs,
@@ -122,9 +122,9 @@ function byteaArray(values: readonly Uint8Array[]): Buffer {
 function isCausedByRow(error: unknown): boolean {
   if (!(error instanceof pg.DatabaseError)) return false
   const { code = '', constraint, routine } = error
-  // 2200H: a sequence is exhausted.
+  // Class 22 means invalid data in a row, except 2200H (a sequence is exhausted), which any row would cause.
   if (code.startsWith('22')) return code !== '2200H'
-  // A missing table partition has the code of a CHECK violation, but names no constraint. 23502: NOT NULL.
+  // Class 23: constraint violations. NOT NULL (23502) and a missing table partition (no constraint name) are the table's fault.
   if (code.startsWith('23'))
     return code !== '23502' && (constraint !== undefined || routine === 'exec_stmt_raise')
   // 54000: a value is too large for an index, unless the server has run out of transaction ids.

@@ -115,8 +115,8 @@ export interface CoordinationStoreStatus {
  * Consistency: transactions and reads are linearizable. Revisions only increase, but a restored or emptied store may
  * start lower. Leases: a lease's keys are deleted in one revision, no earlier than `ttlMs` after the last keepalive.
  * Failure: every call settles within the implementation's `timeoutMs`. Reads and lease calls reject with
- * `GrapevineError` COORDINATION_UNAVAILABLE; writes resolve to an outcome instead of rejecting. After `close`, calls
- * fail with COORDINATION_CLOSED.
+ * `GrapevineError` COORDINATION_UNAVAILABLE; writes resolve to an outcome instead of rejecting. After `close`, writes
+ * resolve to `unavailable`, and reads and lease calls reject with COORDINATION_CLOSED.
  */
 export interface CoordinationStore {
   get(key: string): Promise<{ readonly entry: CoordinationEntry | undefined; readonly revision: number }>

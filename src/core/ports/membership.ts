@@ -32,7 +32,7 @@ export interface MemberDescription {
   readonly adminUrl: string
   /** Process start time, wall clock ms. */
   readonly startedAtMs: number
-  /** Identifies the locked data directory and its host, so an earlier incarnation with the same id must have exited. */
+  /** Identifies the data directory and its host. The directory is locked, so an earlier incarnation with the same value has exited. */
   readonly dataDirId?: string
   /** The `FencingToken.epoch` in which this node last claimed all its sessions; absent if not reported. */
   readonly claimedEpoch?: number
@@ -42,7 +42,7 @@ export interface MemberDescription {
   readonly health?: string | undefined
   /** Digest of the node's users and ACL; absent if not reported. */
   readonly access?: string
-  /** For a worker, or a member with a failover suffix: the id of its node. Used for replica placement. */
+  /** The configured node id, for a worker or a member that took a suffixed id after a failover. Used for replica placement. */
   readonly machine?: NodeId
   /** Failure domain: machines in one zone may fail together. Absent if not configured. */
   readonly zone?: string

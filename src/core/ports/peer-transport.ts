@@ -20,7 +20,7 @@ export function areSiblings(a: Pick<PeerAddress, 'addresses'>, b: Pick<PeerAddre
 
 /** Bit flags for features added since the first release, exchanged when a link comes up. */
 export const peerFeatures = {
-  /** The node handles the HOLD and GO frames of the forward channel (routing/WIRE.md). */
+  /** The node pauses and resumes a publisher for a peer's slow subscriber (the HOLD and GO frames in routing/WIRE.md). */
   hold: 1,
   /** The node can host durable queues and handle requests for them (coordination/WIRE.md). */
   queues: 2,
@@ -34,18 +34,18 @@ export const peerFeatures = {
   redrive: 32,
   /** The node can apply updates to all options of an existing queue. Shares a bit with `redrive` (same release). */
   queueUpdates: 32,
-  /** As a replica host, the node postpones failover while the `restarting/<node>` key exists. */
+  /** As a replica host, the node postpones failover while a restart notice (the `restarting/<node>` key) exists. */
   restartNotice: 64,
   /** The node runs the senders of the connectors whose partitions it owns. */
   connectors: 128,
-  /** The node handles the PUBLISHER frame of the forward channel (routing/WIRE.md). */
+  /** The node understands the frame that gives the publisher's client id for forwarded messages (PUBLISHER in routing/WIRE.md). */
   publisher: 256,
 } as const
 
 export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)
 
 export interface PeerListener {
-  /** Called when all channels are open in both directions. `features` holds the peer's `peerFeatures` bits. */
+  /** Called when all channels that the link carries are open in both directions. `features` holds the peer's `peerFeatures` bits. */
   onPeerUp(peer: PeerAddress, features: number): void
   /** Called when the link is lost; no more frames arrive. Follows every `onPeerUp` unless the transport closes. */
   onPeerDown(peer: PeerAddress): void

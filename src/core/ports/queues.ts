@@ -81,7 +81,7 @@ export interface QueuePart {
   readonly index: number
   readonly count: number
   readonly growth: number
-  /** The partition takes a message if the latest resize number (`growth`) its sender knew is in [`from`, `to`). */
+  /** The partition takes a message if the latest resize number (`growth`) known to the publisher's node is in [`from`, `to`). */
   readonly from: number
   readonly to: number
   /** True while delivery is paused until the older partitions are drained. */
@@ -247,7 +247,7 @@ export interface QueueConsumer {
   deliver(message: Delivery): boolean
   /**
    * Called once when messages are waiting that exceed this consumer's credit and no other consumer can take.
-   * `hasPriority`: the messages are on the consumer's own node, or their node has no local consumer.
+   * `hasPriority`: the messages are on the consumer's own node, or their node has no responsive local consumer.
    */
   requestCredit?(hasPriority: boolean): void
   /** Called when the queue's owner has confirmed the latest credit change, or has become unreachable. */
@@ -263,7 +263,7 @@ export interface OpenPartition {
   detach(consumer: QueueConsumer): void
   creditChanged(consumer: QueueConsumer): void
   settle(consumer: QueueConsumer, message: MessageRef, outcome: Outcome): void
-  /** Undoes the count of an `isLast` delivery that never reached its consumer (undefined if it has detached). */
+  /** Undoes the count of an `isLast` delivery that never reached its consumer. `consumer` is undefined if it has detached. */
   declined(consumer: QueueConsumer | undefined, message: MessageRef): void
   /** Completes a message whose consumer has detached or lost contact with this node. Unknown messages are ignored. */
   finished(message: MessageRef): void

@@ -84,7 +84,7 @@ export interface RetainedReplica {
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean
   /** Drops the local payload, which other nodes store, if the topic's entry has this stamp. */
   release(topic: string, stamp: RetainedStamp): void
-  /** Called when a peer's clock confirms the local one, which shows that any stamps in the future are wrong. */
+  /** Called when a peer's clock agrees with the local one. Entries stamped in the future are then wrong, and are restamped or removed. */
   clockConfirmed(): void
 }
 

@@ -26,7 +26,7 @@ export interface LocalSubscription extends LocalMatch {
   readonly filter: string
   /** Name of the shared subscription's group; undefined for an ordinary one. */
   readonly group: string | undefined
-  /** First queue position that matches; set if subscribed while a previous owner was still sending messages. */
+  /** Set if subscribed while a migration tail was arriving. Tail messages below this queue position are older, and do not match. */
   readonly fromPosition?: number | undefined
 }
 
@@ -333,7 +333,7 @@ export interface PublishRouter {
   receivedBeyond(): readonly MessageId[]
   /**
    * Registers a shared-subscription member that is migrating away. Until `memberGone`, if its group has no other local
-   * member, it still receives the messages of peers that do not know this node's groups and so address them all.
+   * member, it still receives the messages that peers forward to all groups here because they do not know this node's interest.
    */
   memberLeaves(member: LocalSubscription): void
   /** Undoes `memberLeaves`. Unknown subscribers are ignored. */

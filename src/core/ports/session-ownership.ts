@@ -219,7 +219,7 @@ export interface ArrivingTails {
 /** Decides which node in the cluster may serve a client id (PROTOCOL 1.1). */
 export interface SessionOwnership {
   /**
-   * Makes this node the owner, taking the session from another node with its consent. Settles within a bounded time and
+   * Makes this node the owner. A live owner must consent to giving up the session. Settles within a bounded time and
    * never rejects. Only one claim per client id may be pending.
    */
   claim(request: ClaimRequest): Promise<ClaimAnswer>

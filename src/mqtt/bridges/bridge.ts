@@ -118,7 +118,7 @@ export class Bridge implements ConnectorDriver {
   /** Runs on every connection, because the topics may have changed since the remote session began. */
   async #subscribe(client: RemoteClient): Promise<void> {
     const options = this.#definition.protocolVersion === '5' ? { nl: true, rap: true, rh: 1 } : {}
-    // Hosted brokers limit the number of filters in one SUBSCRIBE.
+    // One SUBSCRIBE per filter, because hosted brokers limit the number of filters in a packet.
     for (const { filter, qos } of this.#inbound) {
       const [code = reason.unspecifiedError] = await client.subscribe([{ topic: filter, qos, ...options }])
       if (code >= reason.unspecifiedError)
@@ -172,6 +172,6 @@ function map(mappings: readonly Mapping[], topic: string): { topic: string; qos:
   const mapping = mappings.find(one => levelsMatch(one.levels, levels))
   if (mapping === undefined) return undefined
   const { from, to, qos } = mapping
-  // `prefix/#` also matches the topic `prefix`, which lacks the final slash.
+  // `prefix/#` also matches the topic `prefix`, which lacks the final slash of `from`. That topic is appended whole.
   return { topic: to + (topic.startsWith(from) ? topic.slice(from.length) : topic), qos }
 }

@@ -14,8 +14,8 @@ interface Branch {
 /**
  * A bounded set of topic filters. Beyond `ENTRIES_MAX` it collapses its largest branches to `prefix/#`.
  *
- * Invariant: it matches every topic that an added filter matches. Topics that begin with `$` always match, because `#`
- * excludes them.
+ * Invariant: it matches every topic that an added filter matches. Topics that begin with `$` always match, because their filters
+ * are not stored: collapsing to `#` would not cover them.
  */
 export class InterestSummary {
   readonly #root = newBranch()

@@ -103,7 +103,7 @@ export class NodeInterest {
       const skipsImports = connector !== undefined && connector.includeRemote !== true
       for (const filter of filters) (skipsImports ? skipped : wanted).add(filter)
     }
-    // The filters of a connector that was just deleted are checked once more.
+    // A just-deleted connector's filters are checked once more, because `added` ignored any client that subscribed since the last poll.
     for (const filter of [...skipped, ...this.#connectorFilters])
       if (this.#ports.index.hasSubscriber(filter, isClient)) wanted.add(filter)
     for (const filter of wanted) if (!this.#polled.has(filter)) this.#add(filter)

@@ -40,7 +40,7 @@ export class RemoteBroker {
     this.#urlIndex = context.partition.index
   }
 
-  /** Connects, suffixing `clientId` for a test or a multi-partition connector. Connection errors name the URL. */
+  /** Connects, suffixing `clientId` for `grapevine connectors test` or a multi-partition connector. Connection errors name the URL. */
   async connect(options: SessionOptions, listener: RemoteListener): Promise<RemoteClient> {
     const { urls, username, passwordFile, keepAlive, inflightMax, timeoutMs } = this.#definition
     const { clock, partition, isTest } = this.#context
@@ -50,7 +50,7 @@ export class RemoteBroker {
     try {
       const stream = await this.#dial(url, this.#definition, this.#context)
       if (!isTest && !this.#context.isOwner()) {
-        // CONNECT would take over the connection of the new owner.
+        // The partition's new owner uses the same client id, so sending CONNECT would disconnect it.
         stream.destroy()
         throw new Error('this node may no longer own the partition')
       }

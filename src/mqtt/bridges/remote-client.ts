@@ -264,7 +264,7 @@ export class RemoteClient {
       if (this.#output.length >= OUTPUT_CHUNK_BYTES) this.#write()
     }
     this.#write()
-    // `shift` would copy a long queue for every message.
+    // Sent entries are removed only once they exceed half of the array, because `shift` would copy a long queue for every message.
     if (this.#queueStart * 2 <= this.#queue.length) return
     this.#queue = this.#queue.slice(this.#queueStart)
     this.#queueStart = 0

@@ -33,7 +33,7 @@ export class AcknowledgementSlot implements Acceptance {
   heldCount = 0
   /** True if a destination peer's forwarding queue is full, so that the publisher must pause. */
   isFull = false
-  /** Rejects a direct publish to a full or unknown queue. Set by `allowRefusal`, only for an MQTT 5 PUBLISH to a queue without RETAIN. */
+  /** Rejects a direct publish to a full or unknown queue. Set by `allowRefusal`, only for a non-retained MQTT 5 PUBLISH to a queue. */
   refuse: Acceptance['refuse']
   /** Called after the response has been written. */
   afterwards: (() => void) | undefined

@@ -52,7 +52,7 @@ export class ConnectionWatch {
   }
 }
 
-/** True while credentials are being checked. A client that timed out in the hashing queue would rejoin at the back. */
+/** True while credentials are checked. The CONNECT timeout then waits, or the client would lose its place in the password hashing queue. */
 function isBeingChecked({ state, isReading }: ClientConnection): boolean {
   return state === 'authenticating' && !isReading
 }

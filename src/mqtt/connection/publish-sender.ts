@@ -80,7 +80,7 @@ export class PublishSender implements SessionClient {
     return this.#output.username
   }
 
-  /** Always false: a client may get a QoS 1 message before it is committed, since duplicates may be reordered [MQTT-4.6.0-6]. */
+  /** False: QoS 1 is sent before the journal commit, since MQTT allows the out-of-order duplicates that a crash causes [MQTT-4.6.0-6]. */
   get requiresCommit(): boolean {
     return false
   }

@@ -77,7 +77,7 @@ export class SessionEstablisher {
     }
     const hasWill = request.will !== undefined || session?.will !== undefined
     const isChanged = request.expiryIntervalSeconds !== session?.expiryIntervalSeconds
-    // The expiry and the will (if it fits the will budget) must be in the coordination store before CONNACK, in case this node fails.
+    // A claim writes the expiry and the will (space permitting) to the coordination store before CONNACK, in case this node fails.
     if (session?.isClaimed !== true || hasWill || isChanged) this.#claim(request)
     else this.#establish(request, session.token, true)
   }
@@ -138,7 +138,7 @@ export class SessionEstablisher {
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else {
       this.#establish(request, token, isResumable)
-      // The claim stored the will and expiry of the earlier CONNECT that started it.
+      // A claim that this CONNECT did not start has stored another will and expiry, which must be overwritten.
       if (claimed !== request) this.#storeWillAndExpiry(clientId)
     }
   }

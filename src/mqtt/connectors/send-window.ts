@@ -138,7 +138,7 @@ export class SendWindow {
     return false
   }
 
-  /** Picks the waiting message to send as a probe: fewest disconnects, with a penalty for overtaking the same key. */
+  /** Picks the waiting message to send as a probe: fewest disconnects, with a penalty for overtaking a message with its ordering key. */
   #probeIndex(): number {
     const keys = new Set<string>()
     const costs = this.#waiting.map(({ delivery, disconnects }, index) => {

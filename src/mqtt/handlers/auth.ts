@@ -23,7 +23,7 @@ export function handleAuth(connection: ClientConnection, packet: AuthPacket): Si
   }
   const { username } = authentication
   const method = connection.services.access.policy.methods?.find(({ name }) => name === authenticationMethod)
-  if (method !== undefined) authentication.method = method // the users may have been reloaded since CONNECT
+  if (method !== undefined) authentication.method = method // use the current users, which may have been reloaded
   return authentication.begin(data, {
     onSuccess: (newUsername, finalData, proof) => {
       connection.grant = { proof }

@@ -109,7 +109,7 @@ function encodePacket({ topic, payload, qos, retain, properties }: OutgoingMessa
     properties: {
       ...{ payloadFormatIndicator, messageExpiryInterval, contentType, responseTopic },
       correlationData: correlationData instanceof Uint8Array ? asBuffer(correlationData) : correlationData,
-      // mqtt-packet writes nothing at all for an empty set of user properties.
+      // mqtt-packet writes nothing at all for an empty set of user properties, so the field is left out.
       userProperties: Object.values(userProperties ?? {}).flat().length === 0 ? undefined : userProperties,
     },
   }

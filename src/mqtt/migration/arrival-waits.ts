@@ -28,7 +28,7 @@ export const TAIL_LATE =
   'migrated session may receive messages out of order: those of a previous owner are late'
 /**
  * How long messages routed directly to this node wait for the session's previous owners to forward earlier ones. The wait is renewed while
- * a long queue is still arriving, and does not apply to a session that `waitsForTails`.
+ * a long queue is still arriving. A session that `waitsForTails` ignores this timeout and keeps waiting.
  */
 const HOLD_MS = 2000
 /** How long an ordered queue without a connector waits for the pending forwards that an offline node may have for a previous owner. */

@@ -69,7 +69,7 @@ export class SessionDepartures implements DepartingSessions {
     done: (snapshot: SessionSnapshot) => void,
   ): FreezeAnswer {
     const { held, wills, arrivals } = this.#components
-    // The ownership record may already name this node as the staged session's owner; only a claim will show that.
+    // This node may already own the staged session without knowing it, so the requester must retry until a claim has settled that.
     if (arrivals.isStaged(clientId)) return 'busy'
     const session = held.get(clientId)
     if (session?.isJournaled !== true || session.expiryIntervalSeconds === 0) return 'nothing'
@@ -183,7 +183,7 @@ export class SessionDepartures implements DepartingSessions {
     session.departure = undefined
     session.unload()
     this.#services.journal.putSession(session.record())
-    // If the session was restored as departing, its will has not been scheduled.
+    // Schedule the will again: `freeze` cancelled its timer, and a session restored as departing never had one.
     this.#components.held.resumeWill(session)
     this.#components.held.wentOffline(session)
   }
@@ -206,7 +206,7 @@ export class SessionDepartures implements DepartingSessions {
   tailKept(clientId: ClientId, position: number): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
-    this.#components.wills.cancel(clientId) // The client is now connected to another node.
+    this.#components.wills.cancel(clientId) // The new owner has the session, and with it the will.
     const [oldest] = session.queue.waitingFrom(0, 1)
     if (oldest === undefined || oldest.position >= position) return
     session.departure = { ...session.departure, nextPosition: position }

@@ -73,7 +73,7 @@ export class SessionHistory {
   /** Returns false if a delivery is a duplicate; otherwise may hold it for ordering. `from` is the forwarding node. */
   takes(publication: Publication, match: LocalMatch, from: NodeId | undefined): boolean {
     if (this.#isDuplicate(publication, match)) return false
-    // Shared subscriptions and QoS 0 messages have no order to preserve.
+    // Order across a migration is not guaranteed for shared subscriptions and QoS 0, so those messages start no wait.
     if (this.tails.length === 0 || match.group !== undefined || publication.qos === 0) return true
     this.awaitPendingForwards(from ?? this.#services.router.self)
     return true
@@ -112,7 +112,7 @@ export class SessionHistory {
     const isMissing = this.gaps?.has(id) === true
     if (!isMissing && this.floors?.covers(id) === true) return true
     if (this.arrival?.isRepeated(publication) === true) {
-      // The publisher may retransmit after a restart, when neither tail nor queue has the message.
+      // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.
       if (publication.qos === 2) this.#saveId(id)
       return true
     }

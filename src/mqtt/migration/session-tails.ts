@@ -63,7 +63,7 @@ export class SessionTails implements ArrivingTails {
     if (claims.has(clientId)) return 'later'
     const expirySeconds = arrivals.expiryOf(clientId)
     if (expirySeconds !== undefined) {
-      // Ownership was transferred but the response was lost: the ownership record already names this node.
+      // A tail for a session that is still staged means that this node owns it but missed the response. Claim it to activate it.
       void establisher.claimUnattended(clientId, expirySeconds)
       return 'later'
     }

@@ -82,7 +82,7 @@ export function deadLetterOf(
   // If the message is already a dead letter, the prefix of `from` was added to its topic and must be removed.
   const isLetter = isTransferred(publication) && !metadataOf(publication).isRedriven
   const own = publishedTopic(topic, from.name)
-  // The `put-back` command must not deliver one consumer group's dead letter to the other groups.
+  // A consumer group's dead letter gets the group's prefix, so that republishing it (`put-back`) does not reach the other groups.
   const published = isLetter ? own : isGroupName(from.name) ? queuePrefix(from.name) + own : topic
   const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY]
   return {
@@ -133,7 +133,7 @@ export function parseRedrive(
   const isRouted = value.endsWith(ROUTED)
   const target = isRouted ? value.slice(0, -ROUTED.length) : value
   const prefix = queuePrefix(target)
-  // A node of an older release keeps the property, and passes it on if it dead-letters the message again.
+  // Ignore a stale property: a node of an older release keeps it after a redrive, and passes it on with the next dead letter.
   if (!publication.topic.startsWith(prefix)) return undefined
   const topic = isRouted ? publication.topic.slice(prefix.length) : publication.topic
   const properties = without(publication.properties ?? NONE, [REDRIVE_PROPERTY], 'all')

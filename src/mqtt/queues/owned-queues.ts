@@ -79,8 +79,8 @@ export class OwnedQueues {
   readonly #open = new Map<string, OwnedPartition>()
   readonly #claiming = new Set<string>()
   /**
-   * Partitions whose owner this incarnation has looked up. A previous incarnation may have claimed one and crashed
-   * before storing it.
+   * Partitions whose owner this incarnation has looked up. Each is looked up at least once, even if another node should create it,
+   * because a previous incarnation may have claimed it and crashed before storing it.
    */
   readonly #lookedUp = new Set<string>()
   /** Partitions that are being offered to other nodes. */
@@ -151,7 +151,7 @@ export class OwnedQueues {
         this.#close(name)
         continue
       }
-      // The queue may have been deleted and declared again while this node was down.
+      // The session is obsolete if its queue was deleted, even if the name was declared again while this node was down.
       const isOver =
         declaration === undefined || declaration.former?.includes(session.declaredAs?.id ?? '') === true
       const open = this.#open.get(name)
@@ -266,7 +266,7 @@ export class OwnedQueues {
     const filters = [...declaration.filters, ...queueFeeds(queue)]
     const wanted = new Set([...filters, resizeMarkerTopic(queue)])
     for (const filter of filters)
-      // A restored subscription may lack its partition route.
+      // A partition adds existing subscriptions again, because a restored one may not have announced the partition to other nodes.
       if (declaration.part !== undefined || subscriptions.get(filter) === undefined)
         subscriptions.add({ filter, ...SUBSCRIPTION_OPTIONS })
     // Removed last, so that other nodes keep routing the topics that both an old and a new filter match.
@@ -300,7 +300,7 @@ export class OwnedQueues {
     })
   }
 
-  /** Closes the partition and detaches its dispatcher, because a session that has a client cannot migrate. */
+  /** Closes the partition and detaches its dispatcher, so that the session has no client and can be offered to another node. */
   #detach(name: string, session: QueueSession): void {
     this.#close(name)
     if (session.client !== undefined) session.detach()

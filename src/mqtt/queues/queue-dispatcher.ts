@@ -35,9 +35,9 @@ const SWEEP_MS = 1000
 const IN_FLIGHT_MAX = 1_000_000
 /** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
 const BLOCKED_MAX = 1000
-/** Delay before a final delivery (`isLast`) that a consumer declined is offered again. */
+/** Delay before a message is offered again after a consumer declined the last delivery that `deliveriesMax` allows. */
 const DECLINED_MS = 250
-/** After a consumer is lost, its node has this long to report that a final delivery (`isLast`) was never made. */
+/** After a consumer is lost, its node has this long to report that a message's last allowed delivery (`isLast`) was never made. */
 const DECLINE_GRACE_MS = 1000
 
 interface DispatcherPorts {
@@ -98,7 +98,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   attach(consumer: QueueConsumer): void {
-    // A client may have subscribed to an earlier queue of this name, or through a node of an older release.
+    // Only the connector may consume its queue. Ignore a client that subscribed to an earlier queue of this name, or via an older node.
     if (this.#declaration().connector !== undefined && consumer.isConnector !== true) return
     if (consumer.start !== undefined) {
       this.#readers.add(consumer, consumer.start)
@@ -218,7 +218,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
 
   canSendAcknowledged(): boolean {
     if (!this.#mayDeliver || this.#order.blockedCount >= BLOCKED_MAX) return false
-    // A final delivery needs an idle consumer, so no new messages are sent while one is due.
+    // The last delivery that `deliveriesMax` allows needs an idle consumer, so no new messages are sent while one is due.
     const [retry] = this.#retries
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
     if (this.#successorQueue !== undefined || (!isRetryWaiting && this.#hasCredit(false))) return true

@@ -112,7 +112,7 @@ export class QueueReaders {
         const room = Math.min(reader.consumer.credit - reader.unacknowledgedCount, limits.queueWindow)
         const insertedAt = this.#session.insertedAt
         const messages = this.#session.isCommitted(insertedAt) ? await this.#session.read(next, room) : []
-        // A page that was read while a tail message was being inserted may lack that message.
+        // Discard the page and read it again if a migration tail inserted a message meanwhile, since the page may lack that message.
         for (const message of insertedAt === this.#session.insertedAt ? messages : []) {
           if (message.position >= queue.holdFrom || !this.#isReady(reader)) break
           if (!this.#deliver(reader, message)) return
@@ -173,7 +173,7 @@ export class QueueReaders {
       return
     reader.caughtUpMs = nowMs
     const { tails, times } = this.#session
-    // A migration tail may still bring older messages.
+    // Report no time while a migration tail is pending, because it may still bring older messages.
     reader.consumer.caughtUp?.(tails.length > 0 ? undefined : times.watermark())
   }
 }

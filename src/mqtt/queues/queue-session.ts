@@ -131,8 +131,8 @@ export class QueueSession extends Session {
   }
 
   /**
-   * Why an ordered queue withholds messages after a migration. A node that is merely down does not pause it: the messages pending on that node
-   * would arrive late without the migration too.
+   * Why an ordered queue withholds messages after a migration. An offline node that is not a previous owner normally does not pause it:
+   * the messages pending on that node would arrive late without the migration too.
    */
   get migrationPause(): QueuePause | undefined {
     if (this.tails.length === 0 || !this.waitsForTails) return undefined
@@ -257,7 +257,7 @@ export class QueueSession extends Session {
 
   /**
    * After a resize, a publisher may repeat a message through a node that uses the other set of partitions. The message
-   * may then belong here although this node has seen it before.
+   * may then belong here although this node has seen it before, so it goes through `deliver`, which drops duplicates by id.
    */
   override deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
     if (this.#wasResized && publication.id !== undefined) this.deliver(publication, match, from)

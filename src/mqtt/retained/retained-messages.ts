@@ -284,7 +284,7 @@ export class RetainedMessages implements RetainedReplica {
     for (const topic of this.#topics()) {
       const entry = this.entryOf(topic)
       if (entry === undefined || !this.#hybridClock.isAhead(entry.stamp.time)) continue
-      // A node that has the payload restamps the entry and propagates it.
+      // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
       if (isAbsent(entry)) this.#remove(topic)
       else this.read(entry, whole => this.#rewindStamp(entry, whole, excess))
     }
@@ -314,7 +314,7 @@ export class RetainedMessages implements RetainedReplica {
     this.#set(entry)
     if (!isTombstone(entry)) this.#payloads.changed(entry)
     if (this.#tombstones.size <= limits.retainedDeletionsMax) return
-    // Evict the oldest tombstones in a batch, down to 99.9 % of the limit, as `evictOldest` does.
+    // Evict the oldest tombstones in a batch, down to 99.9 % of the limit, because finding a Map's oldest entry is slow after deletions.
     for (const oldest of this.#tombstones.topics()) {
       if (this.#tombstones.size <= limits.retainedDeletionsMax * 0.999) return
       this.#remove(oldest)

@@ -54,7 +54,7 @@ export class DeliveryQueue {
   #head = 0
   /** The position that the next appended message gets. */
   nextPosition = 0
-  /** Messages from this position on are held, because earlier ones are still to arrive. */
+  /** Messages from this position on are not sent yet, because earlier ones are still to arrive after a migration. */
   holdFrom = Infinity
   /**
    * No message may be inserted at or below this position: a later one was sent or dropped, possibly by a previous

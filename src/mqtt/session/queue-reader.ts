@@ -51,7 +51,7 @@ export class QueueReader {
 
   /**
    * Starts to read, and calls `done` after the first batch or a failure. A later call for the same queue replaces `done`.
-   * Returns false, without calling `done`, if nothing needs to be read.
+   * Returns false, without calling `done`, if nothing needs to be read, an earlier read has failed, or the reader has stopped.
    */
   readFirst(owner: Owner, done: () => void): boolean {
     const { queue } = owner
@@ -98,7 +98,7 @@ export class QueueReader {
           this.#firstRead(queue)
           continue
         }
-        // It is no miss if messages were evicted or dropped during the read.
+        // Loading nothing does not mean that a message is missing if messages were evicted or dropped during the read.
         if (!queue.wantsMore || queue.firstStored !== firstStored) continue
         if (isRetry && firstStored === missing)
           throw new Error(`the message at position ${missing} is missing`)

@@ -161,7 +161,7 @@ export class Session implements LocalDelivery {
     return this.#client !== undefined
   }
 
-  /** True if directly received messages wait without a timeout for the backlog of previous owners. */
+  /** True if, after a migration, messages routed directly to this node wait without a timeout for the tails of previous owners. */
   get waitsForTails(): boolean {
     return false
   }
@@ -228,10 +228,10 @@ export class Session implements LocalDelivery {
     }
     if (stored.rest !== undefined) this.#messages().restoreRest(stored.rest)
     if (stored.received.length > 0) this.publications.restore(stored.received)
-    // New messages must get positions at which every subscription applies.
+    // A subscription covers only the queue positions from its `fromPosition` on, so new messages must not get lower ones.
     for (const { fromPosition } of stored.subscriptions)
       if (fromPosition !== undefined) this.#messages().skipTo(fromPosition)
-    // A lower position would be mistaken for a message that was already handed over, or queued before the departure.
+    // The session is migrating away. At a lower position, a new message would be taken for one already handed over or queued earlier.
     if (departure !== undefined) {
       this.#messages().skipTo(departure.nextPosition)
       this.#messages().skipTo(departure.restTo ?? 0)
@@ -282,8 +282,8 @@ export class Session implements LocalDelivery {
   }
 
   /**
-   * Records a will and returns false if it is a duplicate; returns true for any other message. Must be called in the
-   * same journal batch that enqueues the message.
+   * If the message is a will, records its id and returns false if the session has already received it. Returns true for any other
+   * message. Must be called in the same journal batch that enqueues the message.
    */
   recordWill({ id, qos }: Publication): boolean {
     if (!isReserved(id) || qos === 0 || !this.isJournaled || this.#isEnded) return true
@@ -420,7 +420,7 @@ export class Session implements LocalDelivery {
     }
   }
 
-  /** True if the session takes no messages away from others: it is dormant, and has no shared or queue subscription. */
+  /** True if the session is `#isDormant` with packed subscriptions. None is shared or to a queue, so it competes for no messages. */
   get isPassive(): boolean {
     return this.subscriptions.isPacked && this.#isDormant
   }

@@ -108,7 +108,7 @@ export class SlowSubscribers implements BackPressure {
       backlog.sinceMs = clock.now()
       backlog.timer = clock.schedule(backlog.leftMs, () => this.#releasePublishers(backlog, 0))
     }
-    // Reset after this turn, so that a message without a publisher, such as a will, does not hold the next one.
+    // Reset after this turn. Otherwise a message without a publisher, such as a will, would get the next message's publisher held.
     if (this.#reached.length === 0) clock.defer(() => (this.#reached = []))
     this.#reached.push(backlog)
     return true

@@ -2,8 +2,8 @@
  * Decodes and validates topic names, and caches the valid ones by their bytes. Publishers repeat their topics, and creating and
  * hashing a string each time would cost more than routing the message.
  *
- * The cache is direct-mapped. A topic is cached only when it arrives twice with no other topic for that slot in between, so a
- * set of topics that exceeds the cache leaves only short-lived strings. Invariant: an entry matches only its exact bytes.
+ * The cache is direct-mapped. A topic is cached only when it arrives twice with no other topic for that slot in between, so when
+ * topics outnumber the slots, most strings stay short-lived and cheap to collect. Invariant: an entry matches only its exact bytes.
  */
 import { topicNameFault, type TopicFault } from '../../core/topic.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'

@@ -72,7 +72,7 @@ export function assembleMqtt(
     },
     options.mqtt,
   )
-  // The MQTT core depends on these parts, and they call back into it.
+  // These parts are built before the MQTT core, which depends on them, so their references to it are set only now.
   events.presence = mqtt.presence
   retainedPlacement.serve(mqtt.retained)
   coordinator.serve(mqtt.sessions)

@@ -81,7 +81,7 @@ const TICK_MS = 100
 const BUSY_DELAY_MS = 100
 /** If half of the outstanding offers are older than this, their targets or the coordination store are overloaded. */
 const SLOW_OFFER_MS = 750
-/** How long a `yield` drain stays slow after a client has asked for its session. Overloaded members send their requests in bursts. */
+/** With `offlineSessions: 'yield'`, offers stay slowed this long after a session request, to span the gaps between bursts of requests. */
 const YIELD_MS = 1000
 /** Time for a disconnected client to reconnect to another node, which then fetches the session without an offer. */
 const RECONNECT_GRACE_MS = 3000
@@ -199,7 +199,7 @@ export class Drain {
   noteRequest(clientId: ClientId): void {
     if (this.#offered.has(clientId)) return
     this.#requestedAtMs = this.#ports.clock.now()
-    // A promoted replica answers requests before it serves and begins to drain.
+    // Requests are urgent during a failover. A promoted replica drains with `yield`, but already gets requests before it serves.
     const isRecovering = this.#options?.offlineSessions === 'yield' || !this.#ports.member.isServing()
     if (isRecovering) this.#ports.shedding?.noteUrgentWork()
   }

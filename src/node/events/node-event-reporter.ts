@@ -111,7 +111,7 @@ function isNode(candidate: Member, members: readonly Member[]): boolean {
   const nodeId = configuredIdOf(candidate)
   if (standIn !== undefined) return false
   if (machine === undefined) return true
-  // A worker that is being retired registers as a machine of its own, under the name `<node>.w<number>`.
+  // A worker that is being retired registers as a machine of its own, named `<node>.w<number>`, and must not count as a node.
   const parent = /^(.+)\.w\d+$/.exec(nodeId)?.[1]
   return machine === nodeId && !members.some(member => parent !== undefined && member.machine === parent)
 }

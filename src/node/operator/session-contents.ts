@@ -19,7 +19,7 @@ export async function readSessionContents(
       return { filter, qos, noLocal, retainAsPublished, identifier: subscriptionIdentifiers[0] }
     },
   )
-  // `session.queue` would allocate a queue for a session that has none.
+  // Return early, because reading `session.queue` would allocate a queue for a session that has none.
   if (session.queuedCount + session.inflightCount === 0) return { subscriptions, inflight: [], queued: [] }
   const { queue, queueDeliveries: work, clientId } = session
   const max = limits.shownMessagesMax
@@ -36,7 +36,7 @@ export async function readSessionContents(
     .waitingFrom(0, max)
     .filter(({ position }) => position < firstStored)
     .map(({ qos, publication }) => messageOf(qos, publication))
-  // A read of large messages returns fewer than requested.
+  // Read the rest from disk in a loop, because one read of large messages returns fewer than requested.
   for (let from = firstStored, bytes = 0; from < Infinity && queued.length < max && bytes < READ_BYTES_MAX;) {
     const entries = await journal.readQueue(clientId, from, max - queued.length)
     for (const entry of entries) {

@@ -73,7 +73,7 @@ export class PartitionBalancer {
       const holders = [...(elsewhere.get(route)?.keys() ?? [])]
       if (local.hasPart(route, resizeMarkerTopic(name))) holders.push(nodeId)
       const [holder] = holders
-      // The partition is migrating, or its owner is offline.
+      // Leave the queue alone while one of its partitions is migrating or has no ready owner.
       if (holder === undefined || holders.length > 1 || !held.has(holder)) return undefined
       held.get(holder)?.push(part.name)
     }

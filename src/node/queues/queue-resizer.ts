@@ -122,7 +122,7 @@ export class QueueResizer {
       if (mayGetMore && this.#waitedMs(session) < OFFLINE_WAIT_MS) return
       this.#records.closed(declaration, false).catch(() => undefined)
     } else if (open.length === 0 && !this.#flushing.has(id)) {
-      // Until all old partitions were empty, a newly joined node could still publish to them.
+      // Until all old partitions were empty, a newly joined node could still publish to them, so wait for messages in flight.
       this.#flushing.add(id)
       this.#ports.forwarder.whenFlushed(owing => {
         if (owing.length > 0) return

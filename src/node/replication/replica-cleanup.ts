@@ -80,7 +80,7 @@ export class ReplicaCleanup {
     const copy = copying.held().find(held => held.nodeId === nodeId) ?? { nodeId, name: '', disk: '' }
     if (!(await this.#isUnreferenced(copy))) return
     const store = copying.release(copy)
-    // The replica cannot be opened, or has been promoted.
+    // Keep a replica that cannot be opened or has been promoted.
     if (store === undefined) return
     const isGone = await places.empty(nodeId, store, () => this.#isUnreferenced(copy))
     if (isGone)

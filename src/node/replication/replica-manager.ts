@@ -129,8 +129,8 @@ export class ReplicaManager {
   }
 
   /**
-   * Retires a failed node's incarnation after failover, in case the promoted replica could not, and retries until that is recorded. A
-   * replacement machine with the same id and its own sessions may have joined by then.
+   * Retires a failed node's incarnation after failover, in case the promoted replica could not, and retries until that is recorded. It
+   * gives up if a later incarnation has started, such as a replacement machine with the same id, whose sessions must be kept.
    */
   async #retire(nodeId: NodeId, last: Incarnation): Promise<void> {
     const { clock, coordinator } = this.#ports

@@ -51,7 +51,7 @@ export async function joiningName(
     )
   })
   if (name === node.id) return { nodeId: name }
-  // Older releases know a node only by its member id, so a mixed cluster shows the suffixed id. A new worker waits for its own id.
+  // Older releases know a node only by its member id. With them, a node shows its suffixed id, and a worker waits rather than be renamed.
   const isMixed = await hasOlderMembers(store, keys)
   if (isMixed && isWorker && name !== past.lastName) {
     logger.warn(

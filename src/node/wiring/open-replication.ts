@@ -45,7 +45,7 @@ export async function openReplication(
     list: async () => (await places.list()).filter(nodeId => !standIns.nodes.includes(nodeId)),
     open: nodeId =>
       places.open(nodeId).catch((error: unknown) => {
-        // The promoted replica of a crashed earlier incarnation may not have exited yet.
+        // Retry later: a promoted replica that this node started before it crashed may not have exited yet, and still holds the lock.
         if (systemErrorCode(error) === 'DATA_DIR_LOCKED') clock.schedule(LOCKED_RETRY_MS, reopen)
         throw error
       }),
@@ -71,7 +71,7 @@ export async function openReplication(
   return {
     copying,
     standIns,
-    // A node that is not replicated itself can still host and promote the replicas of others.
+    // Exported even if this node is not replicated itself, because it can still host and promote the replicas of others.
     metrics: hostedReplicaMetrics(copying, standIns),
     begin: coordinator => {
       const { nodeId, cluster } = options

@@ -95,7 +95,7 @@ async function openBroker(
   const replicated = new ReplicatedStore(await openReplicaStores(config, clock).open(nodeId), clock)
   const store = new PacedStore(replicated)
   closers.add(() => store.close())
-  // The announced addresses lead to the host, and a firewall may block the free port, so the promoted replica dials the members.
+  // The promoted replica dials the members itself: `mesh.announce` leads to its host's port, and a firewall may block its own random port.
   const mesh = await openMesh(
     { node: config.node, mesh: { ...config.mesh, port: 0, announce: [] }, dialsEagerly: true },
     store,
@@ -131,7 +131,7 @@ async function openBroker(
   return broker
 }
 
-/** Reports the heap as exhausted early, so that loading stops before a full node would drop messages for offline clients. */
+/** Reports the heap as exhausted early, so that loading aborts before the heap is full and messages for offline clients are dropped. */
 function withHeadroom(monitor: ResourceMonitor): Capacity {
   return {
     get isFull() {

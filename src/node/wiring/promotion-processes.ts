@@ -114,7 +114,7 @@ class PromotionProcess implements Promotion {
         else if (result.code === undefined) reject(new Error(result.message))
         else reject(new GrapevineError(result.code, result.message))
       }
-      // The exit can be reported before the last message has been read.
+      // The exit can be reported before the last message has been read, so wait for the IPC channel to close.
       onChildExit(child, how => {
         if (child.connected && child.pid !== undefined) child.once('disconnect', () => end(how))
         else end(how)

@@ -1,6 +1,6 @@
 /** The child side of `PromotionProcesses`. */
 import { writeFile } from 'node:fs/promises'
-// Loaded while the child waits for its replica, instead of on demand.
+// Preloads the etcd client while the child is idle, so that loading it does not delay the failover.
 import '../../../coordination/etcd/etcd-coordination-store.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { Incarnation } from '../../core/ids.ts'

@@ -29,7 +29,7 @@ interface FeedContext {
   readonly logger: Logger
   readonly transport: Pick<PeerTransport, 'send' | 'disconnect'>
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
-  /** True if commits wait for a replica, so that its resync is not background work. */
+  /** True if nothing commits without an in-sync replica. The resync is then urgent, and does not pause when the node is overloaded. */
   readonly isRequired?: boolean
   /** This node's incarnation. */
   readonly life: number
@@ -100,7 +100,7 @@ export class ReplicaFeed {
     this.#clear(group.number)
     if (isSent || (this.#phase !== 'level' && this.#phase !== 'comparing')) return
     if (this.#onNeed === undefined) return this.#compare()
-    // A new resync on this link could mistake the outstanding `need` for the response to its own first index frame.
+    // Restart on a new link: the replica still owes this resync a response, which a new resync on this link would take for its own.
     this.linkDown()
     this.#context.transport.disconnect(this.nodeId, 'the replica cannot keep up with its resync')
   }

@@ -74,7 +74,7 @@ export class ReplicaHost {
 
   /** Handles a frame from an owner. Returns false if the frame is unexpected in the current state. */
   take(owner: PeerAddress, frame: ReplicationFrame): boolean {
-    // During shutdown, links stay up after the replicas have closed.
+    // During shutdown, links stay up after the replicas have closed, so late frames are ignored rather than treated as errors.
     if (this.#isClosed) return true
     const heardMs = this.#context.clock.now()
     this.#heardMs.set(owner.nodeId, heardMs)
@@ -84,7 +84,7 @@ export class ReplicaHost {
     }
     const replica = this.#open.get(owner.nodeId)
     if (replica !== undefined) return replica.take(owner.incarnation, frame)
-    // Until its `ask` is answered, an owner sends only heartbeats.
+    // An owner must first request the replica's state (`ask`), and sends only heartbeats until it has the response.
     if (frame.type !== 'ask') return false
     void this.#openFor(owner)
     return true

@@ -144,7 +144,7 @@ export class Replica {
         if (resync === undefined) return false
         this.#resync = undefined
         const name = this.#state.name === '' ? newName(this.#options) : this.#state.name
-        // Later groups may have overtaken this frame.
+        // Later write groups may have overtaken this end-of-resync frame, so the replica can already be past its number.
         const number = Math.max(frame.number, resync.lastGroup)
         this.#write({ name, life, number, run: frame.run }, resync.changes())
         this.#recent = new RecentGroups(number)

@@ -4,7 +4,7 @@ import { localMatchFigures } from '../../../bench/calls/local-match.ts'
 import { cpuMicros } from '../../../bench/calls/measured-calls.ts'
 import { remoteMatchFigures } from '../../../bench/calls/remote-match.ts'
 
-/** Returns a scenario's sorted metric keys, except `published*`. Asserts that its budgets name existing metrics. */
+/** Returns a scenario's sorted metric keys, except `published*` (another broker's figures). Asserts that its budgets name metrics. */
 function measuredKeysOf(id: string): string[] {
   const { metrics, budgets = [] } = matchScenarios.find(scenario => scenario.id === id) ?? assert.fail()
   const keys = metrics.map(({ key }) => key)
@@ -18,7 +18,7 @@ function assertFigures(figures: Record<string, number>, id: string): void {
 }
 
 describe('the microbenchmark scenarios', () => {
-  it('measure every reported metric of the local index and the reference trie', () => {
+  it('measure every reported metric of the local subscription index, and of the qlobber trie that it is compared with', () => {
     const figures = localMatchFigures({ filters: 20, topics: 200, clients: 100 })
     assertFigures(figures, 'mesh-match')
   })

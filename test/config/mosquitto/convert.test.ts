@@ -170,7 +170,7 @@ describe('config from-mosquitto', () => {
       await refuses('check_retain_source true|password_file p|acl_file a', 1)
     })
 
-    it('and bridge passwords are reported without quoting a password, a pre-shared key or the value of a plugin option', async () => {
+    it('are reported, as are bridge credentials, without quoting a password, a pre-shared key or the value of a plugin option', async () => {
       const { notes, values } = await convert(
         'connection up|address h|topic a|username u|password s3cret|local_password s3cret|connection psk|bridge_psk s3cret',
       )
@@ -416,7 +416,7 @@ describe('config from-mosquitto', () => {
     })
   })
 
-  it('knows no directive that docs/FROM-MOSQUITTO.md omits, except bridge directives', async () => {
+  it('has all its known directives listed in docs/FROM-MOSQUITTO.md, except bridge directives', async () => {
     const page = await readFile(join(import.meta.dirname, '../../../docs/FROM-MOSQUITTO.md'), 'utf8')
     const missing = [...DIRECTIVES].filter(
       ([name, { kind }]) => kind !== 'bridge' && !new RegExp(`\`${name}[\` ]`).test(page),

@@ -60,7 +60,7 @@ const setup = fc.record({
   access,
   linesAfterInclude: fc.constantFrom(0, 0, 0, 1, 2),
   listeners: fc.array(listener, { minLength: 1, maxLength: 3 }).map(listeners =>
-    // With libwebsockets, Mosquitto needs a TCP listener to start, and ignores crlfile.
+    // Use TCP for the first listener and any with a CRL: Mosquitto needs one TCP listener to start, and libwebsockets ignores crlfile.
     listeners.map((each, index) => {
       const hasCrl = each.tls !== undefined && 'crlfile' in each.tls && each.tls.crlfile !== undefined
       return { ...each, isWebSocket: each.isWebSocket && index > 0 && !hasCrl }
@@ -138,7 +138,7 @@ class Bench {
     const node = await createNode(config, { logger: silentLogger })
     try {
       await node.whenReady()
-      // Includes any port that only Grapevine opens.
+      // Probe all of Grapevine's listeners, so that the comparison fails if a port that Mosquitto lacks admits a client.
       const actual = await this.#probe(node.listeners)
       assert.deepEqual(
         [...actual.keys()].sort(),

@@ -88,7 +88,7 @@ describe('EmbeddedCoordinationStore', () => {
     assert.equal(await after.keepAlive(leaseId), 'expired')
   })
 
-  describe('with volatile keys', () => {
+  describe('with volatile keys, which need not survive a restart', () => {
     const putVolatile = (store: EmbeddedCoordinationStore, key: string): Promise<CoordinationOutcome> =>
       store.transact({
         compare: [],

@@ -194,7 +194,7 @@ describe('access to a real etcd that requires mutual TLS', function () {
         assert.equal(await put('/grapevine/test/a'), 'done')
         assert.match(await put('/grapevine/other/a'), /^unavailable .*permission denied/)
 
-        // etcd expires tokens that were unused for their TTL, checking once per second.
+        // Stay idle for longer than the token's TTL, because etcd expires only unused tokens and checks only once per second.
         await new Promise(resolve => setTimeout(resolve, TOKEN_TTL_S * 1000 + 2500))
         assert.equal(await put('/grapevine/test/b'), 'done')
         await new Promise(resolve => setTimeout(resolve, TOKEN_TTL_S * 1000 + 2500))

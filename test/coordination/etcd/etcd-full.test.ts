@@ -55,7 +55,7 @@ describe('an etcd that runs out of space', function () {
     assert.equal(await isNearlyFull(), false)
     while (written * VALUE_BYTES < QUOTA_BYTES * 0.85) assert.equal((await putNext()).outcome, 'done')
     assert.equal((await store.status()).alarm, undefined)
-    // etcd updates its in-use size when it writes its file, several times per second on an idle machine.
+    // Poll, because etcd updates its in-use size only when it writes its file, several times per second on an idle machine.
     let isSeen = false
     for (let turn = 0; turn < 100 && !isSeen; turn++) {
       await time.advance(100)

@@ -46,7 +46,7 @@ describe('a running node whose etcd permissions are revoked', function () {
         coordination: {
           store: 'etcd',
           etcd: { endpoints: [etcd.url], username: 'broker', passwordFile },
-          // Later etcd versions do not renew the lease of a user without write permission.
+          // The lease must outlast the revocation: newer etcd versions do not renew it for a user without write permission.
           leaseTtlMs: 30_000,
         },
         auth: { anonymous: true },

@@ -7,7 +7,7 @@ function watermarks(firstIncarnation: number, count: number): MessageId[] {
   return Array.from({ length: count }, (_, i) => ({ incarnation: firstIncarnation + i, number: 7 }))
 }
 
-describe('DedupWatermarks', () => {
+describe('DedupWatermarks (per incarnation, the highest message id that a migrated session has already received)', () => {
   it('holds the highest message id of two incarnations for each of 80 members, as after a rolling restart', () => {
     const floors = new DedupWatermarks(watermarks(1, 80))
     floors.raise(watermarks(1001, 80))

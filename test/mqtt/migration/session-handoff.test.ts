@@ -46,7 +46,7 @@ describe('A session whose owner is partitioned from the node that its client con
     return codeOf(client)
   }
 
-  it('is ended by its owner on a clean start elsewhere, leaving no handoff request behind', async () => {
+  it('is ended by its owner on a clean start elsewhere, and the request for it is removed from the coordination store', async () => {
     const old = await subscriber()
     await cut()
     const before = cluster.tokenOf('x')

@@ -187,7 +187,7 @@ describe('Migration and node failure: a session', function () {
       subscriptions: [{ topic: 'u', qos: 2, nl: false, rap: false, rh: 0 }],
     })
     await cluster.advance(100)
-    c.gate.hold('a') // delays c's ACCEPT
+    c.gate.hold('a') // a does not learn that c has accepted the message
     client.send({ cmd: 'publish', topic: 'u', payload: 'm', qos: 2, messageId: 9, dup: false, retain: false })
     await cluster.advance(20)
     const again = b.dial('x')
@@ -729,9 +729,9 @@ describe('Migration and node failure: a session', function () {
     })
 
     for (const atMs of [1, 2, 3, 4]) {
-      it(`keeps the message order when it returns to an old owner whose tail timed out, and a message is published there ${atMs} ms after the CONNECT`, async () => {
+      it(`keeps the message order when it returns to an old owner whose migration tail timed out, and a message is published there ${atMs} ms after the CONNECT`, async () => {
         await subscriberAway()
-        c.gate.hold('a') // keeps node a relaying
+        c.gate.hold('a') // keeps the migration tail from a open
         const there = acknowledging(b.dial('x'))
         await cluster.advance(3000)
         a.publish('t/1', '0', 2)
@@ -907,7 +907,7 @@ describe('Migration and node failure: a session', function () {
 
     it('receives a message once if it arrived directly and was also resent to the restarted old owner', async () => {
       await subscriberAway(1)
-      a.gate.hold('c') // holds a's FLUSH and ACCEPT frames
+      a.gate.hold('c') // c receives neither a's flush request nor a's acceptance of its messages
       b.dial('x').vanish()
       await cluster.advance(500)
       cluster.setLink(a, b, false)
@@ -933,7 +933,7 @@ describe('Migration and node failure: a session', function () {
         subscriptions: [{ topic: 'more', qos: 2, nl: false, rap: false, rh: 0 }],
       })
       await cluster.advance(30) // until c knows both routes
-      b.gate.hold('c') // holds b's ACCEPT frames
+      b.gate.hold('c') // c does not learn that b has accepted the message
       c.gate.hold('b')
       c.publish('t/1', 'once', 2)
       await cluster.advance(50)
@@ -1049,7 +1049,7 @@ describe('Migration and node failure: a session', function () {
       await publishedLate(c, 'late')
       const there = acknowledging(b.dial('x'))
       await cluster.advance(5000)
-      c.publish('t/1', 'both', 2) // also routed to a, which is still relaying
+      c.publish('t/1', 'both', 2) // also routed to a, whose migration tail is still open
       await cluster.advance(5000)
       const back = acknowledging(a.dial('x'))
       await cluster.advance(5000)
@@ -1063,13 +1063,13 @@ describe('Migration and node failure: a session', function () {
     it('receives once a message published on its first owner while it is migrating back there', async () => {
       await subscriberAway()
       await subscriber(c, 1, 'still')
-      c.gate.hold('a') // keeps node a relaying
+      c.gate.hold('a') // keeps the migration tail from a open
       acknowledging(b.dial('x'))
       await cluster.advance(1000)
       b.gate.hold('c')
       b.publish('t/1', 'late to c', 2)
       await cluster.advance(ACCEPT_TIMEOUT_MS + 100)
-      const back = acknowledging(a.dial('x')) // b waits for its outbox first
+      const back = acknowledging(a.dial('x'))
       await cluster.advance(500)
       a.publish('t/1', 'meanwhile', 2)
       await cluster.advance(5000)
@@ -1079,7 +1079,7 @@ describe('Migration and node failure: a session', function () {
     for (const from of ['its own node', 'a third node']) {
       it(`does not receive again, through the tail, a message that came directly from ${from} before its new owner restarted`, async () => {
         await subscriberAway()
-        c.gate.hold('a') // keeps node a relaying
+        c.gate.hold('a') // keeps the migration tail from a open
         await publishedLate(c, 'late')
         const there = acknowledging(b.dial('x'))
         await cluster.advance(5000)
@@ -1165,7 +1165,7 @@ describe('Migration and node failure: a session', function () {
     it('receives a message for a new subscription even if its old owner has already received later ones', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()
-      c.gate.delay('a', 500) // delays c's FLUSHED
+      c.gate.delay('a', 500) // delays c's response to a's flush, which keeps the migration tail open
       const again = acknowledging(b.dial('x'))
       await cluster.advance(50)
       subscribe(again, 'u/#', 2)
@@ -1540,7 +1540,7 @@ describe('Migration and node failure: a session', function () {
     const will = { topic: 'will/x', payload: Buffer.from('gone'), qos: 1 as const, retain: false }
     const client = a.dial('x', { will })
     await cluster.advance(100)
-    a.broker.sessions.held.willPublished('watch') // this client has no will
+    a.broker.sessions.held.willPublished('watch') // no effect: this client has no will
     a.broker.sessions.held.willPublished('x')
     await cluster.advance(5000)
     assert.deepEqual(
@@ -1626,7 +1626,7 @@ describe('Migration and node failure: a session', function () {
     it('does not receive the will again through an old owner that gets it late', async () => {
       acknowledging(await subscriber(a, 2)).vanish()
       c.gate.hold('a')
-      c.publish('t/1', 'held', 2) // keeps the old owner relaying
+      c.publish('t/1', 'held', 2) // keeps the migration tail from the old owner open
       const there = acknowledging(b.dial('x'))
       await cluster.advance(3000)
       fire(b)

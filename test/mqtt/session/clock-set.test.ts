@@ -57,7 +57,7 @@ describe('Expiry and the wall clock:', () => {
     await harness.settle()
   }
 
-  /** Connects and subscribes a client. Returns the expiry intervals of the messages it receives, by payload. */
+  /** Connects a client and subscribes it to `filter`, if given. Returns the expiry intervals of the messages it receives, by payload. */
   async function arriving(clientId: string, filter?: string): Promise<Record<string, number | undefined>> {
     const properties = { sessionExpiryInterval: 3600 }
     const client = await harness.connect(clientId, { clean: false, properties })

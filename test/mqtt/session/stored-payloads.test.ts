@@ -9,7 +9,7 @@ import { silentLogger } from '../../support/silent-logger.ts'
 
 const BYTES_MAX = 10_000
 
-describe('StoredPayloads', () => {
+describe('StoredPayloads (retained-message payloads on disk, with a cache in memory)', () => {
   let clock: VirtualClock
   let journal: StoreRetainedJournal
   let payloads: StoredPayloads

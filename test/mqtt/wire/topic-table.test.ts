@@ -7,7 +7,7 @@ function lookUp(table: TopicTable, topic: string | Buffer): unknown[] {
   return found === undefined ? [] : [found, table.fault]
 }
 
-describe('TopicTable', () => {
+describe('TopicTable (a fixed-size cache of decoded topic names)', () => {
   it('returns the right topic when there are more topics than slots', () => {
     const table = new TopicTable(8)
     for (let i = 0; i < 60_000; i++) {

@@ -115,7 +115,7 @@ class DrainHarness {
   }
 }
 
-describe('Drain', () => {
+describe('Drain (an offer asks another member to take an offline session)', () => {
   it('immediately refuses new clients, announces the drain and resigns leadership', () => {
     const node = new DrainHarness()
     node.add(1)

@@ -81,7 +81,7 @@ describe('presence events of a node that crashes or restarts', function () {
 
   const crashReport = ['reset', 'clients/persistent/disconnected node_down']
 
-  it('report a reset and node_down for the connected persistent client after the node restarts', async () => {
+  it('report `reset` for the node, then reason node_down for its connected persistent client, after a crash and restart', async () => {
     await start(1)
     home.crash('test')
     await world.clock.advance(20_000)
@@ -97,7 +97,7 @@ describe('presence events of a node that crashes or restarts', function () {
     assert.deepEqual(events, [...crashReport, 'reset'])
   })
 
-  it('report a reset and node_down for the connected persistent client after the node fails over', async () => {
+  it('report `reset` for the node, then reason node_down for its connected persistent client, after a failover', async () => {
     await start(2)
     home.shouldRestart = false
     home.loseMachine()

@@ -4,7 +4,7 @@ import { unlimitedCapacity } from '../../../src/core/ports/capacity.ts'
 
 describe('The cluster status', function () {
   this.timeout(30_000)
-  // All simulated nodes share this object.
+  // All simulated nodes share `unlimitedCapacity`, so each of them reports the shortage.
   const setShortage = (shortage: string | undefined): void =>
     void Object.assign(unlimitedCapacity, { shortage })
 

@@ -62,12 +62,12 @@ describe('A starting node', () => {
     })
   }
 
-  it('that is being failed over joins under a new member id and keeps its visible name, with or without workers', async () => {
+  it('that is being failed over joins under a new member id and keeps its configured name, with or without workers', async () => {
     for (const isWorker of [false, true])
       assert.deepEqual(await cluster.settled(resolve(isWorker)), { nodeId: 'a.2', configuredId: 'a' })
   })
 
-  it('that is being failed over joins under a new member id without its configured name if a member has an older failover version', async () => {
+  it('that is being failed over joins under a new member id without its configured name if a member uses an older failover protocol', async () => {
     await setFailoverVersion(1)
     assert.deepEqual(await cluster.settled(resolve(false)), { nodeId: 'a.2' })
   })

@@ -142,7 +142,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'd')
   })
 
-  it('is placed per machine until all members support placement per worker, and then moves', async () => {
+  it('moves to a host chosen for its own worker, instead of one for the whole machine, only once all members support that', async () => {
     const { clock } = cluster
     copying = new FakeReplication()
     const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }

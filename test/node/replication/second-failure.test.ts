@@ -32,7 +32,7 @@ describe('A session on a promoted replica', function () {
     await publish()
     subscriber.disconnect()
     await publish()
-    // Announcing the state is enough to refuse migrations, and keeps the publisher connected.
+    // A node that announces `draining` is sent no sessions. A real drain would also disconnect the publisher.
     setState('draining')
     lose(home)
     await world.clock.advance(8000)
@@ -103,7 +103,7 @@ describe('A session on a promoted replica', function () {
     assert.equal(record()?.standIn, secondHost)
   })
 
-  it('migrates to the failed node if that node rejoins, under a new member id but with its visible name', async () => {
+  it('migrates to the failed node if that node rejoins, under a new member id but with its configured name', async () => {
     home.boot()
     await world.clock.advance(12_000)
     assert.equal(home.name, `${home.nodeId}.2`)

@@ -33,7 +33,7 @@ const BARRIER_MS = 5000
 /** A coordination store that can corrupt the interest records that a node writes. */
 class AlteringStore extends CutOffStore {
   alter: ((key: string, value: Uint8Array) => Uint8Array) | undefined
-  /** If true, the node's phase acknowledgements do not reach the store. */
+  /** While this returns true, the node's acknowledgements of the phases of a mode switch do not reach the store. */
   withholdsAcks: () => boolean = () => false
 
   override transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {
@@ -193,7 +193,7 @@ export class ModeNode {
     return this.coordinator.mode.request(to, this.exchange.recordedBytes())
   }
 
-  /** Holds the cluster in that phase until `release` is called. */
+  /** Keeps a mode switch in `phase`, by withholding this node's acknowledgement, until `release` is called. */
   hold(phase: SwitchPhase): void {
     this.store.withholdsAcks = () => this.mode.current?.phase === phase
   }
@@ -292,7 +292,7 @@ export class ModeWorld {
     return promise
   }
 
-  /** Requests a switch through `node` and asserts that the request is accepted. */
+  /** Requests a switch of the subscription mode through `node` and asserts that the request is accepted. */
   async begin(node: ModeNode, to: SubscriptionMode): Promise<void> {
     const answer = await this.settled(node.request(to))
     assert.equal(answer.isAccepted, true)

@@ -27,7 +27,7 @@ describe('PayloadCache', () => {
     assert.equal(cache.byteCount, 0)
   })
 
-  it('returns a payload only if both the time and the origin of its stamp match', () => {
+  it('returns a payload only for the cached version of the message: the same timestamp and the same origin', () => {
     const cache = new PayloadCache(100)
     cache.set('a', stamp, Uint8Array.of(1))
     assert.equal(cache.get('a', { ...stamp, time: 6 }), undefined)

@@ -56,7 +56,7 @@ describe('retained message synchronization', () => {
     assert.deepEqual([a.contents, b.contents], [{}, {}])
   })
 
-  it('skips new topics without repeated comparisons while a node is out of space, and catches up afterwards', async () => {
+  it('skips new topics without repeating the anti-entropy comparison while a node is out of space, and catches up afterwards', async () => {
     const [a, b] = start(2) as [Node, Node]
     a.publish('known', '1')
     await until({ advance }, 'equal copies', isEqual)
@@ -168,7 +168,7 @@ describe('frames of the retained channel', () => {
   const stamp = fc.record({ time: fc.maxSafeNat(), origin: fc.maxSafeNat() }, { noNullPrototype: true })
   const topic = fc.string({ unit: 'grapheme', maxLength: 30 })
 
-  it('round-trip for the types "have" and "want"', () => {
+  it('round-trip for lists of stored message versions ("have") and of requested topics ("want")', () => {
     fc.assert(
       fc.property(
         fc.nat(4095),
@@ -267,7 +267,7 @@ describe('RetainedSync with a peer that floods it with requests', () => {
     return encodeRetainedFrame({ type: 'buckets', checksums })
   }
 
-  it('runs one bucket comparison at a time, however often the peer asks', async () => {
+  it('runs one anti-entropy comparison at a time, however often the peer asks', async () => {
     await flood(buckets(), 50)
     isReading = true
     for (const listener of victim.transport.drainListeners) listener('flooder', 'retained')
@@ -277,7 +277,7 @@ describe('RetainedSync with a peer that floods it with requests', () => {
     assert(victim.transport.isUp('flooder'))
   })
 
-  it('closes the link when the peer exceeds the rate limit for bucket comparisons', async () => {
+  it('closes the link when the peer exceeds the rate limit for anti-entropy comparisons', async () => {
     await flood(buckets(), limits.retainedPassesBurstMax - 2)
     assert(victim.transport.isUp('flooder'))
     await flood(buckets(), 9)

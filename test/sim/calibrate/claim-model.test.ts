@@ -17,7 +17,7 @@ describe('modelClaims, a queueing model of the etcd transactions that claim sess
     const slow = { ...costs, perWrite: 8 }
     const few = await modelClaims({ how: 'single', load: { underWay: 4 } }, slow)
     const many = await modelClaims({ how: 'single', load: { underWay: 16 } }, slow)
-    // Two writes carry all claims in flight: 16 + 4 ms for four, 16 + 16 ms for sixteen.
+    // All claims in flight complete in two log writes of 8 ms, plus 1 ms per claim: 20 ms for four claims, 32 ms for sixteen.
     assert.ok(Math.abs(few.perSecond - 200) < 10, String(few.perSecond))
     assert.ok(Math.abs(many.perSecond - 500) < 25, String(many.perSecond))
   })

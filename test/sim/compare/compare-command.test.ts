@@ -37,7 +37,7 @@ describe('sim compare', () => {
     result = await runCompare(plan, options)
   })
 
-  it('gives every cell of the comparison matrix an origin and a reason', () => {
+  it('labels every cell of the comparison matrix as measured, simulated or assumed, with a reason', () => {
     assert.equal(result.isComplete, true)
     assert.equal(result.architectures.length, 9)
     for (const { name, cells } of result.architectures) {
@@ -58,7 +58,7 @@ describe('sim compare', () => {
 
   it('sizes the all-in-etcd store at 50 GB of subscriptions, 2 GB of sessions and 4.4 GB of retained messages', () => {
     assert.equal(figure(named('all in etcd'), 'storeBytes'), 50e9 + 2e9 + 4.4e9)
-    // etcd's limits are 80 % of 8 GB and 5,000 writes/s, but a reconnect storm migrates 15,833 sessions/s with their subscriptions.
+    // Few clients fit: etcd allows 80 % of 8 GB and 5,000 writes/s, and the workload's reconnect storm alone migrates 15,833 sessions/s.
     assert.ok(figure(named('all in etcd'), 'clientsMax') < 1.2e6)
   })
 

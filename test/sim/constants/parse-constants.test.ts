@@ -47,7 +47,7 @@ describe('parseConstants', () => {
     assert.match(message, /values\.etcd\.writeMsP99\.value: expected a number above 0, got "5 ms"/)
   })
 
-  it('rejects a constant without a valid origin or explanation', () => {
+  it('rejects a constant that is not labelled measured or assumed, or has no explanation', () => {
     const message = refusal(
       changed(({ values }) => (values['etcd.writeMsP50'] = { value: 1, origin: 'guessed' })),
     )

@@ -59,7 +59,7 @@ describe('a simulation of subscription propagation', function () {
     })
     const rpcs = gossip.copies + gossip.told + gossip.asked
     const frames = stream.applied + stream.digests + stream.repairs + stream.deltas
-    // Each message costs CPU time at both ends.
+    // Each message costs CPU time at both ends, so the gossip and stream costs count twice.
     const workMs = rpcs * 0.2 + frames * 0.1 + changes * 0.01
     assert.ok(Math.abs(cpu.mean - workMs / 5000) < 0.02, `${cpu.mean} and ${workMs / 5000}`)
   })

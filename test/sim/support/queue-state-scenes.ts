@@ -205,7 +205,7 @@ export const stateScenes = {
     stage.client('w', () => done, queue).connect(next.nodeId)
     await stage.pass(15)
     const whileDown = stage.got('w').length
-    // Stop the previous owner before the third node returns, so that it cannot confirm that nothing is pending.
+    // The previous owner stops before the third node returns, so it never tells the new owner that the migration's tail is complete.
     stop(owner)
     third.shouldRestart = true
     third.boot()

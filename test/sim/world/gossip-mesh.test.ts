@@ -73,7 +73,7 @@ describe('GossipMesh', () => {
   it('transmits once per mesh link and direction, except back to the neighbour it received from', async () => {
     const cluster = makeCluster(20)
     await cluster.clock.advance(3000)
-    // A publisher with fewer neighbours than the degree would also send to non-neighbours.
+    // A publisher with fewer neighbours than the degree (4) would also send to non-neighbours, which the count below excludes.
     const publisher = cluster.members.findIndex(({ neighbours }) => neighbours.size >= 4)
     publish(cluster, publisher, 'news')
     await cluster.clock.advance(100)

@@ -19,7 +19,7 @@ import { allocate, bodyEnd, seal } from '../../../src/storage/record-seal.ts'
 import { silentLogger as logger } from '../../support/silent-logger.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
 
-/** Shared by all labs, because tests copy rows between them. */
+/** Issues an id each time a disk is opened. All labs share it, so that ids stay unique when a test copies rows between labs. */
 const nextOpening = openingIds()
 
 export const OWNER_KEYS = [

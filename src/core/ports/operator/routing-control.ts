@@ -149,7 +149,7 @@ export interface RoutePattern {
 }
 
 export interface RoutesQuery {
-  /** If set, lists only this node's patterns. */
+  /** If set, only the patterns of the given node are listed. */
   readonly nodeId: NodeId | undefined
   /** Number of patterns to skip. */
   readonly offset: number

@@ -45,7 +45,7 @@ export interface StoreReplication {
 export interface PromotedReplicas {
   /** The nodes whose promoted replicas run here; absent if not reported. */
   readonly nodes?: readonly NodeId[]
-  /** True if the replicated node's process is still running, although it does not respond. Never rejects. */
+  /** True if the replicated node still accepts TCP connections, as a paused or overloaded process does. Never rejects. */
   isOwnerRunning(copy: HostedReplica): Promise<boolean>
   /**
    * Promotes the replica. Once its data has migrated, calls `retire` with the last incarnation that ran here, then

@@ -17,8 +17,8 @@ export interface SeenEarlier {
 }
 
 /**
- * Persists the ids of delivered wills, and of publications that were relayed or came from peers at QoS 2. A restarted node needs them to
- * drop duplicates, because the sender may not have received the acceptance.
+ * Persists the ids of messages stored for a session here that may arrive again: wills, relayed publications, and QoS 2 publications from
+ * peers. A restarted node needs them to drop duplicates, because the sender may not have received the acceptance.
  *
  * Only the last `limits.seenIdsKeptMax` ids are kept. Ordering, loss, failure: as for `Store`. Inside `SessionJournal.atomically` on the
  * same store, a call is part of that batch.
@@ -28,7 +28,7 @@ export interface SeenJournal {
   begin(incarnation: Incarnation): void
   /** Records a delivered id. Returns the journal sequence that must be committed. */
   remember(id: SeenId): number
-  /** Like `remember`, for a delivery to a group member or a dispatch to a node. `key` names the message and the shared subscription. */
+  /** Like `remember`, for a shared subscription's message given to a local member or to another node. `key` names message and group. */
   rememberShared(key: string): number
   /** Call only before the first write. Throws `GrapevineError` STORE_CORRUPT naming the key. */
   load(): Promise<SeenEarlier>

@@ -29,8 +29,8 @@ export interface TailMark {
   /** `DepartureMark.restTo` on the previous owner: messages below it were queued before the session left. */
   readonly restTo?: number
   /**
-   * Set if the deduplication watermarks of `from` must be ignored: the session has added subscriptions since, or it
-   * returned to a node that still expected older messages.
+   * Set if the deduplication watermarks that end this tail must not be added to `SessionRecord.floors`: the session has added
+   * subscriptions since it left `from`, or it returned to a node that still expected older messages.
    */
   readonly isLoose?: true
   /** Set once newly routed messages no longer wait for this tail: it has caught up, or the wait timed out. */
@@ -110,7 +110,7 @@ export interface SubscriptionRecord {
   readonly noLocal: boolean
   readonly retainAsPublished: boolean
   readonly subscriptionIdentifier: number | undefined
-  /** First queue position that matches; set if subscribed while a previous owner was still sending messages. */
+  /** Set if subscribed during a migration tail: messages below this queue position predate the subscription and do not match it. */
   readonly fromPosition?: number | undefined
   /** Marks a shared subscription of a departing session whose group membership has passed to the new owner. */
   readonly isLeft?: true
