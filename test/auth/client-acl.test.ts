@@ -190,7 +190,7 @@ describe('ClientAcl', () => {
     [[{ permission: 'deny', action: 'all', topic: 'a', qos: ['3'] }], /has a qos other/],
     [[{ permission: 'deny', action: 'all', topic: 'a', retain: 'no' }], /not a boolean/],
   ] as const) {
-    it(`refuses ${JSON.stringify(acl)}`, () => {
+    it(`fails to parse the malformed ACL ${JSON.stringify(acl)}`, () => {
       assert.throws(() => ClientAcl.parse(acl, client), fault)
     })
   }

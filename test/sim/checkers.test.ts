@@ -83,7 +83,7 @@ describe('Invariant checkers of chaos runs', () => {
     finds(run, 'exactly-once')
   })
 
-  it('the duplicates checker reports a QoS 1 duplicate, unless the publisher resent it or a node restarted', () => {
+  it('the duplicates checker reports a QoS 1 duplicate, unless the publisher resent it or the node of either client restarted', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const once = run.publish(publisher, 2, 40, { qos: 1 })
     run.deliver(subscriber, once, 50)
@@ -561,7 +561,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run)
     })
 
-    it('reports a QoS 0 message lost with an offline member', () => {
+    it('reports a QoS 0 message lost with an offline member while another is connected', () => {
       const { run, shared, there } = oneAway(0)
       finds(run, 'shared-groups')
       run.deliver(there, shared, 6010)

@@ -15,7 +15,7 @@ export interface ClaimRequest {
   readonly cleanStart: boolean
   /** Session Expiry Interval, stored in the record so that the leader can expire a dead node's sessions. */
   readonly expiryIntervalSeconds: number
-  /** Stored in the claim's transaction so that it survives this node. Replaces the client's previous will. */
+  /** Stored in the claim's transaction so that it survives this node, if it fits the size limit and budget for wills. */
   readonly will: WillRecord | undefined
   /** The node that offered the session. The claim is refused if a third node has taken the session since. */
   readonly offeredBy?: NodeId | undefined

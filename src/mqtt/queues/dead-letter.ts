@@ -69,7 +69,7 @@ export function parseConnectorOrigin(
   return { origin, properties: without(publication.properties ?? NONE, [CONNECTOR_PROPERTY], 'last') }
 }
 
-/** Returns a message of the queue `from` as a dead letter for the queue `to`, whose consumers see its original topic. */
+/** Returns a message of the queue `from` as a dead letter for the queue `to`. If `from` is a consumer group, the topic gets its prefix. */
 export function deadLetterOf(
   message: Message,
   from: SourceQueue,

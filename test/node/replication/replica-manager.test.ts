@@ -127,7 +127,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'c')
   })
 
-  it('avoids the machine that runs the node if the node is itself a promoted replica, and is not placed until all members support that', async () => {
+  it('is placed, if the node is itself a promoted replica, only once all members can fail it over, and not on the machine that runs it', async () => {
     const { clock } = cluster
     copying = new FakeReplication()
     const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
