@@ -3,6 +3,7 @@
  *
  * Deletes are sent in the background, one batch at a time, and retried until the store responds. Each compares the
  * record's revision, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
+ * After the store was replaced, deletes wait until all nodes have reclaimed their sessions (PROTOCOL 14.2).
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -30,26 +31,34 @@ const BATCH_MAX = 100
 /** Delay before the first of a run of batches, so that a delete can be cancelled if the client reconnects. Synchronous deletes skip it. */
 const DELAY_MS = 50
 const CLOSE_MS = 2000
+/** Interval at which postponed deletes are reconsidered. */
+const POSTPONED_MS = 500
+
+interface ReleasesContext {
+  readonly store: CoordinationStore
+  readonly clock: Clock
+  readonly random: Random
+  readonly isAwaitingOwners?: () => boolean
+}
 
 export class SessionReleases {
   readonly #store: CoordinationStore
   readonly #clock: Clock
   readonly #backoff: Backoff
   readonly #keys: CoordinationKeys
+  readonly #isAwaitingOwners: (() => boolean) | undefined
   readonly #waiting = new Map<ClientId, Release>()
   #inFlight: ReadonlyMap<ClientId, Release> = new Map()
   #batchDone: Promise<void> = Promise.resolve()
   #isRunning = false
   #isClosed = false
 
-  constructor(
-    { store, clock, random }: { store: CoordinationStore; clock: Clock; random: Random },
-    keys: CoordinationKeys,
-  ) {
+  constructor({ store, clock, random, isAwaitingOwners }: ReleasesContext, keys: CoordinationKeys) {
     this.#store = store
     this.#clock = clock
     this.#backoff = new Backoff(clock, random, 100, 5000)
     this.#keys = keys
+    this.#isAwaitingOwners = isAwaitingOwners
   }
 
   /** Schedules the record's deletion. Returns false, leaving the record in place, if too many are pending. */
@@ -108,12 +117,23 @@ export class SessionReleases {
     this.#isRunning = true
     await pause(this.#clock, DELAY_MS)
     while (this.#waiting.size > 0 && !this.#isClosed) {
+      if (this.#isPostponed) {
+        await pause(this.#clock, POSTPONED_MS)
+        continue
+      }
       const batch = this.#sendBatch()
       this.#batchDone = batch.then(() => {})
       if (await batch) this.#backoff.reset()
       else await this.#backoff.pause()
     }
     this.#isRunning = false
+  }
+
+  /** True while a node that has yet to reclaim could recreate a deleted record. A stored will or a long backlog overrides that. */
+  get #isPostponed(): boolean {
+    if (this.#isAwaitingOwners?.() !== true || this.#waiting.size >= limits.releasesWaitingMax / 2)
+      return false
+    return this.#waiting.values().every(({ willKey }) => willKey === undefined)
   }
 
   /** Sends one batch of deletes. Returns false, and requeues the batch, if it is not known to have been applied. */

@@ -338,6 +338,27 @@ describe('ClusterEpoch', () => {
       assert.deepEqual([...b.holding.keys()], ['y'])
     })
 
+    it('are not revived by a node that starts later if another node has replaced and ended them meanwhile', async () => {
+      await restart()
+      cluster.replaceStore()
+      await until(
+        cluster,
+        'b is back',
+        () => b.coordinator.epoch.current === 2 && b.coordinator.mayAcknowledge(),
+      )
+      await cluster.advance(LEASE_TTL_MS)
+      const answer = await cluster.settled(b.claim('y', { cleanStart: true }))
+      assert.ok(answer.status === 'claimed')
+      b.release('y')
+      await cluster.advance(LEASE_TTL_MS)
+      assert.deepEqual(await join(), ['y'])
+      await cluster.advance(LEASE_TTL_MS)
+      assert.deepEqual(
+        cluster.keys('/sessions/').map(key => key.split('/').at(-1)),
+        ['x'],
+      )
+    })
+
     it('cannot be claimed by other nodes until their stopped node is forgotten', async () => {
       await restart()
       cluster.replaceStore()
