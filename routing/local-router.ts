@@ -128,13 +128,21 @@ export class LocalRouter {
     }
     this.#seen.add(id, wasRelayed)
     const isNoted = sender === undefined ? isReserved(id) : wasRelayed || qos === 2
-    if (!isNoted) return this.deliverOrdinary(publication, sender)
+    if (!isNoted) return this.#deliverFirst(publication, sender, wasRelayed)
     let matchCount = 0
     this.journal.atomically(() => {
       const before = this.journal.appended
-      matchCount = this.deliverOrdinary(publication, sender)
+      matchCount = this.#deliverFirst(publication, sender, wasRelayed)
       if (this.journal.appended > before) this.#seenJournal.remember({ ...id, isRelayed: wasRelayed })
     })
+    return matchCount
+  }
+
+  /** A relayed QoS 2 message may be a retransmission that a resize has routed to another queue partition than the original. */
+  #deliverFirst(publication: Publication, sender: Sender | undefined, wasRelayed: boolean): number {
+    const matchCount = this.deliverOrdinary(publication, sender)
+    if (wasRelayed && publication.qos === 2 && publication.growth !== undefined)
+      this.deliverLacking(publication, sender)
     return matchCount
   }
 

@@ -12,18 +12,31 @@ const blocks = [
   { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
   // Seed 132: a node learns of a subscription late and publishes to it after the session has migrated to that node.
   { nodes: 5, isRoaming: true, from: 132, seeds: 1, keptFaults: [] },
+  // Seed 1110005: after a resize and a failover, a QoS 2 retransmission belongs to another partition than the original did.
+  {
+    nodes: 3,
+    isRoaming: true,
+    isOperated: true,
+    hasConnectors: true,
+    hasPowerCuts: true,
+    copies: 2,
+    from: 1_110_005,
+    seeds: 1,
+    keptFaults: [0, 1, 2],
+  },
 ]
 /** A generous real-time limit, after which a hung simulation is aborted. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000
 
 describe('Chaos runs on simulated clusters', () => {
   for (const block of blocks) {
-    const without = block.keptFaults === undefined ? '' : ', with no faults injected'
+    const without = block.keptFaults?.length === 0 ? ', with no faults injected' : ''
     const nodeLoss = 'copies' in block ? ', with permanent node loss' : ''
     const operated = block.isOperated === true ? ', with operator actions' : ''
     const queues = block.hasQueues === true ? ', with durable queues' : ''
+    const connectors = block.hasConnectors === true ? ', with connectors' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${nodeLoss}${powerCuts}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS + 5000)
       const plan = {
         ...block,

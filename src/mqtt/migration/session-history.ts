@@ -70,9 +70,12 @@ export class SessionHistory {
     this.#session.saveRecord()
   }
 
-  /** Returns false if a delivery is a duplicate; otherwise may hold it for ordering. `from` is the forwarding node. */
-  takes(publication: Publication, match: LocalMatch, from: NodeId | undefined): boolean {
-    if (this.#isDuplicate(publication, match)) return false
+  /**
+   * Returns false if a delivery is a duplicate; otherwise may hold it for ordering. `from` is the forwarding node. With
+   * `mayLack`, the watermarks do not count as proof of receipt.
+   */
+  takes(publication: Publication, match: LocalMatch, from: NodeId | undefined, mayLack = false): boolean {
+    if (this.#isDuplicate(publication, match, mayLack)) return false
     // Order across a migration is not guaranteed for shared subscriptions and QoS 0, so those messages start no wait.
     if (this.tails.length === 0 || match.group !== undefined || publication.qos === 0) return true
     this.awaitPendingForwards(from ?? this.#services.router.self)
@@ -105,12 +108,12 @@ export class SessionHistory {
   }
 
   /** True if the message has already arrived by another path. */
-  #isDuplicate(publication: Publication, { group }: LocalMatch): boolean {
+  #isDuplicate(publication: Publication, { group }: LocalMatch, mayLack: boolean): boolean {
     const { id } = publication
     // Watermarks do not apply to shared subscriptions, whose messages go to one member and in any order.
     if (id === undefined || group !== undefined) return this.arrival?.isRepeated(publication) === true
     const isMissing = this.gaps?.has(id) === true
-    if (!isMissing && this.floors?.covers(id) === true) return true
+    if (!isMissing && !mayLack && this.floors?.covers(id) === true) return true
     if (this.arrival?.isRepeated(publication) === true) {
       // Store the id, so that a retransmission is recognized after a restart, when neither tail nor queue has the message.
       if (publication.qos === 2) this.#saveId(id)

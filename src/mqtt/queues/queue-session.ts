@@ -257,14 +257,14 @@ export class QueueSession extends Session {
 
   /**
    * After a resize, a publisher may repeat a message through a node that uses the other set of partitions. The message
-   * may then belong here although this node has seen it before, so it goes through `deliver`, which drops duplicates by id.
+   * may then belong here although this node or the partition's previous owner has seen it, so only its id can prove it a duplicate.
    */
   override deliverLacking(publication: Publication, match: LocalMatch, from?: NodeId): void {
-    if (this.#wasResized && publication.id !== undefined) this.deliver(publication, match, from)
+    if (this.#wasResized && publication.id !== undefined) this.deliver(publication, match, from, true)
     else super.deliverLacking(publication, match, from)
   }
 
-  override deliver(publication: Publication, match: LocalMatch, from?: NodeId): void {
+  override deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
     const { id } = publication
     if (isResizeMarkerTopic(publication.topic)) {
       if (id !== undefined) this.generations.set(id.incarnation, publication.growth ?? 0)
@@ -284,7 +284,7 @@ export class QueueSession extends Session {
     // Only queues may address a connector directly. A client could otherwise bypass its filters, through a node of an older release.
     if (isConnector && !isTransferred(publication))
       if (isQueueFilter(publication.topic) || this.wants?.(publication) === false) return
-    this.#store(redrive?.original ?? publication, redrive !== undefined, match, from)
+    this.#store(redrive?.original ?? publication, redrive !== undefined, match, from, mayLack)
   }
 
   /** Enqueues a message without routing it. Returns false, dropping nothing, if it does not fit. */
@@ -295,7 +295,13 @@ export class QueueSession extends Session {
     return true
   }
 
-  #store(publication: Publication, isRedriven: boolean, match: LocalMatch, from?: NodeId): void {
+  #store(
+    publication: Publication,
+    isRedriven: boolean,
+    match: LocalMatch,
+    from?: NodeId,
+    mayLack?: boolean,
+  ): void {
     const { timeline, room, stats } = this.#queueServices
     const { id } = publication
     if (room.isFull) {
@@ -313,6 +319,7 @@ export class QueueSession extends Session {
       stats.droppedQueueFull++
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
       this.open(this.#mark.declaration)
+    const { nextPosition } = this.queue
     const enqueuedUs = this.times.next()
     const { origin, properties } = this.#originOf(publication, enqueuedUs, kept.properties)
     super.deliver(
@@ -324,9 +331,11 @@ export class QueueSession extends Session {
       },
       { ...match, qos: 1, retainAsPublished: false },
       from,
+      mayLack,
     )
     this.droppedCount += stats.droppedQueueFull - droppedBefore
-    if (id !== undefined && (this.#wasResized || id.incarnation >= DEAD_LETTERS_FROM)) this.#recentIds.add(id)
+    if (id === undefined || this.queue.nextPosition === nextPosition) return
+    if (this.#wasResized || id.incarnation >= DEAD_LETTERS_FROM) this.#recentIds.add(id)
   }
 
   /** Returns `MessageMetadata.origin` if this is a connector's queue, and the properties to store. */

@@ -273,9 +273,10 @@ export class Session implements LocalDelivery {
     this.#isEnded = true
   }
 
-  deliver(publication: Publication, match: LocalMatch, from?: NodeId): void {
+  /** For `mayLack`, see `SessionHistory.takes`. */
+  deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
     if (match.qos > 0) {
-      if (this.#history?.takes(publication, match, from) === false) return
+      if (this.#history?.takes(publication, match, from, mayLack) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return
     }
     this.#deliver(publication, match, match.retainAsPublished && publication.retain)
