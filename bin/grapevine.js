@@ -38,6 +38,13 @@ const heap = isSet(/max[-_]old[-_]space[-_]size|max[-_]heap[-_]size/)
   ? []
   : ['--max-old-space-size=' + Math.floor((memory * 3) / 4 / 2 ** 20)]
 
+// By default glibc raises both thresholds whenever a large table is freed, and then keeps up to 64 MB of free memory per arena.
+// The operator's environment takes precedence.
+const env = Object.assign(
+  { MALLOC_MMAP_THRESHOLD_: '524288', MALLOC_TRIM_THRESHOLD_: '4194304' },
+  process.env,
+)
+
 function nodesHere() {
   const line = process.argv.slice(2).join(' ')
   const found = /^dev .*--nodes[ =](\d+)/.exec(line)
@@ -62,7 +69,7 @@ function fail(message) {
 // Runs the command under another Node.js binary. The IPC channel tells that child when this process has ended, even by kill -9.
 function runWith(node) {
   const argv = [nursery, growth].concat(helpers, heap, fileURLToPath(import.meta.url), process.argv.slice(2))
-  const child = spawn(node, argv, { stdio: ['inherit', 'inherit', 'inherit', 'ipc'] })
+  const child = spawn(node, argv, { env, stdio: ['inherit', 'inherit', 'inherit', 'ipc'] })
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP']
   signals.forEach(signal => process.on(signal, () => child.kill(signal)))
   child.on('error', error => fail('cannot run ' + node + ' (' + error.message + ')'))
@@ -136,14 +143,14 @@ if (process.platform === 'win32' && isServing && !isAskedForHelp) {
   process.execve !== undefined &&
   !process.connected
 ) {
-  // V8 reads these flags only at start-up, so the process replaces itself.
+  // V8 and glibc read these settings only at start-up, so the process replaces itself.
   const argv = [process.execPath, nursery, growth].concat(
     helpers,
     heap,
     process.execArgv,
     process.argv.slice(1),
   )
-  process.execve(process.execPath, argv, process.env)
+  process.execve(process.execPath, argv, env)
 } else {
   runHere()
 }
