@@ -133,7 +133,7 @@ export class SessionReleases {
   get #isPostponed(): boolean {
     if (this.#isAwaitingOwners?.() !== true || this.#waiting.size >= limits.releasesWaitingMax / 2)
       return false
-    return this.#waiting.values().every(({ willKey }) => willKey === undefined)
+    return [...this.#waiting.values()].every(({ willKey }) => willKey === undefined)
   }
 
   /** Sends one batch of deletes. Returns false, and requeues the batch, if it is not known to have been applied. */
