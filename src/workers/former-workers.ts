@@ -14,8 +14,8 @@ import { startNodeProcesses } from './node-processes.ts'
 import { workerConfig, workerIndices, WORKERS_DIR } from './worker-plan.ts'
 
 /**
- * Drain timeout, long enough for any number of sessions. A node that is stopped meanwhile waits only until its own stop deadline,
- * and the next start resumes the drain.
+ * Drain timeout, long enough for any number of sessions. Stopping the node interrupts the drain, and the next start
+ * resumes it.
  */
 const DRAIN_TIMEOUT_MS = 3_600_000
 
@@ -37,7 +37,7 @@ export async function hasWorkers(config: NodeConfig): Promise<boolean> {
   return workerCount(config) > 1 || (await formerWorkers(config)).length > 0
 }
 
-/** Starts draining the given workers. The handle's `stop` stops them, but lets a drain in progress finish. */
+/** Starts draining the given workers. The handle's `stop` interrupts their drains and stops them. */
 export function retireWorkers(
   config: NodeConfig,
   indices: readonly number[],
