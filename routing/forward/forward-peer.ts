@@ -9,7 +9,7 @@ import type { PeerQueue } from './peer-queue.ts'
  * node returns.
  *
  * `joined`, `markOffline` and `forgotten` set its presence. Independently, queued messages are sent between `resumed` and
- * `unlinked`. Invariant: only those methods change the presence, and they update the queue with it.
+ * `unlinked`. Invariant: only those methods change the presence.
  */
 export class ForwardPeer {
   /** `away`: the node is offline and its messages are spooled. `forgotten`: nothing is spooled. */
@@ -30,6 +30,8 @@ export class ForwardPeer {
   isFull = false
   /** True if the next message must wait for a journal commit. */
   isHeldBack = false
+  /** Publications discarded since the node was forgotten, and not logged yet. */
+  discardedCount = 0
   /** Forwards whose publishers are paused because the peer reported a slow subscriber (HOLD). Created on first use. */
   held: HeldForwards | undefined
   /** Callback for when more of the outbox has been read. It is created once, so that reads allocate no closures. */
@@ -81,13 +83,10 @@ export class ForwardPeer {
     this.updateFull()
   }
 
-  /** Discards the queue and stops spooling. Returns the number of publications discarded. */
-  forgotten(): number {
+  /** Stops spooling. `ForwardPeers.empty` disposes of what is queued. */
+  forgotten(): void {
     this.presence = 'forgotten'
     this.cancelWatch()
-    const count = this.queue.discard()
-    this.updateFull()
-    return count
   }
 
   /** Called on RESUME: allows sending, and rewinds the queue so that unaccepted publications are sent again. */

@@ -30,7 +30,7 @@ export interface ForwardPeersListener {
   onRoom(): void
   /** Called with a shared-subscription message or queue offer (`QueueOffers`) whose node is offline or unreachable, to reroute it. */
   onTakenBack(nodeId: NodeId, undelivered: Undelivered): void
-  /** Called when a node's queue has been discarded. */
+  /** Called when a node has been forgotten. */
   onForgotten(): void
 }
 
@@ -42,6 +42,7 @@ export class ForwardPeers {
   /** Offline nodes, in the order in which they went offline. */
   readonly #offline = new Set<NodeId>()
   #members: readonly NodeId[] = []
+  #isRouting = true
 
   constructor(components: PeersComponents, outboxLimits: OutboxLimits, listener: ForwardPeersListener) {
     this.#components = components
@@ -81,6 +82,7 @@ export class ForwardPeers {
 
   /** Loads the outboxes of this node's earlier incarnations. Call it before forwarding anything. */
   async restore(): Promise<void> {
+    this.#isRouting = false
     const outboxes = new Map<NodeId, Outbox>()
     for await (const { nodeId, record } of this.#components.outboxJournal.load()) {
       let outbox = outboxes.get(nodeId)
@@ -110,12 +112,43 @@ export class ForwardPeers {
     return true
   }
 
-  /** Discards a node's queue and stops spooling until it rejoins. Returns false if it is a member. */
+  /** Empties a node's queue and stops spooling until it rejoins. Returns false if it is a member. */
   forget(nodeId: NodeId): boolean {
     const peer = this.#byId.get(nodeId)
     if (peer?.presence === 'member') return false
-    if (peer !== undefined) this.#discard(peer)
+    if (peer !== undefined) this.#forget(peer)
     return true
+  }
+
+  /**
+   * Empties the in-memory window of a forgotten node's queue, and reads the next part of its outbox. Shared-subscription
+   * messages are redispatched; the others are discarded.
+   */
+  empty(peer: ForwardPeer): void {
+    const { nodeId, queue } = peer
+    if (!this.#isRouting) return
+    const count = queue.abandon(
+      // A node that announced its departure has accepted every message that it delivered to a group member.
+      entry => isForGroup(entry.frame) && (peer.isLeaving || !mayBeDelivered(entry)),
+      undelivered => this.#listener.onTakenBack(nodeId, undelivered),
+    )
+    this.#components.stats.abandoned += count
+    peer.discardedCount += count
+    peer.updateFull()
+    queue.refill(peer.onRefilled)
+    if (queue.count > 0 || peer.discardedCount === 0) return
+    this.#components.logger.warn('discarded the undelivered messages of a forgotten node', {
+      event: 'outbox.discarded',
+      nodeId,
+      count: peer.discardedCount,
+    })
+    peer.discardedCount = 0
+  }
+
+  /** Call once the routing index is complete. Until then, restored outboxes of forgotten nodes are not emptied. */
+  startRouting(): void {
+    this.#isRouting = true
+    for (const peer of this.#byId.values()) if (peer.presence === 'forgotten') this.empty(peer)
   }
 
   /** Moves a lagging peer's queue to disk. If the peer is unreachable, its shared-subscription messages are redispatched. */
@@ -153,12 +186,8 @@ export class ForwardPeers {
 
   #onGone(peer: ForwardPeer): void {
     const { nodeId } = peer
-    // An outbox with unread records is kept: its shared-subscription messages are redispatched when the node returns and refuses them.
     if (peer.isLeaving && peer.queue.isInMemory) {
-      // Even QoS 2 is safe to redispatch: before leaving, the node accepted every message that it delivered to a group member.
-      const shared = peer.queue.takeBack(({ frame }) => isForGroup(frame))
-      this.#discard(peer)
-      for (const undelivered of shared) this.#listener.onTakenBack(nodeId, undelivered)
+      this.#forget(peer)
       return
     }
     peer.cancelWatch()
@@ -184,25 +213,20 @@ export class ForwardPeers {
     )
   }
 
-  #discard(peer: ForwardPeer): void {
-    const { nodeId } = peer
-    this.#offline.delete(nodeId)
-    const count = peer.forgotten()
+  #forget(peer: ForwardPeer): void {
+    this.#offline.delete(peer.nodeId)
+    peer.forgotten()
+    this.empty(peer)
     this.#listener.onForgotten()
-    if (count === 0) return
-    this.#components.stats.abandoned += count
-    this.#components.logger.warn('discarded the undelivered messages of a forgotten node', {
-      event: 'outbox.discarded',
-      nodeId,
-      count,
-    })
   }
 }
 
-/**
- * True for a shared-subscription message or queue offer that is only in memory. At QoS 2 it must also be unsent, so that it cannot
- * reach two members [MQTT-4.8.2-5].
- */
-function canRedispatch({ frame, isSent, position }: OutgoingForward): boolean {
-  return position === 0 && isForGroup(frame) && !(isSent && qosOf(frame) === 2)
+/** True for a shared-subscription message or queue offer that is only in memory and may go to another node. */
+function canRedispatch(entry: OutgoingForward): boolean {
+  return entry.position === 0 && isForGroup(entry.frame) && !mayBeDelivered(entry)
+}
+
+/** True for a QoS 2 message that this process has sent. Redispatching it could deliver it to two members [MQTT-4.8.2-5]. */
+function mayBeDelivered({ frame, isSent }: OutgoingForward): boolean {
+  return isSent && qosOf(frame) === 2
 }

@@ -31,10 +31,6 @@ export class OutboxPublishers {
     if (positions?.delete(position) === true && positions.size === 0) this.#entries.delete(publisher)
   }
 
-  clear(): void {
-    this.#entries.clear()
-  }
-
   /** Returns the id of the publisher's newest publication in the outbox, if any. */
   lastIdOf(publisher: ClientId): MessageId | undefined {
     return this.#entries.get(publisher)?.lastId

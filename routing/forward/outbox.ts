@@ -16,7 +16,6 @@ export class Outbox {
   count = 0
   byteCount = 0
   unreadCount = 0
-  #first = 1
   #last = 0
   #readUpTo = 0
   /** All records up to this outbox position are committed to the journal. */
@@ -24,8 +23,6 @@ export class Outbox {
   /** The uncommitted record that `onCommitted` waits for next, and the journal sequence that commits it. */
   #awaited: { readonly position: number; readonly sequence: number } | undefined
   #lastSequence = 0
-  /** Positions that the peer has accepted but whose records must not be deleted yet. */
-  readonly #kept = new Set<number>()
 
   constructor(nodeId: NodeId, journal: OutboxJournal) {
     this.#nodeId = nodeId
@@ -39,10 +36,7 @@ export class Outbox {
 
   /** Registers a record that an earlier incarnation of this node stored. Must be called in position order. */
   restore({ position, publisher, frame }: OutboxRecord): void {
-    if (this.count === 0) {
-      this.#first = position
-      this.#readUpTo = position - 1
-    }
+    if (this.count === 0) this.#readUpTo = position - 1
     this.#last = this.#committed = position
     this.publishers.add(publisher, position, idOf(frame))
     this.#counted(frame.length)
@@ -71,20 +65,9 @@ export class Outbox {
     this.unreadCount--
   }
 
-  /** Postpones the removal of an accepted record. `remove` or `keep` must have been called for all earlier records. */
-  keep(position: number): void {
-    this.#kept.add(position)
-    this.#first = position + 1
-  }
-
-  isKept(position: number): boolean {
-    return this.#kept.has(position)
-  }
-
   remove(position: number, bytes: number, publisher: ClientId): void {
     this.#journal.delete(this.#nodeId, position)
     this.publishers.remove(publisher, position)
-    if (!this.#kept.delete(position)) this.#first = position + 1
     this.count--
     this.byteCount -= bytes
   }
@@ -106,7 +89,7 @@ export class Outbox {
     const upTo = this.#committed
     for await (const record of this.#journal.read(this.#nodeId, this.#readUpTo + 1)) {
       if (record.position > upTo) return
-      if (record.position > this.#readUpTo) yield record // Skip a record that was discarded during the read.
+      if (record.position > this.#readUpTo) yield record // Skip a record that was taken during the read.
     }
   }
 
@@ -121,19 +104,5 @@ export class Outbox {
       if (positions.has(record.position)) yield record // Skip a record that the peer accepted during the read.
       if (--left === 0) return
     }
-  }
-
-  /** Deletes all records of this outbox from the journal. */
-  discard(): void {
-    if (this.count === 0) return
-    for (const position of this.#kept) this.#journal.delete(this.#nodeId, position)
-    this.#kept.clear()
-    for (let position = this.#first; position <= this.#last; position++) {
-      this.#journal.delete(this.#nodeId, position)
-    }
-    this.publishers.clear()
-    this.count = this.byteCount = this.unreadCount = 0
-    this.#first = this.#last + 1
-    this.#readUpTo = this.#last
   }
 }

@@ -179,11 +179,6 @@ export class OutgoingForwards {
     this.#head = this.#cursor = 0
     return taken
   }
-
-  /** Removes all entries as if the peer had accepted them, calling `onAccepted` for each. */
-  acceptAll(): void {
-    this.accept(this.#lastSequence)
-  }
 }
 
 function gateOf(acceptance: Acceptance | undefined): Acceptance | undefined {

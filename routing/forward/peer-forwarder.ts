@@ -308,7 +308,12 @@ export class PeerForwarder implements Forwarder {
   }
 
   #sendWaiting(peer: ForwardPeer): void {
-    if (!peer.isResumed || this.#isStopped) return
+    if (this.#isStopped) return
+    if (peer.presence === 'forgotten') this.peers.empty(peer)
+    else if (peer.isResumed) this.#send(peer)
+  }
+
+  #send(peer: ForwardPeer): void {
     const { transport } = this.#components
     const { nodeId, queue } = peer
     if (queue.isDurable && peer.held?.isPaused === true) return

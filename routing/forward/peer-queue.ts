@@ -4,7 +4,7 @@
  * In direct mode, publications are in memory and publishers wait for the peer. In durable mode, used while the peer is lagging or offline,
  * they go to the outbox, publishers wait only for the disk, and a window is read back for sending. Durable mode ends when the peer accepts in
  * time again. Invariants: publications are sent in the order added; a publisher is acknowledged only when the peer has the publication or the
- * outbox has committed it, unless it is dropped (see `setOffline` and `discard`).
+ * outbox has committed it, unless it is dropped (see `setOffline` and `abandon`).
  */
 import type { ClientId } from '../../src/core/ids.ts'
 import { errorMessage } from '../../src/core/errors.ts'
@@ -60,7 +60,7 @@ export class PeerQueue {
   #isFull = false
   #isReading = false
   #isStopped = false
-  /** When the ACCEPT being handled arrived. Undefined if entries are released by `discard`, which yields no latency. */
+  /** When the ACCEPT being handled arrived. Undefined if entries are released by `abandon`, which yields no latency. */
   #acceptedAtMs: number | undefined
   /** Publications added so far, excluding those later withdrawn or dropped. */
   #added = 0
@@ -210,10 +210,7 @@ export class PeerQueue {
     return this.#outbox.unreadCount === 0 && this.#held.length === 0
   }
 
-  /**
-   * Withdraws the matching in-memory entries and returns those not already refused and redispatched. If it withdraws
-   * entries that are in the outbox, the caller must then discard the queue.
-   */
+  /** Withdraws the matching entries, which must not be in the outbox. Returns those not already refused and redispatched. */
   takeBack(isWanted: (entry: OutgoingForward) => boolean): readonly Undelivered[] {
     const taken = this.#outgoing.extract(isWanted)
     this.#added -= taken.length
@@ -240,14 +237,19 @@ export class PeerQueue {
     this.#updateFull()
   }
 
-  /** Empties the queue. Returns the number of publications discarded. */
-  discard(): number {
-    const { count } = this
+  /**
+   * Empties the in-memory window as if the peer had refused the matching entries and accepted the others. Returns the
+   * number of publications that are discarded instead of being passed to `redispatch`.
+   */
+  abandon(isWanted: (entry: OutgoingForward) => boolean, redispatch: (one: Undelivered) => void): number {
+    let count = 0
     this.#acceptedAtMs = undefined
-    this.#outgoing.acceptAll()
-    for (const { acceptance } of this.#held) acceptance?.settle()
-    this.#held = []
-    this.#outbox.discard()
+    for (let entry = this.#outgoing.first; entry !== undefined; entry = this.#outgoing.first) {
+      const undelivered = isWanted(entry) ? this.refused(entry.sequence) : undefined
+      if (undelivered !== undefined) redispatch(undelivered)
+      if (!entry.isRefused) count++
+      this.#outgoing.accept(entry.sequence)
+    }
     this.#updateFull()
     return count
   }
@@ -271,7 +273,6 @@ export class PeerQueue {
   async #read(onRefilled: () => void): Promise<void> {
     try {
       for await (const record of this.#outbox.read()) {
-        // Stop if the outbox was discarded during the read, or if no more records may be read yet.
         if (this.#isStopped || !this.#outbox.hasReadable || !this.#hasRoom()) break
         this.#take(record)
       }
@@ -356,9 +357,7 @@ export class PeerQueue {
 
   #onAccepted({ position, frame, acceptance, atMs, publisher, handover }: OutgoingForward): void {
     if (handover !== undefined) {
-      this.#outbox.keep(position)
       handover.whenSettled(() => {
-        if (!this.#outbox.isKept(position)) return // The outbox was discarded meanwhile.
         this.#outbox.remove(position, frame.length, publisher)
         this.#leaveDurable()
         this.#updateFull()

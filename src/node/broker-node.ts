@@ -404,6 +404,7 @@ export class BrokerNode implements NodeStatusSource {
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
+    this.forwarder.peers.startRouting()
     this.mqtt.serve(this.#options.version)
     this.#nodeEvents.joined()
     for (const listener of this.#onServing.splice(0)) listener()

@@ -467,6 +467,28 @@ describe('a shared subscription across nodes', () => {
     return again
   }
 
+  it('redispatches the whole outbox of a node that was retired while the sending node was down', async () => {
+    const retired = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
+    const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
+    const count = limits.outboxWindowMessagesMax + 10
+    sender.sharedElsewhere = [remoteGroup({ d: 1 })]
+    sender.know(retired)
+    sender.know()
+    publish(sender, 1, count, 2)
+    await clock.advance(100)
+    assert.equal(sender.kept, count)
+    const again = await restarted(sender, retired)
+    again.know(c)
+    c.know(again)
+    again.forwarder.peers.forget('d')
+    await clock.advance(100)
+    assert.equal(again.kept, count, 'the outbox waits until the routing index is complete')
+    again.forwarder.peers.startRouting()
+    for (let ms = 0; ms < 1000 && again.kept > 0; ms++) await clock.advance(1)
+    assert.deepEqual(all(), numbers(1, count))
+    assert.deepEqual([again.kept, again.forwarder.stats.abandoned], [0, 0])
+  })
+
   it('redispatches a message whose sending node crashed before learning that the chosen node had refused it', async () => {
     const empty = new ForwardingNode({ network, clock, nodeId: 'd', incarnation: 9 })
     const sender = new ForwardingNode({ network, clock, nodeId: 'f', incarnation: 20 })
@@ -525,7 +547,7 @@ describe('a shared subscription across nodes', () => {
     sender.know(c)
     assert.equal(sender.forwarder.peers.forget('d'), true)
     await clock.advance(20)
-    assert.equal(sender.kept, 0)
+    assert.equal(sender.kept, 3, 'the records stay until another node has the messages')
     c.know(a, b, sender)
     await clock.advance(500)
     assert.deepEqual(all(), [1, 2, 3])

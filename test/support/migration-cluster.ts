@@ -231,6 +231,7 @@ export class MigrationNode {
     this.broker.sessions.arrivals.outlived(await this.local.restore())
     for (const id of delivered) this.local.noteDelivered(id)
     await this.forwarder.peers.restore()
+    this.forwarder.peers.startRouting()
     const { sessions } = this.broker
     const memberKey = keys.member(this.nodeId, this.incarnation)
     const ports = {
