@@ -60,7 +60,7 @@ export class QueueRecords {
   /** Starts watching the declarations. `own` has the last known declarations of the queues that this node holds. */
   start(own: Iterable<QueueDeclaration>): void {
     const { store, keys, onChanged } = this.#context
-    for (const declaration of own) this.#know(declaration)
+    for (const declaration of own) this.#knowIfCurrent(declaration)
     this.#watch = store.watch(keys.queues, {
       onReset: entries => {
         this.#tombstones.clear()
@@ -111,8 +111,8 @@ export class QueueRecords {
     for (const part of partsOf(declaration)) this.#parts.set(part.name, part)
   }
 
-  /** Caches a declaration that this node wrote, unless a later version of the same queue is already cached. */
-  #wrote(declaration: QueueDeclaration): void {
+  /** Caches a declaration, unless a later version of the same queue is already cached. */
+  #knowIfCurrent(declaration: QueueDeclaration): void {
     if (!this.#isStale(declaration)) this.#know(declaration)
   }
 
@@ -161,7 +161,7 @@ export class QueueRecords {
       const changed = change(current)
       if ('refusal' in changed) return changed
       if (changed !== current && !(await this.#write(name, changed, atRevision))) continue
-      this.#wrote(changed)
+      this.#knowIfCurrent(changed)
       return 'updated'
     }
   }
@@ -190,7 +190,7 @@ export class QueueRecords {
       const isUncounted = isAtRevision(key, entry?.modRevision ?? 0)
       const changed = { ...declaration, partitions, growth, older }
       if (!(await this.#write(name, changed, atRevision, [count], [isUncounted]))) continue
-      this.#wrote(changed)
+      this.#knowIfCurrent(changed)
       return 'resized'
     }
   }
@@ -207,7 +207,7 @@ export class QueueRecords {
     if (counters !== undefined && older.kept.includes(part.index))
       declaration.retired = sumCounters([declaration.retired, counters])
     const changed = left.kept.length === 0 ? declaration : { ...declaration, older: left }
-    if (await this.#write(part.of.name, changed, atRevision)) this.#wrote(changed)
+    if (await this.#write(part.of.name, changed, atRevision)) this.#knowIfCurrent(changed)
   }
 
   async delete(name: string): Promise<boolean> {

@@ -168,6 +168,7 @@ export class BrokerNode implements NodeStatusSource {
     })
     await this.#replicaManager?.begin(incarnation)
     this.bans.start(matches => this.mqtt.sessions.disconnectMatching(matches))
+    await this.queues.load(this.mqtt)
     const { sessions } = this.mqtt
     // A promoted replica verifies offline sessions without shared subscriptions last, so returning clients need not wait (PROTOCOL 16.6).
     sessions.departures.isVerifying = standIn !== undefined
@@ -342,7 +343,6 @@ export class BrokerNode implements NodeStatusSource {
         for (const listener of this.#onFailed) listener(error)
       },
     })
-    this.queues.onKnown(() => this.#serveWhenSynchronized())
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     this.retainedSync.onSynchronizedChanged(() => this.#serveWhenSynchronized())

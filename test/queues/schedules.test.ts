@@ -80,6 +80,11 @@ describe('a message of a durable queue', function () {
     assert.deepEqual(got, ['p-1', 'p-2', 'p-3', 'p-4', 'p-5', 'p-6'])
   })
 
+  it('is not enqueued in a replaced partition whose owner was offline during the resize', async () => {
+    const { got } = await play('a resize while the owner is offline')
+    assert.deepEqual(got, ['p-1', 'p-2', 'p-3'])
+  })
+
   it('keeps its position in an ordered queue when a network partition interrupts the queue’s migration and the new owner restarts', async () => {
     const { hasMoved, meanwhile, got } = await play('a long ordered queue moves through a cut')
     assert.ok(hasMoved && (meanwhile ?? 0) < 63)

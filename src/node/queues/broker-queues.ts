@@ -78,6 +78,7 @@ export class BrokerQueues implements QueueControl {
     this.#mqtt?.publications.publishAndWait(message) ?? Promise.reject(new Error('the node has not joined'))
   /** Queues from the configuration that have not been declared yet. */
   #missing: readonly QueueOptions[] = []
+  #onLoaded: () => void = () => undefined
   readonly #onKnown: (() => void)[] = []
 
   constructor(ports: QueuePorts) {
@@ -91,6 +92,7 @@ export class BrokerQueues implements QueueControl {
         this.#declareMissing()
         this.#changed()
         for (const listener of this.#onKnown) listener()
+        this.#onLoaded()
       },
     })
     const links = new QueueChannel({ ...ports, channel: coordinator.channel })
@@ -121,7 +123,18 @@ export class BrokerQueues implements QueueControl {
     this.#onKnown.push(listener)
   }
 
-  /** Loads the declarations, declares the configured queues and starts the periodic checks. Call after the node has joined. */
+  /**
+   * Loads the declarations. Wait for it before accepting forwards: a restored partition may have been replaced by a
+   * resize, and would otherwise take the new partitions' messages too.
+   */
+  load(mqtt: MqttBroker): Promise<void> {
+    return new Promise(resolve => {
+      this.#onLoaded = resolve
+      this.records.start(ownDeclarations(mqtt))
+    })
+  }
+
+  /** Declares the configured queues and starts the periodic checks. Call after `load`. */
   start(
     mqtt: MqttBroker,
     services: Pick<MqttServices, 'ownership' | 'barrier'>,
@@ -130,7 +143,6 @@ export class BrokerQueues implements QueueControl {
     this.#missing = declared
     const { nodeId, clock, coordinator } = this.#ports
     this.#mqtt = mqtt
-    this.records.start(ownDeclarations(mqtt))
     this.#owned = new OwnedQueues({
       ...{ clock, nodeId, services },
       sessions: mqtt.sessions,
@@ -173,16 +185,18 @@ export class BrokerQueues implements QueueControl {
       this.#resizer?.check()
       if (!mqtt.sessions.isDraining) balancer.check()
     })
+    this.#declareMissing()
   }
 
-  /** True once the declarations are loaded, so that publications can be routed to the right partitions. */
+  /** True once `start` has run, so that publications can be routed to the right partitions. */
   isReady(): boolean {
     this.#resizer?.check()
-    return this.records.isKnown
+    return this.#resizer !== undefined
   }
 
   stop(): void {
     this.records.close()
+    this.#onLoaded()
     this.partitionConnections.stop()
     this.#owned?.stop()
     this.#checkTimer?.cancel()

@@ -2,6 +2,7 @@
 import { peerFeatures } from '../../../src/core/ports/peer-transport.ts'
 import { queueClientId } from '../../../src/core/queue-names.ts'
 import { isolated } from '../../../sim/world/ambient.ts'
+import { STORE } from '../../../sim/world/network-conditions.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { type Answer, defaults, Stage } from './queue-stage.ts'
 import { type Disruption, stateScenes } from './queue-state-scenes.ts'
@@ -235,6 +236,22 @@ const scenes = {
     await stage.pass(2)
     stage.world.conditions.unblock(other.nodeId, owner.nodeId)
     await stage.pass(30)
+    return { got: stage.got('w').map(([payload]) => payload) }
+  },
+
+  /** The owner is down during a resize, and its link to the coordination store is slow when it returns. */
+  async 'a resize while the owner is offline'(stage: Stage) {
+    const [other, owner] = stage.world.nodes as [SimNode, SimNode]
+    const queue = await stage.declare({ ordered: true }, other)
+    stage.client('w', () => done, queue).connect(other.nodeId)
+    owner.stop()
+    await stage.pass(15)
+    await stage.resize(queue, 2)
+    await stage.pass(10)
+    await stage.publish(other, queue, 3)
+    stage.world.conditions.slow(STORE, owner.nodeId, 200)
+    owner.crash('killed')
+    await stage.pass(40)
     return { got: stage.got('w').map(([payload]) => payload) }
   },
 
