@@ -74,9 +74,7 @@ export class ClusterOwnership {
       mayTakeFrom: (life, incarnation) => promises.mayTakeFrom(life, incarnation),
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
       isAwaitingOwners: () => onOwnerLost === 'wait' && epoch.awaited.length > 0,
-      isArriving: node =>
-        !transport.isUp(node) &&
-        membership.list().some(member => member.nodeId === node && member.standIn !== undefined),
+      isLinked: node => transport.isUp(node),
       isStaged: clientId => transfer.isStaged(clientId),
       ask: (...question) => handoff.ask(...question),
     }))

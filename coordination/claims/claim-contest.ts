@@ -42,8 +42,10 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
    * and will promote it. Otherwise undefined.
    */
   fateOf(nodeId: NodeId): 'over' | 'goes-on' | undefined
-  /** True if the node's replica has been promoted but there is no link to it yet. */
+  /** True if the node is starting or its replica has been promoted, and there is no link to it yet. */
   isArriving(nodeId: NodeId): boolean
+  /** If the node is a member without a link, resolves when that changes, at the latest after `withinMs`. */
+  awaitLink(nodeId: NodeId, withinMs: number): Promise<void> | undefined
   /** True if this node stores state for the client's session. */
   isHeld(clientId: ClientId): boolean
   /** True if the coordination store is too full for new persistent sessions. */
@@ -74,6 +76,8 @@ const NO_GAIN: Gain = { resumableToken: undefined, isTransferred: false }
 const CONTEST_MS = 3000
 /** Timeout for the owner's response; each snapshot frame restarts it. Consent after the contest's deadline still leads to a swap. */
 const CONSENT_MS = 4000
+/** Interval for rereading the record while its owner has no link. Polling faster would slow the owner's restart or failover. */
+const UNLINKED_REREAD_MS = 1000
 const RACES_LOST_MAX = 8
 
 export class ClaimContest {
@@ -110,7 +114,7 @@ export class ClaimContest {
     return this.#unsettled
   }
 
-  /** The failed owner whose pending or ongoing failover caused the claim to be refused, if any. */
+  /** The owner whose failover or restart caused the claim to be refused, if any. */
   get awaited(): NodeId | undefined {
     return this.#awaited
   }
@@ -205,11 +209,17 @@ export class ClaimContest {
     this.#askedAtMs ??= this.#context.clock.now()
     const answer = await this.#context.ask(holder, this.#request, owner.token, CONSENT_MS)
     if (answer === 'consent') return this.#swap('consented')
-    if (answer === 'unreachable' && this.#context.isArriving(holder.nodeId)) {
-      this.#awaited = holder.nodeId
+    return answer === 'retry' ? this.#rereadAndRefuse('contended') : this.#onUnreachable(holder.nodeId)
+  }
+
+  async #onUnreachable(nodeId: NodeId): Promise<ClaimRefusal> {
+    if (this.#context.isArriving(nodeId)) {
+      this.#awaited = nodeId
       return 'owner-unreachable'
     }
-    return this.#rereadAndRefuse(answer === 'unreachable' ? 'owner-unreachable' : 'contended')
+    const leftMs = Math.max(0, this.#endMs - this.#context.clock.now())
+    await this.#context.awaitLink(nodeId, Math.min(leftMs, UNLINKED_REREAD_MS))
+    return this.#rereadAndRefuse('owner-unreachable')
   }
 
   /**

@@ -11,6 +11,7 @@ import {
   type NodeId,
 } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
+import type { Member } from '../../src/core/ports/membership.ts'
 import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
 import type {
   ClaimAnswer,
@@ -33,7 +34,7 @@ import type { OwnedSessions } from './owned-sessions.ts'
 import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
-import { FailoverWaits } from './failover-waits.ts'
+import { OwnerWaits } from './owner-waits.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface ClaimsContext
@@ -51,13 +52,13 @@ interface ClaimsContext
   readonly isAwaitingOwners?: () => boolean
   /** Status of an unregistered node: retired (`over`) or awaiting failover (`goes-on`). If omitted, no node is either. */
   readonly fateOf?: ContestContext['fateOf']
-  /** True if the node's replica has been promoted but there is no link to it yet. If omitted, always false. */
-  readonly isArriving?: ContestContext['isArriving']
+  /** True if the link to the node is up. If omitted, always true. */
+  readonly isLinked?: (nodeId: NodeId) => boolean
 }
 
 /** Maximum wait for a failover. Clients typically stop waiting for CONNACK after 30 s. */
 const FAILOVER_WAIT_MS = 25_000
-/** How long to wait for a link to a promoted replica before retrying the claim. */
+/** How long to wait for a link to a promoted replica or a starting node before retrying the claim. */
 const LINK_MS = 2000
 
 export class SessionClaims {
@@ -69,7 +70,8 @@ export class SessionClaims {
   readonly #policy: ClaimPolicy
   readonly #owned: OwnedSessions
   readonly #held: SessionHolder
-  readonly #failoverWaits: FailoverWaits
+  readonly #failoverWaits: OwnerWaits
+  readonly #linkWaits: OwnerWaits
   readonly #admission = new Admission(limits.claimsInFlightMax, limits.claimsWaitingMax)
   /** Writes of refused claims that may still be applied. */
   readonly #unsettled = new Map<ClientId, UnsettledWrites>()
@@ -86,6 +88,9 @@ export class SessionClaims {
     const memberKey = (): string => keys.member(nodeId, this.#self.incarnation)
     const { stats } = this
     const batcher = new ClaimBatcher(context, memberKey, stats)
+    const unlinked = (node: NodeId): Member | undefined =>
+      context.isLinked?.(node) === false ? membership.list().find(({ nodeId }) => nodeId === node) : undefined
+    this.#linkWaits = new OwnerWaits(clock, node => unlinked(node) !== undefined)
     this.#contest = {
       ...context,
       batcher,
@@ -94,7 +99,11 @@ export class SessionClaims {
       policy: this.#policy,
       isAwaitingOwners: () => context.isAwaitingOwners?.() === true,
       fateOf: node => context.fateOf?.(node),
-      isArriving: node => context.isArriving?.(node) === true,
+      isArriving: node => {
+        const member = unlinked(node)
+        return member?.standIn !== undefined || member?.state === 'joining'
+      },
+      awaitLink: (node, withinMs) => unlinked(node) && this.#linkWaits.of(node, withinMs),
       isHeld: clientId => this.#held.expiryOf(clientId) !== undefined,
       isActive: () => presence.isActive(),
       generation: () => presence.generation,
@@ -107,7 +116,7 @@ export class SessionClaims {
     })
     this.#releases = new SessionReleases(context, keys)
     const contest = this.#contest
-    this.#failoverWaits = new FailoverWaits(clock, node =>
+    this.#failoverWaits = new OwnerWaits(clock, node =>
       contest.liveIncarnation(node) === undefined
         ? contest.fateOf(node) === 'goes-on'
         : contest.isArriving(node),
@@ -121,11 +130,13 @@ export class SessionClaims {
   onMembersChanged(): void {
     this.#policy.onMembersChanged(this.#context.membership.list())
     this.#failoverWaits.review()
+    this.#linkWaits.review()
   }
 
   /** Called when a link to another member comes up. */
   onLinked(): void {
     this.#failoverWaits.review()
+    this.#linkWaits.review()
   }
 
   /**
@@ -275,9 +286,10 @@ export class SessionClaims {
     return [...this.#held.unclaimed()].filter(session => !isClaimed(session))
   }
 
-  /** Ends failover waits and record rewrites, then sends the pending releases. */
+  /** Ends the waits for owners and the record rewrites, then sends the pending releases. */
   close(): Promise<void> {
     this.#failoverWaits.close()
+    this.#linkWaits.close()
     this.#rewrites.close()
     return this.#releases.close()
   }

@@ -157,6 +157,7 @@ describe('Coordinator: session ownership', () => {
 
   it('refuses a claim while the owner is registered but unreachable, and grants it once the lease of the owner expires', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
+    a.coordinator.presence.describe({ state: 'ready' })
     const first = await claimed(a, 'x')
     await a.kill()
     const refused = await cluster.settled(b.claim('x'))

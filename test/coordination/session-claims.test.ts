@@ -60,6 +60,35 @@ describe('SessionClaims', () => {
     assert.equal(b.claims.stats.sessionsLost, 0)
   })
 
+  describe('for a session whose owner is a member without a link', () => {
+    beforeEach(async () => {
+      await rig.token(a, 'x')
+      b.isLinked = false
+    })
+
+    it('retries once per second, and refuses the claim after three seconds', async () => {
+      assert.deepEqual(await rig.claim(b, 'x'), { status: 'refused', reason: 'owner-unreachable' })
+      assert.equal(b.asks, 3)
+    })
+
+    for (const [state, waitMs] of [
+      ['ready', 100],
+      ['joining', 9100],
+    ] as const)
+      it(`claims the session as soon as the link to a ${state} owner comes up after ${waitMs} ms`, async () => {
+        rig.state = state
+        const request = { clientId: 'x', cleanStart: false, expiryIntervalSeconds: 60, will: undefined }
+        const claiming = b.claims.claim(request)
+        await rig.advance(waitMs)
+        b.isLinked = true
+        b.answer = 'consent'
+        b.claims.onLinked()
+        await rig.advance(50)
+        assert.equal(rig.recordOf('x')?.node, 'b')
+        assert.equal((await claiming).status, 'claimed')
+      })
+  })
+
   describe('for sessions of an earlier incarnation that may still be serving', () => {
     it('refuses a claim by a later incarnation of the same node', async () => {
       await rig.token(a, 'x')

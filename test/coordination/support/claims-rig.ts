@@ -37,6 +37,7 @@ export class Claimant {
   mayTake = true
   mayTakeNow: (() => boolean) | undefined
   isNearlyFull = false
+  isLinked = true
   /** Sessions on its disk that this incarnation has not claimed. */
   readonly unclaimed: { readonly clientId: ClientId; readonly token: FencingToken }[] = []
   /** Sessions migrating to another node. */
@@ -72,13 +73,18 @@ export class Claimant {
       presence: { isActive: () => true, generation: 0 },
       membership: {
         isLive: (node, incarnation) => rig.live.get(node) === incarnation,
-        list: () => Array.from(rig.live, ([node, incarnation]) => ({ nodeId: node, incarnation }) as Member),
+        list: () =>
+          Array.from(
+            rig.live,
+            ([node, incarnation]) => ({ nodeId: node, incarnation, state: rig.state }) as Member,
+          ),
       },
       onOwnerLost,
       ownerLostGraceMs: 10_000,
       mayTakeFrom: () => this.mayTakeNow?.() ?? this.mayTake,
       isNearlyFull: () => this.isNearlyFull,
       isStaged: () => true,
+      isLinked: () => this.isLinked,
       ask: () => {
         this.asks++
         return Promise.resolve(this.answer)
@@ -92,6 +98,8 @@ export class Rig {
   readonly clock = new VirtualClock()
   readonly service = new SimCoordinationService(this.clock)
   readonly live = new Map<NodeId, number>()
+  /** The state of every live node. */
+  state: Member['state'] = 'ready'
 
   advance(ms: number): Promise<void> {
     return this.clock.advance(ms)

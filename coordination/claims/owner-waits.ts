@@ -7,17 +7,17 @@ interface Wait {
 }
 
 /**
- * Lets claims wait for the failover of a session's failed owner.
+ * Lets claims wait for a session's unavailable owner without polling the coordination store.
  *
  * Invariant: all claims waiting for one owner share one promise and one timer, however many clients it had.
  */
-export class FailoverWaits {
+export class OwnerWaits {
   readonly #clock: Clock
   readonly #isAwaited: (nodeId: NodeId) => boolean
   readonly #waits = new Map<NodeId, Wait>()
   #isClosed = false
 
-  /** `isAwaited` is true while the node's failover is pending, or its promoted replica is not reachable yet. */
+  /** `isAwaited` is true while claims should keep waiting for the node. */
   constructor(clock: Clock, isAwaited: (nodeId: NodeId) => boolean) {
     this.#clock = clock
     this.#isAwaited = isAwaited
@@ -27,7 +27,7 @@ export class FailoverWaits {
     return this.#isClosed
   }
 
-  /** Resolves when the node's failover ends, at the latest `withinMs` after the first waiter's call. */
+  /** Resolves when the node is no longer awaited, at the latest `withinMs` after the first waiter's call. */
   of(nodeId: NodeId, withinMs: number): Promise<void> {
     const known = this.#waits.get(nodeId)
     if (known !== undefined) return known.over
@@ -42,7 +42,7 @@ export class FailoverWaits {
     return over
   }
 
-  /** Resolves the waits whose failover is no longer pending. Call when members or links change. */
+  /** Resolves the waits for nodes that are no longer awaited. Call when members or links change. */
   review(): void {
     for (const [nodeId, wait] of this.#waits) if (!this.#isAwaited(nodeId)) wait.end()
   }
