@@ -170,10 +170,21 @@ async function servePages(
   const database = new Database<string, Uint8Array>(workerData as string, options)
   await database.open()
   let next: Request = ['', '', 0]
+  // An uninterrupted scan keeps one iterator, with one read per page. Shorter runs do not, for the reason given in `readPage`.
+  const pagesBeforeScan = 8
+  let pagesInRun = 0
+  let scan: ReturnType<typeof database.iterator<string, Uint8Array>> | undefined
   const answer = async (command: Command): Promise<void> => {
     if (command === 'close') return database.close().then(() => parentPort?.close())
+    if (command !== 'next') {
+      await scan?.close()
+      scan = undefined
+      pagesInRun = 0
+    }
     const [from, to, max] = command === 'next' ? next : command
-    const page = await read(database, from, to, max)
+    if (pagesInRun++ === pagesBeforeScan)
+      scan = database.iterator({ gte: from, lt: to, highWaterMarkBytes: 256 * 1024 })
+    const page = await (scan?.nextv(max) ?? read(database, from, to, max))
     const lastKey = page.at(-1)?.[0]
     next = [lastKey === undefined ? from : `${lastKey}\0`, to, max]
     const values = new Uint8Array(page.reduce((sum, row) => sum + row[1].length, 0))

@@ -7,7 +7,7 @@ import type { Store } from '../../src/core/ports/storage/store.ts'
 import { pagesOf } from '../../src/storage/pages.ts'
 import { openLevelStore, temporaryDir } from './harnesses.ts'
 
-const ROWS = 40_000
+const ROWS = 70_000
 const keyOf = (i: number): string => `row/${String(i).padStart(6, '0')}/ü`
 const valueOf = (i: number): Buffer => Buffer.alloc(i % 40, i)
 
