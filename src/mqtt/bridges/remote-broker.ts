@@ -75,19 +75,16 @@ export class RemoteBroker {
           verdicts[index] = verdict
           if (--pending === 0) resolve(verdicts)
         }
-        for (const [index, message] of batch.entries()) {
+        batch.forEach((message, index) => {
           const translation = translate(message)
-          if ('outcome' in translation) {
-            settle(index, translation)
-            continue
-          }
+          if ('outcome' in translation) return settle(index, translation)
           const { topic, qos, retain, properties } = translation
           const { payload, expiresInMs } = message
           const expiresAtMs = expiresInMs === undefined ? undefined : nowMs + expiresInMs
           client.publish({ topic, payload, qos, retain, properties, expiresAtMs, publisher: '' }, result =>
             settle(index, verdictOf(result)),
           )
-        }
+        })
       })
     const limits = {
       batchMessagesMax: Math.min(BATCH_MESSAGES_MAX, client.inflightMax),

@@ -21,6 +21,7 @@ import { PublishDecoder } from '../wire/publish-decoder.ts'
 import { PublishEncoder } from '../wire/publish-encoder.ts'
 import { asBuffer } from '../wire/utf8.ts'
 import { RemoteError } from './remote-error.ts'
+import { OrderedInflightTable } from '../session/inflight-table.ts'
 
 const PACKET_ID_MAX = 0xffff
 const CHECK_INTERVAL_MS = 500
@@ -74,7 +75,7 @@ export class RemoteClient {
   /** The negotiated limits; undefined until CONNACK. */
   #limits: { inflightMax: number; packetBytesMax: number; qosMax: number; canRetain: boolean } | undefined
   #keepAliveMs: number
-  readonly #inflight = new Map<number, PublishCallback>()
+  readonly #inflight = new OrderedInflightTable<PublishCallback>()
   #lastPacketId = 0
   /** Messages that wait for the in-flight window, from index `#queueStart` on. */
   #queue: { readonly message: Publication; readonly done: PublishCallback }[] = []
@@ -272,7 +273,7 @@ export class RemoteClient {
 
   #nextPacketId(): number {
     do this.#lastPacketId = (this.#lastPacketId % PACKET_ID_MAX) + 1
-    while (this.#inflight.has(this.#lastPacketId))
+    while (this.#inflight.get(this.#lastPacketId) !== undefined)
     return this.#lastPacketId
   }
 

@@ -32,7 +32,8 @@ export interface Batch {
 
 export class SendWindow {
   #waiting: Entry[] = []
-  readonly #inFlight = new Set<Batch>()
+  /** Not a `Set`, whose old tables would make the garbage collector promote every message (see inflight-table.ts). */
+  #inFlight: Batch[] = []
   #inFlightCount = 0
   #bytes = 0
   #sequence = 0
@@ -71,7 +72,7 @@ export class SendWindow {
     isObsolete: (delivery: Delivery) => boolean,
     takeToken: () => boolean,
   ): Batch | undefined {
-    if (this.#inFlight.size >= limits.batchesMax) return undefined
+    if (this.#inFlight.length >= limits.batchesMax) return undefined
     const room = Math.min(limits.inflightMax, this.#limit) - this.#inFlightCount
     if (room > 0 && this.#isProbeDue) this.prune(isObsolete)
     const isProbe = this.#isProbeDue && this.#waiting.length > 1
@@ -90,7 +91,7 @@ export class SendWindow {
     if (entries.length === 0) return undefined
     this.#isProbeDue = false
     const batch = { entries, isProbe, isAlone: this.#limit === 1 }
-    this.#inFlight.add(batch)
+    this.#inFlight.push(batch)
     this.#inFlightCount += entries.length
     return batch
   }
@@ -98,7 +99,7 @@ export class SendWindow {
   /** Applies a batch's result: calls `settle` for accepted or finally rejected messages, and requeues the rest. */
   finish(batch: Batch, result: SendResult, settle: (delivery: Delivery, verdict: SendVerdict) => void): void {
     const { entries } = batch
-    this.#inFlight.delete(batch)
+    this.#inFlight = this.#inFlight.filter(other => other !== batch)
     this.#inFlightCount -= entries.length
     const verdicts = isPerMessage(result) ? result : entries.map(() => result)
     if (!isPerMessage(result) && outcomeOf(result) === 'reject' && entries.length > 1) {
@@ -117,8 +118,8 @@ export class SendWindow {
 
   /** Requeues all messages in flight, after the connection has closed. */
   rewind(): void {
-    this.#requeue([...this.#inFlight].flatMap(({ entries }) => entries))
-    this.#inFlight.clear()
+    this.#requeue(this.#inFlight.flatMap(({ entries }) => entries))
+    this.#inFlight = []
     this.#inFlightCount = 0
   }
 

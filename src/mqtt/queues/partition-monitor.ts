@@ -7,7 +7,7 @@ import type { QueueReaders } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 
 interface DispatcherState {
-  readonly items: ReadonlyMap<number, Item>
+  readonly items: { values(): Iterable<Item> }
   readonly consumers: QueueConsumers
   readonly readers: QueueReaders
   readonly pause: () => QueuePause | undefined

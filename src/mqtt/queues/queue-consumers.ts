@@ -7,6 +7,7 @@
 import type { NodeId } from '../../core/ids.ts'
 import type { DeadLetterReason, QueueDeclaration, Delivery, QueueConsumer } from '../../core/ports/queues.ts'
 import type { Publication } from '../../core/publication.ts'
+import { OrderedInflightTable } from '../session/inflight-table.ts'
 
 /** A message that the dispatcher has taken from the session and not yet finished. */
 export interface Item extends Delivery {
@@ -31,7 +32,7 @@ export interface Item extends Delivery {
 export interface Consumer {
   readonly consumer: QueueConsumer
   /** The unacknowledged messages that the consumer holds, in delivery order. */
-  readonly held: Set<Item>
+  readonly held: OrderedInflightTable<Item>
   announcedCredit: number
   /** Deliveries without a response, including messages that have since gone to other consumers. */
   unacknowledgedCount: number
@@ -59,7 +60,7 @@ export class QueueConsumers {
   add(consumer: QueueConsumer): void {
     const flags = { hasResponded: false, isSilent: false, isCreditRequested: false, isExclusive: false }
     const counts = { announcedCredit: consumer.credit, unacknowledgedCount: 0, sinceMs: 0 }
-    this.all = [...this.all, { consumer, held: new Set(), ...counts, ...flags }]
+    this.all = [...this.all, { consumer, held: new OrderedInflightTable(), ...counts, ...flags }]
   }
 
   /** An unchanged credit reports that the consumer has responded to another partition, which restarts its timeout. */
@@ -116,7 +117,7 @@ export class QueueConsumers {
     found.isExclusive = item.isLast
     item.sinceMs = nowMs
     if (found.held.size === 0) found.sinceMs = nowMs
-    found.held.add(item)
+    found.held.set(item.position, item)
     found.unacknowledgedCount++
     item.holder = found
     return true

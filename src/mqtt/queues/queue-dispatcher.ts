@@ -27,6 +27,7 @@ import { PartitionMonitor } from './partition-monitor.ts'
 import { QueueReaders } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 import { QueueConsumers, type Consumer, type Item } from './queue-consumers.ts'
+import { OrderedInflightTable } from '../session/inflight-table.ts'
 
 /** Retry delay after a message's first refusal. It doubles with each further one, up to `RETRY_MS_MAX`. */
 const RETRY_MS_MIN = 1000
@@ -58,7 +59,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   readonly session: QueueSession
   readonly #ports: DispatcherPorts
   readonly #declaration: () => QueueDeclaration
-  readonly #items = new Map<number, Item>()
+  readonly #items = new OrderedInflightTable<Item>()
   /** Items awaiting delivery, sorted by `dueMs`. */
   #retries: Item[] = []
   readonly #consumers: QueueConsumers
@@ -142,7 +143,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
 
   /** False once a delivered message has left the queue, for example because the full queue dropped it. */
   holds({ position }: MessageRef): boolean {
-    return this.#items.has(position)
+    return this.#items.get(position) !== undefined
   }
 
   declined(from: QueueConsumer | undefined, { queueId, position }: MessageRef): void {
@@ -427,12 +428,12 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   #release(item: Item): void {
-    item.holder?.held.delete(item)
+    item.holder?.held.delete(item.position)
     item.holder = undefined
   }
 
   #requeue(consumer: Consumer): void {
-    for (const item of [...consumer.held]) {
+    for (const item of [...consumer.held.values()]) {
       this.#release(item)
       this.#schedule(item, item.isLast ? DECLINE_GRACE_MS : 0)
     }
@@ -445,11 +446,11 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     const { answerMs, deadLetters, ackTopics, connector } = this.#declaration()
     for (const consumer of connector === undefined ? this.#consumers.all : []) {
       if (ackTopics === true) {
-        for (const item of [...consumer.held])
+        for (const item of [...consumer.held.values()])
           if (nowMs - item.sinceMs >= answerMs) this.#refuse(item, 'again')
         continue
       }
-      const [oldest] = consumer.held
+      const [oldest] = consumer.held.values()
       if (oldest === undefined || nowMs - consumer.sinceMs < answerMs) continue
       consumer.isSilent = true
       this.#refuse(oldest, 'again')

@@ -12,7 +12,7 @@ import type { SharedTarget } from '../../core/ports/routing.ts'
 import type { StoredQueueEntry, UnloadedMessages } from '../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
-import { InflightTable } from './inflight-table.ts'
+import { BULK_SLOTS_MAX, InflightTable } from './inflight-table.ts'
 
 export interface QueuedMessage {
   readonly position: number
@@ -334,7 +334,8 @@ export class DeliveryQueue {
   }
 
   #putInFlight(message: QueuedMessage): void {
-    if (this.#inflight === NONE_IN_FLIGHT) this.#inflight = new InflightTable()
+    if (this.#inflight === NONE_IN_FLIGHT)
+      this.#inflight = new InflightTable(this.#span > PACKET_IDS ? BULK_SLOTS_MAX : undefined)
     this.#inflight.add(this.#keyOf(message.position), message)
     this.#inflightBytes += bytesOf(message)
   }

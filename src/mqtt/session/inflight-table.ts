@@ -5,8 +5,8 @@
  * promote every message. Keys in flight are nearly consecutive, so an array indexed by their low bits holds them without allocating.
  */
 
-/** An empty table keeps up to this many slots for the next burst. */
-const IDLE_SLOTS_MAX = 256
+/** Slots that an empty table of a durable queue or bridge keeps. These are few, and their bursts are large. */
+export const BULK_SLOTS_MAX = 4096
 
 export class InflightTable<Message> {
   size = 0
@@ -14,6 +14,12 @@ export class InflightTable<Message> {
   #slots = emptySlots<Message>(1)
   /** Messages whose slot was taken, which happens only if the client acknowledges out of order or positions are skipped. */
   #overflow: Map<number, Message> | undefined
+  readonly #idleSlotsMax: number
+
+  /** `idleSlotsMax`: how many slots an empty table keeps for the next burst; a power of two. */
+  constructor(idleSlotsMax = 256) {
+    this.#idleSlotsMax = idleSlotsMax
+  }
 
   get(key: number): Message | undefined {
     const at = this.#indexOf(key)
@@ -36,7 +42,7 @@ export class InflightTable<Message> {
     }
     if (--this.size > 0) return
     this.#overflow = undefined
-    if (this.#slots.length > 2 * IDLE_SLOTS_MAX) this.#slots = emptySlots(IDLE_SLOTS_MAX)
+    if (this.#slots.length > 2 * this.#idleSlotsMax) this.#slots = emptySlots(this.#idleSlotsMax)
   }
 
   /** Returns the keys and messages in no particular order. */
@@ -67,6 +73,40 @@ export class InflightTable<Message> {
     this.#slots = emptySlots(this.#slots.length)
     this.#overflow = undefined
     for (const [key, message] of entries) this.#place(key, message)
+  }
+}
+
+/** An `InflightTable` that also keeps the order of insertion. Its `Set` holds only the keys, so old tables retain no message. */
+export class OrderedInflightTable<Message> {
+  readonly #keys = new Set<number>()
+  readonly #table = new InflightTable<Message>(BULK_SLOTS_MAX)
+
+  get size(): number {
+    return this.#table.size
+  }
+
+  get(key: number): Message | undefined {
+    return this.#table.get(key)
+  }
+
+  /** Adds a message, or replaces the one with that key. */
+  set(key: number, message: Message): void {
+    this.#table.delete(key)
+    this.#table.add(key, message)
+    this.#keys.add(key)
+  }
+
+  delete(key: number): void {
+    this.#table.delete(key)
+    this.#keys.delete(key)
+  }
+
+  clear(): void {
+    for (const key of this.#keys) this.delete(key)
+  }
+
+  *values(): Generator<Message, void> {
+    for (const key of this.#keys) yield this.#table.get(key) as Message
   }
 }
 

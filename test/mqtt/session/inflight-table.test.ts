@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { InflightTable } from '../../../src/mqtt/session/inflight-table.ts'
+import { InflightTable, OrderedInflightTable } from '../../../src/mqtt/session/inflight-table.ts'
 
 describe('InflightTable', () => {
   for (const first of [1, 2 ** 31 - 500, 2 ** 45]) {
@@ -28,4 +28,20 @@ describe('InflightTable', () => {
       }
     })
   }
+})
+
+describe('OrderedInflightTable', () => {
+  it('iterates in insertion order, also while entries are replaced and deleted', () => {
+    const table = new OrderedInflightTable<string>()
+    for (const key of [2 ** 40, 7, 3, 11]) table.set(key, `m${key}`)
+    table.set(7, 'replaced')
+    const seen = []
+    for (const message of table.values()) {
+      seen.push(message)
+      table.delete(3)
+    }
+    assert.deepEqual([seen, table.size], [[`m${2 ** 40}`, 'replaced', 'm11'], 3])
+    table.clear()
+    assert.deepEqual([[...table.values()], table.size, table.get(7)], [[], 0, undefined])
+  })
 })
