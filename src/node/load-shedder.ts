@@ -24,7 +24,7 @@ const URGENT_MS = 2 * SAMPLE_INTERVAL_MS
 const WARNING_INTERVAL_MS = 60_000
 
 export class LoadShedder implements LoadShedding {
-  readonly #clock: Pick<Clock, 'now' | 'schedule'>
+  readonly #clock: Pick<Clock, 'now' | 'repeat'>
   readonly #logger: Logger
   readonly #paused: (() => void)[] = []
   /** The clients whose CONNECT is delayed, in order of arrival. */
@@ -38,10 +38,16 @@ export class LoadShedder implements LoadShedding {
   #admitting: Client | undefined
   #connectsDelayed = 0
 
-  constructor({ clock, logger }: { clock: Pick<Clock, 'now' | 'schedule'>; logger: Logger }) {
+  constructor({ clock, logger }: { clock: Pick<Clock, 'now' | 'repeat'>; logger: Logger }) {
     this.#clock = clock
     this.#logger = logger
-    this.#scheduleSample()
+    let sampledMs = clock.now()
+    this.#timer = clock.repeat(SAMPLE_INTERVAL_MS, () => {
+      const nowMs = clock.now()
+      const delayMs = nowMs - sampledMs - SAMPLE_INTERVAL_MS
+      sampledMs = nowMs
+      this.#onSample(nowMs, delayMs)
+    })
   }
 
   backgroundTurn(): Promise<void> {
@@ -93,16 +99,6 @@ export class LoadShedder implements LoadShedding {
 
   get #isDelayingConnects(): boolean {
     return this.#lateSamples >= LATE_SAMPLES_FOR_CONNECTS
-  }
-
-  #scheduleSample(): void {
-    const dueMs = this.#clock.now() + SAMPLE_INTERVAL_MS
-    this.#timer = this.#clock.schedule(SAMPLE_INTERVAL_MS, () => {
-      const nowMs = this.#clock.now()
-      // Scheduled first, so that the next sample includes the cost of the work admitted here.
-      this.#scheduleSample()
-      this.#onSample(nowMs, nowMs - dueMs)
-    })
   }
 
   #onSample(nowMs: number, delayMs: number): void {

@@ -8,8 +8,21 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1
 /** Two clock readings taken within this interval count as simultaneous. */
 const READ_MS_MAX = 10
 
+/** Periodic tasks with an interval from `TICK_MS` to `SHARED_MS_MAX` share one timer: waking up costs an idle node more than the tasks do. */
+const TICK_MS = 50
+const SHARED_MS_MAX = 1000
+
+interface PeriodicTask {
+  readonly intervalMs: number
+  readonly run: () => void
+  dueMs: number
+}
+
 /** The real system clocks. Timers do not keep the process alive. */
 export class SystemClock implements Clock {
+  readonly #periodic = new Set<PeriodicTask>()
+  #ticker: Timer | undefined
+
   now(): number {
     return performance.now()
   }
@@ -44,12 +57,34 @@ export class SystemClock implements Clock {
 
   repeat(intervalMs: number, task: () => void): Timer {
     if (!(intervalMs > 0)) throw new Error(`interval must be > 0 ms, got ${intervalMs}`)
-    const handle = setInterval(task, intervalMs)
-    handle.unref()
-    return { cancel: () => clearInterval(handle) }
+    if (intervalMs < TICK_MS || intervalMs > SHARED_MS_MAX) return startInterval(intervalMs, task)
+    const periodic = { intervalMs, run: task, dueMs: this.now() + intervalMs }
+    this.#periodic.add(periodic)
+    this.#ticker ??= startInterval(TICK_MS, () => this.#tick())
+    return { cancel: () => void this.#periodic.delete(periodic) }
+  }
+
+  #tick(): void {
+    const nowMs = this.now()
+    for (const task of this.#periodic) {
+      // Node's timers may fire up to a millisecond early.
+      if (task.dueMs > nowMs + 1) continue
+      // Keeps the average rate, without catching up after a stall.
+      task.dueMs = Math.max(task.dueMs, nowMs - TICK_MS) + task.intervalMs
+      task.run()
+    }
+    if (this.#periodic.size > 0) return
+    this.#ticker?.cancel()
+    this.#ticker = undefined
   }
 
   defer(task: () => void): void {
     setImmediate(task)
   }
+}
+
+function startInterval(intervalMs: number, task: () => void): Timer {
+  const handle = setInterval(task, intervalMs)
+  handle.unref()
+  return { cancel: () => clearInterval(handle) }
 }

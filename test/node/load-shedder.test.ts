@@ -14,21 +14,21 @@ describe('Load shedding', () => {
 
   beforeEach(() => {
     let nowMs = 0
-    let next = { dueMs: 0, task: (): void => undefined }
-    const schedule = (inMs: number, task: () => void) => {
-      next = { dueMs: nowMs + inMs, task }
+    let next = { intervalMs: 0, task: (): void => undefined }
+    const repeat = (intervalMs: number, task: () => void) => {
+      next = { intervalMs, task }
       return { cancel: () => undefined }
     }
     warnings = []
     shedder = new LoadShedder({
-      clock: { now: () => nowMs, schedule },
+      clock: { now: () => nowMs, repeat },
       logger: { ...silentLogger, warn: (_message, { event }) => void warnings.push(event) },
     })
     harness = new MqttHarness()
     harness.shedding = shedder
     sample = async (count, delayMs) => {
       for (let i = 0; i < count; i++) {
-        nowMs = next.dueMs + delayMs
+        nowMs += next.intervalMs + delayMs
         next.task()
         await setImmediate()
       }

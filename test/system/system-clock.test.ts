@@ -17,4 +17,25 @@ describe('SystemClock', () => {
     )
     assert.equal(early.filter(isEarly => isEarly).length, 0)
   })
+
+  it('repeats tasks that share its timer no faster than their intervals, and stops a cancelled one', async () => {
+    const clock = new SystemClock()
+    const keepAlive = setInterval(() => {}, 1000)
+    const startMs = clock.now()
+    let fastRuns = 0
+    const fast = clock.repeat(50, () => {
+      if (++fastRuns === 2) fast.cancel()
+    })
+    const slowRunsMs: number[] = []
+    await new Promise<void>(resolve => {
+      const slow = clock.repeat(125, () => {
+        if (slowRunsMs.push(clock.now() - startMs) < 4) return
+        slow.cancel()
+        resolve()
+      })
+    })
+    clearInterval(keepAlive)
+    assert.equal(fastRuns, 2)
+    for (const [index, atMs] of slowRunsMs.entries()) assert.ok(atMs >= 125 * (index + 1) - 1, `${atMs} ms`)
+  })
 })
