@@ -12,6 +12,7 @@ interface Boot {
   readonly heapMib?: number
   readonly workers?: number
   readonly leaseTtlMs?: number
+  readonly mesh?: { readonly host: string; readonly port: number; readonly announce: readonly string[] }
 }
 
 /** Call inside `describe`. Provides a fresh etcd for each test, and broker processes that join it. */
@@ -35,7 +36,7 @@ export function nodeLossCluster() {
 
   async function boot(
     id: string,
-    { zone, heapMib, workers, leaseTtlMs = 3000, ...sessions }: Boot = {},
+    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, ...sessions }: Boot = {},
   ): Promise<void> {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
@@ -45,7 +46,10 @@ export function nodeLossCluster() {
     }
     const node = { id, zone, workers, cluster: 'node-loss', dataDir: dataDir(id) }
     const heap = heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`]
-    brokers.set(id, await BrokerProcess.start(home, { node, coordination, sessions }, heap))
+    brokers.set(
+      id,
+      await BrokerProcess.start(home, { node, coordination, sessions, ...(mesh && { mesh }) }, heap),
+    )
   }
 
   function connect(id: string, options: { clientId: string; clean: boolean }): MqttClient {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { setTimeout as pause } from 'node:timers/promises'
+import { freePorts } from '../support/private-etcd.ts'
 import type { BrokerProcess } from './broker-process.ts'
 import { nodeLossCluster, connected } from './node-loss-cluster.ts'
 
@@ -65,6 +66,27 @@ describe('The process of a promoted replica', function () {
     await until(() => hasEnded(childPids(host)[1]!))
     await boot('b', LEASE)
     await assertFailoverCompletes()
+  })
+
+  it('serves its sessions through every member when the nodes set mesh.announce', async () => {
+    const ports = await freePorts(3)
+    const ids = ['a', 'b', 'c']
+    await Promise.all(
+      ports.map((port, i) =>
+        boot(ids[i]!, { ...LEASE, mesh: { host: '127.0.0.1', port, announce: [`127.0.0.1:${port}`] } }),
+      ),
+    )
+    for (const id of ['b', 'c']) {
+      const client = connect('a', { clientId: `via-${id}`, clean: true })
+      await connected(client)
+      await client.endAsync()
+    }
+    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await loseNode('a')
+    for (const id of ['b', 'c']) {
+      const { sessionPresent } = await connected(connect(id, { clientId: `via-${id}`, clean: false }))
+      assert.equal(sessionPresent, true, id)
+    }
   })
 
   it('can outlive a killed replica host without preventing the restarted host from completing the failover', async () => {
