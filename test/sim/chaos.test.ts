@@ -24,6 +24,17 @@ const blocks = [
     seeds: 1,
     keptFaults: [0, 1, 2],
   },
+  // Seed 1320161: a previous owner restarts after it has withdrawn a session's routes, but before the migration has ended.
+  {
+    nodes: 3,
+    isRoaming: true,
+    isOperated: true,
+    hasQueues: true,
+    hasPowerCuts: true,
+    copies: 2,
+    from: 1_320_161,
+    seeds: 1,
+  },
 ]
 /** A generous real-time limit, after which a hung simulation is aborted. It allows for running at a low priority. */
 const TIMEOUT_MS = 1_490_000

@@ -171,7 +171,7 @@ export interface DepartingSessions {
   /**
    * Removes the old routes, once the new ones are in effect everywhere and nothing is in flight on the old ones.
    * Returns deduplication watermarks: per incarnation, the number up to which the session or its tail has every
-   * message.
+   * message. Returns none if the routes may have been withdrawn before.
    */
   withdraw(clientId: ClientId): readonly MessageId[]
   /** Deletes the session, once the new owner has all of it. */

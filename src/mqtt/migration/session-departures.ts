@@ -56,6 +56,11 @@ export class SessionDepartures implements DepartingSessions {
    * that carries a session's stored token proves that it is current; any other must be retried.
    */
   isVerifying = false
+  /**
+   * Departing sessions whose routes have never been withdrawn. Only they have received everything up to this node's watermarks. An
+   * earlier incarnation may have withdrawn a restored session's routes, since that is not stored.
+   */
+  readonly #stillRouted = new WeakSet<Session>()
 
   constructor(services: DepartureServices, components: DepartureComponents) {
     this.#services = services
@@ -85,6 +90,7 @@ export class SessionDepartures implements DepartingSessions {
       session.queue.skipTo(restTo)
       session.isClaimed = false
       session.token = token
+      this.#stillRouted.add(session)
     } else if (session.departure.to !== to) return 'busy'
     const { departure } = session
     const isCurrent = (): boolean => session.departure === departure && held.get(clientId) === session
@@ -230,7 +236,7 @@ export class SessionDepartures implements DepartingSessions {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return []
     // Read the watermarks before withdrawing the routes, because later messages do not reach this session.
-    const received = this.#services.router.receivedUpTo()
+    const received = this.#stillRouted.delete(session) ? this.#services.router.receivedUpTo() : []
     session.subscriptions.unroute()
     return received
   }
