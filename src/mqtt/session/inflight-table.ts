@@ -5,7 +5,7 @@
  * promote every message. Keys in flight are nearly consecutive, so an array indexed by their low bits holds them without allocating.
  */
 
-/** Slots that an empty table of a durable queue or bridge keeps. These are few, and their bursts are large. */
+/** Slots that an empty table of a durable queue or bridge may keep, because their bursts are large. */
 export const BULK_SLOTS_MAX = 4096
 
 export class InflightTable<Message> {
