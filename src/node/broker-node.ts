@@ -346,6 +346,7 @@ export class BrokerNode implements NodeStatusSource {
     this.forwarder.onWritable(() => this.mqtt.wake())
     this.interest.onSynchronizedChanged(() => this.#serveWhenSynchronized())
     this.retainedSync.onSynchronizedChanged(() => this.#serveWhenSynchronized())
+    this.queues.onReady = () => this.#serveWhenSynchronized()
     transport.addPeerListener({
       onPeerUp: peer => {
         this.#events.add('link-up', peer.nodeId, `incarnation ${peer.incarnation}`)

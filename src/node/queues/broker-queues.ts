@@ -4,6 +4,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership } from '../../../coordination/records/session-record.ts'
 import { QueueChannel } from '../../../coordination/transfer/queue-channel.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
@@ -43,6 +44,7 @@ import { PartitionBalancer } from './partition-balancer.ts'
 export { isForRoute } from '../../mqtt/queues/key-order.ts'
 
 const CHECK_INTERVAL_MS = 1000
+const LOAD_TIMEOUT_MS = 30_000
 
 interface QueuePorts {
   readonly nodeId: NodeId
@@ -55,7 +57,7 @@ interface QueuePorts {
   readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp'>
   readonly coordinator: Coordinator
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
-  readonly growth: Omit<ResizerPorts, 'clock' | 'incarnations' | 'memory' | 'countersOf'>
+  readonly growth: Omit<ResizerPorts, 'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady'>
 }
 
 export class BrokerQueues implements QueueControl {
@@ -66,6 +68,8 @@ export class BrokerQueues implements QueueControl {
   readonly clients: ClientQueues
   /** Called when a partition opens here or is updated, and without a dispatcher when it closes. */
   onPartitionChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void = () => undefined
+  /** Called when `isReady` may have become true. */
+  onReady: () => void = () => undefined
   readonly #ports: QueuePorts
   readonly #keys: CoordinationKeys
   /** The features that each peer advertised when its link last came up. */
@@ -125,11 +129,22 @@ export class BrokerQueues implements QueueControl {
 
   /**
    * Loads the declarations. Wait for it before accepting forwards: a restored partition may have been replaced by a
-   * resize, and would otherwise take the new partitions' messages too.
+   * resize, and would otherwise take the new partitions' messages too. Rejects with COORDINATION_UNAVAILABLE.
    */
   load(mqtt: MqttBroker): Promise<void> {
-    return new Promise(resolve => {
-      this.#onLoaded = resolve
+    return new Promise((resolve, reject) => {
+      const timer = this.#ports.clock.schedule(LOAD_TIMEOUT_MS, () =>
+        reject(
+          new GrapevineError(
+            'COORDINATION_UNAVAILABLE',
+            'could not read the queue declarations from the coordination store',
+          ),
+        ),
+      )
+      this.#onLoaded = () => {
+        timer.cancel()
+        resolve()
+      }
       this.records.start(ownDeclarations(mqtt))
     })
   }
@@ -170,6 +185,7 @@ export class BrokerQueues implements QueueControl {
         incarnations: () => this.#incarnations(),
         memory,
         countersOf: partition => this.#owned?.countersOf(partition),
+        onReady: () => this.onReady(),
       },
       this.records,
       mqtt,
@@ -188,10 +204,9 @@ export class BrokerQueues implements QueueControl {
     this.#declareMissing()
   }
 
-  /** True once `start` has run, so that publications can be routed to the right partitions. */
+  /** True once publications can be routed to the right partitions. */
   isReady(): boolean {
-    this.#resizer?.check()
-    return this.#resizer !== undefined
+    return this.#resizer?.isReady() ?? false
   }
 
   stop(): void {
@@ -199,6 +214,7 @@ export class BrokerQueues implements QueueControl {
     this.#onLoaded()
     this.partitionConnections.stop()
     this.#owned?.stop()
+    this.#resizer?.stop()
     this.#checkTimer?.cancel()
   }
 

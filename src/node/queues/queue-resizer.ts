@@ -7,7 +7,7 @@
  */
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Incarnation } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { Forwarder, LocalIndex, RemoteIndex } from '../../core/ports/routing.ts'
 import type { QueueCounters, QueueDeclaration } from '../../core/ports/queues.ts'
 import { resizeMarkerTopic, queueClientId } from '../../core/queue-names.ts'
@@ -16,7 +16,7 @@ import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import { QueueSession } from '../../mqtt/queues/queue-session.ts'
 
 export interface ResizerPorts {
-  readonly clock: Pick<Clock, 'now'>
+  readonly clock: Pick<Clock, 'now' | 'schedule'>
   readonly router: { growth: number }
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
@@ -28,18 +28,26 @@ export interface ResizerPorts {
   /** Last incarnations of the offline nodes, whose outboxes may hold messages for old partitions; 0 if unknown. */
   readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
+  /** Called when `isReady` may have become true. */
+  readonly onReady: () => void
 }
 
 /** During a resize, the marker message is sent to the old partitions once per this many calls of `check`. */
 const CHECKS_PER_MARKER = 3
 /** How long an ordered queue waits for an offline node to switch: long enough for a restart or a failover. */
 const OFFLINE_WAIT_MS = 60_000
+/** Interval for checking an ordered queue's new routes. A publisher that moves from a node that has switched to one that has not is reordered. */
+const SWITCH_POLL_MS = 20
+/** How long a starting node waits for those routes before it serves. They arrive late if a new partition's node is down. */
+const START_WAIT_MS = 5000
 
 export class QueueResizer {
   readonly #ports: ResizerPorts
   readonly #records: QueueRecords
   readonly #mqtt: Pick<MqttBroker, 'sessions' | 'publications'>
   #checks = 0
+  #pollTimer: Timer | undefined
+  #startByMs: number | undefined
   /** Ids of old local partitions that are waiting for messages in flight. */
   readonly #flushing = new Set<string>()
   /** Per old local partition, the time at which it began to wait for offline nodes. */
@@ -57,11 +65,9 @@ export class QueueResizer {
 
   /** Advances the resizes: switches routing to new partitions, sends markers and closes old partitions. Call periodically. */
   check(): void {
-    const resized = [...this.#records.all()]
-      .filter(({ growth = 0 }) => growth > 0)
-      .sort((a, b) => (a.growth ?? 0) - (b.growth ?? 0))
+    const resized = this.#resized()
     if (resized.length === 0) return
-    this.#switchGeneration(resized)
+    this.#switchGeneration()
     const isDue = this.#checks++ % CHECKS_PER_MARKER === 0
     for (const declaration of resized) {
       const { older, growth = 0 } = declaration
@@ -71,19 +77,52 @@ export class QueueResizer {
     }
   }
 
+  /** True if a starting node may serve publishers. The first call starts `START_WAIT_MS`. */
+  isReady(): boolean {
+    this.check()
+    const nowMs = this.#ports.clock.now()
+    this.#startByMs ??= nowMs + START_WAIT_MS
+    return !this.#isBehind() || nowMs >= this.#startByMs
+  }
+
+  stop(): void {
+    this.#pollTimer?.cancel()
+  }
+
+  /** True while this node still publishes to the old partitions of an ordered queue. */
+  #isBehind(): boolean {
+    return this.#resized().some(
+      ({ ordered, growth = 0 }) => ordered === true && growth > this.#ports.router.growth,
+    )
+  }
+
+  /** Returns the queues that have ever been resized, in generation order. */
+  #resized(): readonly QueueDeclaration[] {
+    return [...this.#records.all()]
+      .filter(({ growth = 0 }) => growth > 0)
+      .sort((a, b) => (a.growth ?? 0) - (b.growth ?? 0))
+  }
+
   /** Switches routing to the new partitions, in generation order, so that one number identifies all applied resizes. */
-  #switchGeneration(resized: readonly QueueDeclaration[]): void {
+  #switchGeneration(): void {
     const { router, memory } = this.#ports
-    for (const declaration of resized) {
+    for (const declaration of this.#resized()) {
       const { growth = 0, older } = declaration
       if (growth <= router.growth) continue
       // Do not wait for routes if an earlier incarnation has switched, since its publications may be repeated, or if the old partitions are
       // empty, since all other nodes have then switched and those partitions are being deleted.
       const mayWait = growth > memory.growth && older !== undefined && older.open.length > 0
-      if (mayWait && !this.#isRouted(declaration)) return
+      if (mayWait && !this.#isRouted(declaration)) break
       router.growth = growth
       memory.noteGrowth(growth)
     }
+    if (this.#isBehind()) this.#pollTimer ??= this.#ports.clock.schedule(SWITCH_POLL_MS, () => this.#poll())
+  }
+
+  #poll(): void {
+    this.#pollTimer = undefined
+    this.#switchGeneration()
+    if (!this.#isBehind() || this.#ports.clock.now() >= (this.#startByMs ?? Infinity)) this.#ports.onReady()
   }
 
   #isRouted(declaration: QueueDeclaration): boolean {

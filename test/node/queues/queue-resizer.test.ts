@@ -3,18 +3,36 @@ import type { QueueRecords } from '../../../coordination/members/queue-records.t
 import type { QueueDeclaration } from '../../../src/core/ports/queues.ts'
 import type { MqttBroker } from '../../../src/mqtt/mqtt-broker.ts'
 import { QueueResizer, type ResizerPorts } from '../../../src/node/queues/queue-resizer.ts'
+import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 
 describe('a node that joins while a queue is being resized', () => {
-  /** Returns the partition generation that the node publishes to while it has no route to the new partitions. */
-  function growthWith(open: readonly number[], kept: readonly number[], remembered = 0): number {
+  let clock: VirtualClock
+  let isRouted: boolean
+  let readyCalls: number
+
+  beforeEach(() => {
+    clock = new VirtualClock()
+    isRouted = false
+    readyCalls = 0
+  })
+
+  function resizerWith(open: readonly number[], kept: readonly number[], remembered = 0, ordered = false) {
     const older = { partitions: 2, growth: 1, open, kept }
-    const queue = { name: 'q', id: 'id', partitions: 3, growth: 2, older } as unknown as QueueDeclaration
+    const queue = {
+      name: 'q',
+      id: 'id',
+      partitions: 3,
+      growth: 2,
+      older,
+      ordered,
+    } as unknown as QueueDeclaration
     const ports = {
       router: { growth: 0 },
-      local: { hasPart: () => false },
+      local: { hasPart: () => isRouted },
       remote: { matchParts: () => [] },
       forwarder: { whenFlushed: () => undefined },
-      clock: { now: () => 0 },
+      clock,
+      onReady: () => (readyCalls += 1),
       incarnations: () => undefined,
       offlineIncarnations: () => [],
       countersOf: () => undefined,
@@ -22,9 +40,33 @@ describe('a node that joins while a queue is being resized', () => {
     } satisfies ResizerPorts
     const records = { all: () => [queue].values() } as unknown as QueueRecords
     const mqtt = { sessions: { sessions: new Map() }, publications: { publish: () => undefined } }
-    new QueueResizer(ports, records, mqtt as unknown as MqttBroker).check()
-    return ports.router.growth
+    return { resizer: new QueueResizer(ports, records, mqtt as unknown as MqttBroker), router: ports.router }
   }
+
+  /** Returns the partition generation that the node publishes to while it has no route to the new partitions. */
+  function growthWith(open: readonly number[], kept: readonly number[], remembered = 0): number {
+    const { resizer, router } = resizerWith(open, kept, remembered)
+    assert.ok(resizer.isReady())
+    return router.growth
+  }
+
+  it('serves publishers only after switching to the new partitions of an ordered queue, without waiting for the next periodic check', async () => {
+    const { resizer, router } = resizerWith([1], [0, 1], 0, true)
+    assert.equal(resizer.isReady(), false)
+    await clock.advance(1000)
+    assert.equal(readyCalls, 0)
+    isRouted = true
+    await clock.advance(50)
+    assert.deepEqual([readyCalls, router.growth, resizer.isReady()], [1, 2, true])
+  })
+
+  it('serves publishers after five seconds if the routes to the new partitions do not arrive', async () => {
+    const { resizer, router } = resizerWith([1], [0, 1], 0, true)
+    assert.equal(resizer.isReady(), false)
+    await clock.advance(5050)
+    assert.deepEqual([readyCalls > 0, router.growth, resizer.isReady()], [true, 0, true])
+    resizer.stop()
+  })
 
   it('uses the old partitions while one of them has messages', () => {
     assert.equal(growthWith([1], [0, 1]), 0)
