@@ -60,6 +60,7 @@ export class ClusterOwnership {
       leaseId: () => presence.activeLeaseId,
       isActive: () => presence.isActive(),
       isSettling: () => epoch.isSettling(leaseTtlMs),
+      awaitedOwners: () => (onOwnerLost === 'wait' ? epoch.awaited : []),
       others: () => membership.list().filter(member => member.nodeId !== nodeId),
       lastJoin: () => ({ epoch: epoch.current, revision: membership.lastJoinAt }),
       hasSeen: (join: FencingToken) =>
@@ -73,7 +74,7 @@ export class ClusterOwnership {
       ownerLostGraceMs: leaseTtlMs,
       mayTakeFrom: (life, incarnation) => promises.mayTakeFrom(life, incarnation),
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
-      isAwaitingOwners: () => onOwnerLost === 'wait' && epoch.awaited.length > 0,
+      isAwaitingOwners: () => shared.awaitedOwners().length > 0,
       isLinked: node => transport.isUp(node),
       isStaged: clientId => transfer.isStaged(clientId),
       ask: (...question) => handoff.ask(...question),

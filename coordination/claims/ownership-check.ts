@@ -34,6 +34,8 @@ export class OwnershipCheck {
   readonly #components: CheckComponents
   /** Clients whose wills the leader published while this node was unregistered. */
   #publishedWills: readonly ClientId[] = []
+  /** Sessions that other nodes claimed first in a replaced store. Kept until the node resumes: a repeated check would not find them. */
+  readonly #notReclaimed = new Set<ClientId>()
 
   constructor(components: CheckComponents) {
     this.#components = components
@@ -69,7 +71,9 @@ export class OwnershipCheck {
       const superseded = new Set(await this.#readBack(claims.unclaimed()))
       // List again: a session that migrated during the read must be kept until its migration has finished.
       const left = claims.unclaimed().map(({ clientId }) => clientId)
-      return [...taken, ...left.filter(clientId => superseded.has(clientId))]
+      return [
+        ...new Set([...this.#notReclaimed, ...taken, ...left.filter(clientId => superseded.has(clientId))]),
+      ]
     }
     promises.reset()
     const lost = [...(await claims.reclaimAll())]
@@ -77,6 +81,7 @@ export class OwnershipCheck {
       await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))
       for (const clientId of (await this.#compare(owned.list())).superseded) lost.push(clientId)
     }
+    for (const clientId of lost) this.#notReclaimed.add(clientId)
     this.#noteClaimed(current)
     logger.info('re-registered and reclaimed sessions in the replaced coordination store', {
       event: 'session.reclaimed',
@@ -84,13 +89,14 @@ export class OwnershipCheck {
       sessions: owned.list().length - lost.length,
       lost: lost.length,
     })
-    return lost
+    return [...this.#notReclaimed]
   }
 
   /** Called when the node has re-registered: reports the wills that the leader published meanwhile. */
   resumed(): void {
     for (const clientId of this.#publishedWills) this.#components.held.willPublished(clientId)
     this.#publishedWills = []
+    this.#notReclaimed.clear()
   }
 
   /** Returns the superseded sessions. If an earlier incarnation on this disk claimed one again, its newer token is adopted instead. */

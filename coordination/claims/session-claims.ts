@@ -104,7 +104,7 @@ export class SessionClaims {
         return member?.standIn !== undefined || member?.state === 'joining'
       },
       awaitLink: (node, withinMs) => unlinked(node) && this.#linkWaits.of(node, withinMs),
-      isHeld: clientId => this.#held.expiryOf(clientId) !== undefined,
+      isHeld: clientId => this.#held.isUnclaimed(clientId),
       isActive: () => presence.isActive(),
       generation: () => presence.generation,
       isLive: (node, incarnation) => membership.isLive(node, incarnation),

@@ -26,6 +26,8 @@ interface OutcomePorts {
   readonly random: Random
   /** True while records may be missing or stale because the store was replaced. If omitted, always false. */
   readonly isSettling?: () => boolean
+  /** The nodes that are waited for because they have not reclaimed their sessions in a replaced store. If omitted, none. */
+  readonly awaitedOwners?: () => readonly NodeId[]
 }
 
 /**
@@ -33,7 +35,7 @@ interface OutcomePorts {
  *
  * Invariants: `kept` is returned only after rewriting the record under the same token, so that a claimant that was given consent
  * fails its compare-and-swap (PROTOCOL 5.3). After the store was emptied or restored, neither a record nor its absence is
- * trusted until every owner has had time to reclaim its sessions.
+ * trusted until every owner has had time to reclaim its sessions. A node that is down may still own the session after that.
  */
 export class SessionOutcomes {
   readonly #ports: OutcomePorts
@@ -46,12 +48,13 @@ export class SessionOutcomes {
     this.#nodeId = nodeId
   }
 
-  /** Revokes this node's consent to a takeover, or reports that the claimant has already used it. Never rejects. */
-  async settle(clientId: ClientId, token: FencingToken): Promise<MigrationOutcome> {
+  /** Revokes this node's consent to a takeover by `to`, or reports that the claimant has already used it. Never rejects. */
+  async settle(clientId: ClientId, token: FencingToken, to: NodeId): Promise<MigrationOutcome> {
     const record = await this.#read(clientId)
     if (record === 'unknown') return { outcome: 'unknown' }
     if (record?.node !== this.#nodeId || compareTokens(record.token, token) !== 0)
       return outcomeOf(record, this.#nodeId)
+    if (this.#ports.awaitedOwners?.().includes(to) === true) return { outcome: 'unknown' }
     const value = encodeOwnership({
       ...record,
       tokenRevision: token.revision,
@@ -86,7 +89,8 @@ export class SessionOutcomes {
   async #read(clientId: ClientId): Promise<StoredOwnership | undefined | 'unknown'> {
     const outcome = await this.#ports.store.transact(readOnly([this.#keys.session(clientId)]))
     if (outcome.outcome !== 'done' || this.#ports.isSettling?.() === true) return 'unknown'
-    return ownershipOf(outcome.result.results[0])
+    const isAwaiting = (this.#ports.awaitedOwners?.().length ?? 0) > 0
+    return ownershipOf(outcome.result.results[0]) ?? (isAwaiting ? 'unknown' : undefined)
   }
 }
 

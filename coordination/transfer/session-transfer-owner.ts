@@ -250,7 +250,9 @@ export class TransferOwner {
     if (typeof clientId !== 'string' || !isCount(epoch) || !isCount(revision)) return false
     const move = this.#migrations.get(clientId)
     const isCurrent = move?.to === from.nodeId && compareTokens(move.token, { epoch, revision }) === 0
-    if (isCurrent) this.#startTail(move, from.nodeId)
+    if (!isCurrent) return true
+    if (this.#departures.isLeaving(clientId, move.token)) this.#departures.given(clientId)
+    this.#startTail(move, from.nodeId)
     return true
   }
 
@@ -271,7 +273,6 @@ export class TransferOwner {
   #startTail(move: Migration, to: NodeId): void {
     this.#drop(move)
     if (!this.#departures.isLeaving(move.clientId, move.token)) return
-    this.#departures.given(move.clientId)
     this.#tails.get(move.clientId)?.close()
     const { clientId, token, position } = move
     const tail = new TransferTail(this.#tailPorts, this.#departures, { clientId, token, position }, to)
@@ -283,7 +284,7 @@ export class TransferOwner {
   #resolve(move: Migration): void {
     if (move.phase === 'freezing') this.#answer(move.to, move.requestId, 'retry')
     this.#wait(move, 'resolving', RETRY_MS * 10)
-    void this.#outcomes.settle(move.clientId, move.token).then(outcome => {
+    void this.#outcomes.settle(move.clientId, move.token, move.to).then(outcome => {
       if (this.#migrations.get(move.clientId) !== move) return
       if (!this.#departures.isLeaving(move.clientId, move.token)) {
         this.#drop(move)

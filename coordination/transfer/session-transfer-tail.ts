@@ -157,6 +157,7 @@ export class TransferTail implements WaitingTail {
     const { clientId, token: own } = this.#subject
     if (by !== this.#to || compareTokens(token, own) !== 0 || this.#phase !== 'following') return
     if (this.#isClosed || !this.#departures.isLeaving(clientId, own) || !this.#hasSeenJoin(lastJoin)) return
+    this.#departures.given(clientId)
     this.#flush()
     this.#resume()
   }
@@ -169,7 +170,7 @@ export class TransferTail implements WaitingTail {
     this.#unanswered = 0
     if (state === 'gone') {
       this.#endTurn()
-      this.#lookUp(this.#isOwnerKnown ? from.nodeId : undefined)
+      this.#lookUp(true)
       return true
     }
     if (state === 'later') {
@@ -182,6 +183,7 @@ export class TransferTail implements WaitingTail {
       this.#end()
       return true
     }
+    this.#departures.given(clientId)
     const isFurther = position > this.#position
     this.#position = Math.max(this.#position, position)
     this.#departures.tailKept(clientId, this.#position)
@@ -264,16 +266,22 @@ export class TransferTail implements WaitingTail {
   }
 
   /**
-   * Reads the record to see whether the session has migrated again. `refusedBy` is an owner that answered `gone`.
+   * Reads the record to see whether the session has migrated again. `isRefused` is true if the new owner answered `gone`; if
+   * a replaced store has lost its claim, the record names this node again and the migration is aborted.
    * After a store outage several lookups may complete together, so only one that reveals or first confirms the owner restarts sending.
    */
-  #lookUp(refusedBy?: NodeId): void {
+  #lookUp(isRefused = false): void {
     const { clientId, token } = this.#subject
+    const { outcomes } = this.#ports
+    const refusedBy = isRefused && this.#isOwnerKnown ? this.#to : undefined
     this.#scheduleRun(ANSWER_MS)
     this.#unanswered = 0
-    void this.#ports.outcomes.find(clientId).then(found => {
+    void (isRefused ? outcomes.settle(clientId, token, this.#to) : outcomes.find(clientId)).then(found => {
       if (this.#isClosed) return
-      if (found.outcome === 'ended' || (found.outcome === 'moved' && found.to === refusedBy)) {
+      if (found.outcome === 'kept') {
+        if (this.#departures.isLeaving(clientId, token)) this.#departures.thaw(clientId)
+        this.#end()
+      } else if (found.outcome === 'ended' || (found.outcome === 'moved' && found.to === refusedBy)) {
         if (this.#departures.isLeaving(clientId, token)) this.#departures.forget(clientId)
         this.#end()
       } else if (found.outcome === 'moved' && (found.to !== this.#to || !this.#isOwnerKnown)) {

@@ -34,6 +34,8 @@ export interface TransferContext extends Omit<CoordinationContext, 'logger'> {
   hasSeen(join: FencingToken): boolean
   /** True while records may be missing or stale because the store was replaced; see `SessionOutcomes`. */
   readonly isSettling?: () => boolean
+  /** The nodes that may own sessions of which a replaced store has no record; see `SessionOutcomes`. */
+  readonly awaitedOwners?: () => readonly NodeId[]
 }
 
 /** An incoming session whose state an earlier incarnation received and stored but did not activate. */

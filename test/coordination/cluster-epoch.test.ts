@@ -173,8 +173,6 @@ describe('ClusterEpoch', () => {
     const backup = cluster.backUp()
     await cluster.settled(a.claim('x', lasting))
     await cluster.settled(b.claim('later', lasting))
-    const expiryOf = (clientId: string): number | undefined => (b.holding.has(clientId) ? 3600 : undefined)
-    Object.assign(b.sessions.held, { expiryOf })
     a.store.setContact('cut')
     cluster.replaceStore(backup)
     a.store.setContact('cut')
@@ -227,6 +225,27 @@ describe('ClusterEpoch', () => {
     }
     assert.deepEqual([[...b.holding.keys()], [...c.holding.keys()]], [[], ['x']])
     assert.ok(areBack(nodes))
+  })
+
+  it('surrenders a session that it could not reclaim, even if it loses its lease again before resuming', async () => {
+    const nodes = await startWithDisks('a', 'b')
+    const [a, b] = nodes as [SimNode, SimNode]
+    await cluster.settled(b.claim('x'))
+    b.store.setContact('cut')
+    b.setMesh(false)
+    cluster.replaceStore()
+    await cluster.advance(3 * LEASE_TTL_MS)
+    assert.equal((await cluster.settled(a.claim('x', { cleanStart: true }))).status, 'claimed')
+    const { epoch, presence } = b.coordinator
+    const noteClaimed = epoch.noteClaimed.bind(epoch)
+    epoch.noteClaimed = claimed => {
+      noteClaimed(claimed)
+      presence.onStoreReplaced('a second notification')
+    }
+    b.store.setContact('open')
+    b.setMesh(true)
+    await until(cluster, 'everybody is back', () => areBack(nodes), 4 * LEASE_TTL_MS)
+    assert.deepEqual([[...a.holding.keys()], [...b.holding.keys()]], [['x'], []])
   })
 
   it('raises the epoch when a starting node finds the store emptied, and incarnations keep increasing', async () => {

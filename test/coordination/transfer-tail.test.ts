@@ -31,11 +31,12 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     routedSenders = new Set()
     flushes = []
     seenUpTo = 100
+    const find = (): Promise<MigrationOutcome> => new Promise(resolve => lookups.push(resolve))
     const ports = {
       channel: { sendBytes: (to: string) => void askedNodes.push(to) },
       clock,
       timeline: clock,
-      outcomes: { find: () => new Promise<MigrationOutcome>(resolve => lookups.push(resolve)) },
+      outcomes: { find, settle: find },
       turns: new TailTurns(),
       routedSenders,
       hasSeen: (join: FencingToken) => seenUpTo >= join.revision,
@@ -44,6 +45,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     const departures = {
       isLeaving: () => !isForgotten,
       tail: () => ({ messages: [], hasMore }),
+      given: () => undefined,
       tailKept: () => undefined,
       leaveGroups: (_: string, kept: () => void) => kept(),
       whenFlushed: (heard: (owing: readonly string[]) => void) => void flushes.push(heard),

@@ -150,9 +150,15 @@ export interface DepartingSessions {
   mayBeGiven(clientId: ClientId, token: FencingToken, to: NodeId): boolean
   /** True if the session is still migrating under that token. A claim by this node may have ended the migration. */
   isLeaving(clientId: ClientId, token: FencingToken): boolean
-  /** Called once the ownership record names the new owner. This node must never recreate the record after that. */
+  /**
+   * Called once the new owner reports that it has activated the session. This node must never recreate the record after that. A record
+   * that names the new owner is not enough: if that node crashes and the store is replaced, it discards its staged copy.
+   */
   given(clientId: ClientId): void
-  /** Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. */
+  /**
+   * Aborts a migration that can no longer succeed. The session stays here, to be claimed by the next CONNECT. After `given` it has ended
+   * at its new owner, and is deleted instead.
+   */
   thaw(clientId: ClientId): void
   /** Returns at most `messagesMax` messages of the migration tail, starting at `position`. */
   tail(clientId: ClientId, position: number, messagesMax: number): TailPage

@@ -186,6 +186,10 @@ export class SessionDepartures implements DepartingSessions {
   thaw(clientId: ClientId): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure === undefined) return
+    if (session.departure.isGiven === true) {
+      this.forget(clientId)
+      return
+    }
     session.departure = undefined
     session.unload()
     this.#services.journal.putSession(session.record())
