@@ -7,7 +7,7 @@ import type { QueueReaders } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
 
 interface DispatcherState {
-  readonly items: { values(): Iterable<Item> }
+  readonly items: { readonly oldest: Item | undefined; values(): Iterable<Item> }
   readonly consumers: QueueConsumers
   readonly readers: QueueReaders
   readonly pause: () => QueuePause | undefined
@@ -78,7 +78,7 @@ export class PartitionMonitor {
   /** Returns the oldest message's age. Uses `#oldestUs` if that message is only on disk or has no enqueue time. */
   #oldestMs(): number {
     const { queue, times } = this.#session
-    const [tried] = this.#state.items.values()
+    const tried = this.#state.items.oldest
     const { position = 0, publication } = tried ?? queue.waitingFrom(0, 1)[0] ?? {}
     if (publication !== undefined && position < queue.firstStored)
       this.#oldestUs = times.of(position, publication) ?? this.#oldestUs

@@ -171,7 +171,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
 
   /** Drops the oldest message in flight, even if a consumer holds it. Returns false if none is in flight. */
   #dropOldest(): boolean {
-    const [oldest] = this.#items.values()
+    const { oldest } = this.#items
     if (oldest === undefined) return false
     this.#complete(oldest, 'lost')
     return true
@@ -450,7 +450,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
           if (nowMs - item.sinceMs >= answerMs) this.#refuse(item, 'again')
         continue
       }
-      const [oldest] = consumer.held.values()
+      const { oldest } = consumer.held
       if (oldest === undefined || nowMs - consumer.sinceMs < answerMs) continue
       consumer.isSilent = true
       this.#refuse(oldest, 'again')

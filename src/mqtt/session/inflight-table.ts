@@ -76,37 +76,73 @@ export class InflightTable<Message> {
   }
 }
 
-/** An `InflightTable` that also keeps the order of insertion. Its `Set` holds only the keys, so old tables retain no message. */
+/** An entry of an `OrderedInflightTable`. It links to its neighbours by key, so a deleted entry retains no other. */
+interface Link<Message> {
+  message: Message
+  previous: number | undefined
+  next: number | undefined
+}
+
+/** An `InflightTable` that also keeps the order of insertion. */
 export class OrderedInflightTable<Message> {
-  readonly #keys = new Set<number>()
-  readonly #table = new InflightTable<Message>(BULK_SLOTS_MAX)
+  readonly #table = new InflightTable<Link<Message>>(BULK_SLOTS_MAX)
+  #firstKey: number | undefined
+  #lastKey: number | undefined
 
   get size(): number {
     return this.#table.size
   }
 
+  get oldest(): Message | undefined {
+    return this.#linkAt(this.#firstKey)?.message
+  }
+
   get(key: number): Message | undefined {
-    return this.#table.get(key)
+    return this.#table.get(key)?.message
   }
 
   /** Adds a message, or replaces the one with that key. */
   set(key: number, message: Message): void {
-    this.#table.delete(key)
-    this.#table.add(key, message)
-    this.#keys.add(key)
+    const existing = this.#table.get(key)
+    if (existing !== undefined) {
+      existing.message = message
+      return
+    }
+    const last = this.#linkAt(this.#lastKey)
+    this.#table.add(key, { message, previous: this.#lastKey, next: undefined })
+    if (last === undefined) this.#firstKey = key
+    else last.next = key
+    this.#lastKey = key
   }
 
   delete(key: number): void {
+    const link = this.#table.get(key)
+    if (link === undefined) return
+    const previous = this.#linkAt(link.previous)
+    const next = this.#linkAt(link.next)
+    if (previous === undefined) this.#firstKey = link.next
+    else previous.next = link.next
+    if (next === undefined) this.#lastKey = link.previous
+    else next.previous = link.previous
     this.#table.delete(key)
-    this.#keys.delete(key)
   }
 
   clear(): void {
-    for (const key of this.#keys) this.delete(key)
+    while (this.#firstKey !== undefined) this.delete(this.#firstKey)
   }
 
+  /** Yields the messages that are present when the iteration starts, except those deleted meanwhile. */
   *values(): Generator<Message, void> {
-    for (const key of this.#keys) yield this.#table.get(key) as Message
+    const keys: number[] = []
+    for (let key = this.#firstKey; key !== undefined; key = this.#table.get(key)?.next) keys.push(key)
+    for (const key of keys) {
+      const link = this.#table.get(key)
+      if (link !== undefined) yield link.message
+    }
+  }
+
+  #linkAt(key: number | undefined): Link<Message> | undefined {
+    return key === undefined ? undefined : this.#table.get(key)
   }
 }
 

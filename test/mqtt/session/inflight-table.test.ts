@@ -41,6 +41,10 @@ describe('OrderedInflightTable', () => {
       table.delete(3)
     }
     assert.deepEqual([seen, table.size], [[`m${2 ** 40}`, 'replaced', 'm11'], 3])
+    table.delete(2 ** 40)
+    table.delete(11)
+    table.set(11, 'again')
+    assert.deepEqual([table.oldest, [...table.values()]], ['replaced', ['replaced', 'again']])
     table.clear()
     assert.deepEqual([[...table.values()], table.size, table.get(7)], [[], 0, undefined])
   })
