@@ -13,7 +13,7 @@ export async function shrink(
   run: (options: ChaosOptions) => Promise<ChaosResult>,
 ): Promise<readonly number[]> {
   const wanted = new Set(failed.violations.map(({ checker }) => checker))
-  let kept = failed.faults.map((_, index) => index)
+  let kept = options.keptFaults ?? failed.faults.map((_, index) => index)
   let runs = 0
   const stillFails = async (indices: readonly number[]): Promise<boolean> => {
     runs++

@@ -30,7 +30,7 @@ interface TargetOptions {
 }
 
 interface TargetPorts {
-  readonly caller: Pick<HttpCaller, 'post'>
+  readonly caller: Pick<HttpCaller, 'post' | 'close'>
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -130,6 +130,7 @@ export class WebhookTarget {
     await Promise.race([this.#sending, timeout])
     timer.cancel()
     this.#state = 'closed'
+    this.#ports.caller.close()
     this.stats.dropped += eventCount([...this.#inFlight, ...this.#queue])
     const { count } = this.undelivered
     if (count > 0)

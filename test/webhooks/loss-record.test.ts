@@ -25,7 +25,7 @@ describe('LossRecord', () => {
         cluster: 'test',
         lossEvent: loss => ({ bytes: 1, toJSON: () => loss }),
       },
-      { clock, random: new SeededRandom(1), logger: silentLogger, caller: { post } },
+      { clock, random: new SeededRandom(1), logger: silentLogger, caller: { post, close: () => undefined } },
     )
     const file = { read: async () => text, write: async (next: string | undefined) => void (text = next) }
     const record = new LossRecord([target], file, silentLogger)

@@ -31,6 +31,7 @@ describe('WebhookTarget', () => {
       {
         ...{ clock, random: new SeededRandom(1), logger: { ...silentLogger, info: log, warn: log } },
         caller: {
+          close: () => undefined,
           post: (body, headers) => {
             const { events } = JSON.parse(body.toString()) as { events: { name: string }[] }
             requests.push({ id: headers['webhook-id'], events })

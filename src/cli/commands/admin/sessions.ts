@@ -62,7 +62,7 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
   },
 }
 
-/** Fetches pages until at least `--limit` sessions are collected or none are left. */
+/** Fetches pages until `--limit` sessions are collected or none are left. */
 async function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPageView> {
   const limit = wholeNumber('limit', argv.limit, 1, LIMIT_MAX)
   const connected = argv.connected ? true : argv.disconnected ? false : undefined
@@ -70,7 +70,7 @@ async function list(client: AdminClient, argv: SessionsArguments): Promise<Sessi
   const sessions: LocalSessionView[] = []
   let { next } = argv
   for (;;) {
-    const pageLimit = Math.min(PAGE_MAX, limit)
+    const pageLimit = Math.min(PAGE_MAX, limit - sessions.length)
     const page = await fetchSessions(client, {
       prefix: argv.prefix,
       connected,
