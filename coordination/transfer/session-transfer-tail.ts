@@ -64,16 +64,16 @@ export class TransferTail implements WaitingTail {
   readonly #subject: TailSubject
   #to: NodeId
   #position: number
-  /** `caught-up`: only down nodes may still send messages. `ending`: nothing more will arrive. */
-  #phase: 'following' | 'flushing' | 'caught-up' | 'ending' = 'following'
-  #floors: readonly MessageId[] = []
+  /** `caught-up`: only down nodes may still send messages. `withdrawing`: none may. `ending`: nothing more will arrive. */
+  #phase: 'following' | 'flushing' | 'caught-up' | 'withdrawing' | 'ending' = 'following'
+  /** The deduplication watermarks; undefined until the routes are withdrawn. */
+  #floors: readonly MessageId[] | undefined
   /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
   #owing: readonly NodeId[] | undefined
   /** The value of `#owing` last sent to the new owner in a `caught-up` frame. */
   #owingSent: readonly NodeId[] | undefined
   /** The value of `#owing` that the new owner has confirmed. */
   #owingConfirmed: readonly NodeId[] | undefined
-  #isUnsharedKept = false
   /** True once the session record has confirmed `#to` as the owner, so that a `gone` answer from it is final. */
   #isOwnerKnown = false
   #timer: Timer | undefined
@@ -140,7 +140,7 @@ export class TransferTail implements WaitingTail {
     writer.number(token.epoch)
     writer.number(token.revision)
     writer.text(clientId)
-    writer.ids(this.#floors)
+    writer.ids(this.#phase === 'ending' ? (this.#floors ?? []) : [])
     writer.nodes(this.#owing ?? [])
     for (const message of messages) writer.message(message, false)
     if (isAll && this.#phase === 'caught-up') {
@@ -224,11 +224,7 @@ export class TransferTail implements WaitingTail {
   /** Starts waiting for other nodes to flush their messages to this one. The new routes are applied, so no more take the old ones. */
   #flush(): void {
     this.#phase = 'flushing'
-    // Leaving the shared subscriptions must be on disk before the tail ends, or after a restart their messages would still arrive here.
-    this.#departures.leaveGroups(this.#subject.clientId, () => {
-      this.#isUnsharedKept = true
-      this.#resume()
-    })
+    this.#departures.leaveGroups(this.#subject.clientId)
     this.#departures.whenFlushed(owing => {
       this.#owing = owing
       this.#resume()
@@ -243,12 +239,17 @@ export class TransferTail implements WaitingTail {
 
   /** Advances the phase if possible. Returns true if the new owner must be sent a changed phase or `#owing`. */
   #advance(): boolean {
-    if (this.#owing?.length === 0 && this.#isUnsharedKept && this.#phase !== 'ending') {
+    if (this.#owing !== undefined && this.#phase === 'flushing') this.#phase = 'caught-up'
+    if (this.#owing?.length === 0 && this.#phase === 'caught-up') {
+      this.#phase = 'withdrawing'
+      this.#departures.withdraw(this.#subject.clientId, floors => {
+        this.#floors = floors
+        this.#resume()
+      })
+    } else if (this.#phase === 'withdrawing' && this.#floors !== undefined) {
       this.#phase = 'ending'
-      this.#floors = this.#departures.withdraw(this.#subject.clientId)
       return true
     }
-    if (this.#owing !== undefined && this.#phase === 'flushing') this.#phase = 'caught-up'
     return this.#phase === 'caught-up' && this.#owing !== this.#owingSent
   }
 
@@ -256,7 +257,7 @@ export class TransferTail implements WaitingTail {
     const isKnown = this.#phase === 'caught-up' && this.#owingConfirmed === this.#owing
     const expectsRouted =
       this.#phase === 'following' && this.#ports.routedSenders.has(this.#to) && this.#pollMs < POLL_LAST_MS
-    const isWaiting = this.#phase === 'flushing' || isKnown || expectsRouted
+    const isWaiting = this.#phase === 'flushing' || this.#phase === 'withdrawing' || isKnown || expectsRouted
     return isWaiting && this.#isEmpty()
   }
 

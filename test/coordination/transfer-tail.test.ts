@@ -47,9 +47,9 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       tail: () => ({ messages: [], hasMore }),
       given: () => undefined,
       tailKept: () => undefined,
-      leaveGroups: (_: string, kept: () => void) => kept(),
+      leaveGroups: () => undefined,
       whenFlushed: (heard: (owing: readonly string[]) => void) => void flushes.push(heard),
-      withdraw: () => [],
+      withdraw: (_: string, done: (floors: []) => void) => clock.defer(() => done([])),
       forget: () => void (isForgotten = true),
     }
     newTail = () =>
@@ -98,6 +98,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
     assert.equal(flushes.length, 0)
     tail.onRouted('node-0', token)
     for (const heard of flushes) heard([])
+    await clock.advance(0)
     assert.deepEqual([askedNodes, flushes.length], [['node-0'], 1])
     tail.close()
     tail = newTail()

@@ -164,11 +164,8 @@ export interface DepartingSessions {
   tail(clientId: ClientId, position: number, messagesMax: number): TailPage
   /** Releases the messages below `position`, which the new owner has stored. */
   tailKept(clientId: ClientId, position: number): void
-  /**
-   * Removes the session from its shared subscriptions here, once the new owner's routes are in effect everywhere. Calls
-   * `kept`, never synchronously, when the removal is durable.
-   */
-  leaveGroups(clientId: ClientId, kept: () => void): void
+  /** Removes the session from its shared subscriptions here, once the new owner's routes are in effect everywhere. */
+  leaveGroups(clientId: ClientId): void
   /**
    * Calls back when every live peer has flushed its messages for this node, and lists the offline nodes that have not;
    * see `Forwarder.whenFlushed`.
@@ -176,10 +173,10 @@ export interface DepartingSessions {
   whenFlushed(heard: (owing: readonly NodeId[]) => void): void
   /**
    * Removes the old routes, once the new ones are in effect everywhere and nothing is in flight on the old ones.
-   * Returns deduplication watermarks: per incarnation, the number up to which the session or its tail has every
-   * message. Returns none if the routes may have been withdrawn before.
+   * That is first made durable, so `done` is never called synchronously. It receives deduplication watermarks: per incarnation, the number up to which the
+   * session or its tail has every message. There are none if the routes may have been withdrawn before.
    */
-  withdraw(clientId: ClientId): readonly MessageId[]
+  withdraw(clientId: ClientId, done: (floors: readonly MessageId[]) => void): void
   /** Deletes the session, once the new owner has all of it. */
   forget(clientId: ClientId): void
 }

@@ -133,8 +133,9 @@ export class SessionEstablisher {
     if (isTransferred && arrivals.isStaged(clientId)) arrivals.activate(clientId, token, true)
     const session = this.#held.get(clientId)
     const expected = isTransferred ? token : resumableToken
-    const isResumable =
-      session !== undefined && expected !== undefined && compareTokens(session.token, expected) === 0
+    // A session without routes has migrated. Its record names this node only if the coordination store was replaced.
+    const isIntact = session !== undefined && session.departure?.isWithdrawn !== true
+    const isResumable = isIntact && expected !== undefined && compareTokens(session.token, expected) === 0
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
     else {
       this.#establish(request, token, isResumable)

@@ -57,8 +57,8 @@ export class SessionDepartures implements DepartingSessions {
    */
   isVerifying = false
   /**
-   * Departing sessions whose routes have never been withdrawn. Only they have received everything up to this node's watermarks. An
-   * earlier incarnation may have withdrawn a restored session's routes, since that is not stored.
+   * Departing sessions whose routes have never been withdrawn. Only they have received everything up to this node's watermarks. A
+   * restored session is not among them, since an older release did not store the withdrawal.
    */
   readonly #stillRouted = new WeakSet<Session>()
 
@@ -226,23 +226,28 @@ export class SessionDepartures implements DepartingSessions {
     })
   }
 
-  leaveGroups(clientId: ClientId, kept: () => void): void {
+  leaveGroups(clientId: ClientId): void {
     const session = this.#components.held.get(clientId)
     if (session?.departure !== undefined) session.subscriptions.leaveGroups()
-    this.#components.commits.whenCommitted(kept)
   }
 
   whenFlushed(onProgress: (owing: readonly NodeId[]) => void): void {
     this.#services.forwarder.whenFlushed(onProgress)
   }
 
-  withdraw(clientId: ClientId): readonly MessageId[] {
-    const session = this.#components.held.get(clientId)
-    if (session?.departure === undefined) return []
-    // Read the watermarks before withdrawing the routes, because later messages do not reach this session.
-    const received = this.#stillRouted.delete(session) ? this.#services.router.receivedUpTo() : []
-    session.subscriptions.unroute()
-    return received
+  withdraw(clientId: ClientId, done: (floors: readonly MessageId[]) => void): void {
+    const { held, commits } = this.#components
+    const session = held.get(clientId)
+    if (session?.departure === undefined) return
+    session.departure = { ...session.departure, isWithdrawn: true }
+    this.#services.journal.putSession(session.record())
+    commits.whenCommitted(() => {
+      if (held.get(clientId) !== session) return
+      // Read the watermarks before withdrawing the routes, because later messages do not reach this session.
+      const received = this.#stillRouted.delete(session) ? this.#services.router.receivedUpTo() : []
+      session.subscriptions.unroute()
+      done(received)
+    })
   }
 
   forget(clientId: ClientId): void {

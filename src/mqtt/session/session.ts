@@ -218,7 +218,7 @@ export class Session implements LocalDelivery {
     this.departure = departure
     if (others.tails ?? others.floors ?? others.gaps ?? others.hadWills) this.history.restore(others)
     this.will = stored.will
-    this.subscriptions.restore(stored.subscriptions)
+    if (departure?.isWithdrawn !== true) this.subscriptions.restore(stored.subscriptions)
     const { inflightMax } = this.#services.options
     const held = heldFrom(this.tails)
     // Sent flags are not stored. Assume that the first `inflightMax` messages were sent, except those held for a tail.

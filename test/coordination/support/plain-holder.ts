@@ -30,7 +30,7 @@ export function plainHolder(
       tailKept() {},
       leaveGroups() {},
       whenFlushed() {},
-      withdraw: () => [],
+      withdraw() {},
       forget() {},
       ...overrides.departures,
     },

@@ -327,6 +327,19 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual(given(), [true])
     })
 
+    it('does not get its withdrawn routes back when its old owner restarts before the tail has ended', async () => {
+      acknowledging(await subscriber(a, 2)).vanish()
+      const routes = (): number | undefined => a.broker.sessions.sessions.get('x')?.subscriptions.size
+      // The new owner postpones every tail frame, so the old owner keeps the session.
+      b.broker.sessions.tails.take = () => 'later'
+      acknowledging(b.dial('x'))
+      await cluster.advance(1500)
+      assert.equal(routes(), 0)
+      await cluster.kill(a)
+      a = await cluster.restart(a)
+      assert.equal(routes(), 0)
+    })
+
     it('does not wait again, after a second migration, for a migration tail that has already timed out', async () => {
       const client = acknowledging(await subscriber(a, 2))
       client.vanish()

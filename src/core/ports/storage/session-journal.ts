@@ -15,8 +15,10 @@ export interface DepartureMark {
    * Initially at least `nextPosition`. Absent in marks of an older release, which put the whole queue in the snapshot.
    */
   readonly restTo?: number
-  /** Set once ownership has passed to `to` or beyond it. Until then the migration may be aborted. */
+  /** Set once a new owner has reported activating the session. Until then the migration may be aborted. */
   readonly isGiven?: true
+  /** Set before the routes are withdrawn. Restoring them would leave a gap in the tail, which the new owner would deliver out of order. */
+  readonly isWithdrawn?: true
 }
 
 /** A previous owner that is still sending its migration tail: the messages that reached it during the migration. */
