@@ -151,7 +151,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
       const messageIds: number[] = []
       for (let count = 0; count < 3; count++) {
         await publisher.publishThrough(topic, 'hello', { qos: 2 })
-        messageIds.push((await watcher.expect('publish')).messageId ?? 0)
+        messageIds.unshift((await watcher.expect('publish')).messageId ?? 0)
       }
       for (const messageId of messageIds) watcher.send({ cmd: 'pubrec', messageId })
       for (const messageId of messageIds) assert.equal((await watcher.expect('pubrel')).messageId, messageId)
