@@ -120,7 +120,7 @@ export class SessionArrivals implements ArrivingSessions {
       session.history.loosenTails()
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
     }
-    this.#openGaps(session, staged, own !== undefined)
+    this.#openGaps(session, staged, own !== undefined && replaced?.departure?.isWithdrawn !== true)
     closeFinishedTails(session, marks)
     const arrival = waits.remember(session, known)
     journal.atomically(() => {

@@ -1144,6 +1144,31 @@ describe('Migration and node failure: a session', function () {
       })
     }
 
+    it('receives a retransmission once after returning to an old owner that had already withdrawn its routes', async () => {
+      acknowledging(await subscriber(b, 2, 'still'))
+      acknowledging(await subscriber(b, 2)).vanish()
+      c.broker.sessions.tails.take = () => 'later' // keeps the migration tail open
+      acknowledging(c.dial('x'))
+      await cluster.advance(1500)
+      assert.equal(b.broker.sessions.sessions.get('x')?.departure?.isWithdrawn, true)
+      a.gate.hold('c')
+      const publisher = a.dial('p')
+      await cluster.advance(20)
+      publisher.send(publishOf('once', false))
+      await cluster.advance(100)
+      await cluster.kill(a)
+      a = await cluster.restart(a)
+      const again = acknowledging(b.dial('x'))
+      await cluster.advance(5000)
+      const repeating = a.dial('p')
+      await cluster.advance(100)
+      for (let attempt = 0; attempt < 2; attempt++) {
+        repeating.send(publishOf('once', true))
+        await cluster.advance(1000)
+      }
+      assert.deepEqual([repeating.of('pubrec').length, textsOf(again)], [2, ['once']])
+    })
+
     for (const isBackFirst of [false, true]) {
       it(`receives once a retransmission that its new owner already got from the publisher’s restarted node${isBackFirst ? ', even after migrating back' : ''}`, async () => {
         acknowledging(await subscriber(b, 2, 'still'))
