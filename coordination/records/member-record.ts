@@ -44,6 +44,7 @@ export function decodeMember(
     ...(isMemberReplica(copy) ? { copy } : {}),
     ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
     ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
+    ...(typeof fields['routedGrowth'] === 'number' ? { routedGrowth: fields['routedGrowth'] } : {}),
   }
 }
 

@@ -164,6 +164,7 @@ export class BrokerNode implements NodeStatusSource {
       ...(access.digest === undefined ? {} : { access: access.digest }),
       ...placeOf(this.#options),
       failoverVersion: FAILOVER_VERSION,
+      routedGrowth: 0,
       ...(standIn === undefined ? {} : { standIn }),
     })
     await this.#replicaManager?.begin(incarnation)

@@ -52,6 +52,8 @@ export interface MemberDescription {
   readonly standIn?: NodeId
   /** `FAILOVER_VERSION` of the member's release; absent for release 0.1.0, which counts as version 1. */
   readonly failoverVersion?: number
+  /** The latest queue resize (`QueueDeclaration.growth`) whose new partitions the member has routes to; absent for release 0.1.0. */
+  readonly routedGrowth?: number
 }
 
 /**

@@ -57,7 +57,10 @@ interface QueuePorts {
   readonly transport: Pick<PeerTransport, 'addPeerListener' | 'isUp'>
   readonly coordinator: Coordinator
   readonly journal: Pick<SessionJournal, 'appended' | 'committed'>
-  readonly growth: Omit<ResizerPorts, 'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady'>
+  readonly growth: Omit<
+    ResizerPorts,
+    'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady' | 'others' | 'announceRouted'
+  >
 }
 
 export class BrokerQueues implements QueueControl {
@@ -186,6 +189,8 @@ export class BrokerQueues implements QueueControl {
         memory,
         countersOf: partition => this.#owned?.countersOf(partition),
         onReady: () => this.onReady(),
+        others: () => coordinator.members.filter(member => member.nodeId !== nodeId),
+        announceRouted: routedGrowth => coordinator.presence.describe({ routedGrowth }),
       },
       this.records,
       mqtt,

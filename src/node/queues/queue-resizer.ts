@@ -2,12 +2,14 @@
  * Resizes a queue: the old and new partitions coexist until the old ones are empty.
  *
  * Each node switches once it has routes to all new partitions, then sends the old ones a marker message, after its earlier publications.
+ * For an ordered queue it first waits until all members have those routes, so that they switch together and a publisher can move between them.
  * Invariant: only the publishing node chooses between old and new partitions. The new partitions of an ordered queue deliver nothing until
  * every node has switched and the old partitions are empty. They wait for an offline node only for `OFFLINE_WAIT_MS`.
  */
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Incarnation } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Member } from '../../core/ports/membership.ts'
 import type { Forwarder, LocalIndex, RemoteIndex } from '../../core/ports/routing.ts'
 import type { QueueCounters, QueueDeclaration } from '../../core/ports/queues.ts'
 import { resizeMarkerTopic, queueClientId } from '../../core/queue-names.ts'
@@ -28,6 +30,9 @@ export interface ResizerPorts {
   /** Last incarnations of the offline nodes, whose outboxes may hold messages for old partitions; 0 if unknown. */
   readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
+  readonly others: () => readonly Pick<Member, 'state' | 'routedGrowth'>[]
+  /** Sets this member's `routedGrowth`. */
+  readonly announceRouted: (growth: number) => void
   /** Called when `isReady` may have become true. */
   readonly onReady: () => void
 }
@@ -36,9 +41,9 @@ export interface ResizerPorts {
 const CHECKS_PER_MARKER = 3
 /** How long an ordered queue waits for an offline node to switch: long enough for a restart or a failover. */
 const OFFLINE_WAIT_MS = 60_000
-/** Interval for checking an ordered queue's new routes. A publisher that moves from a node that has switched to one that has not is reordered. */
+/** Interval for checking whether an ordered queue can switch. A publisher that moves to a node that switches later is reordered. */
 const SWITCH_POLL_MS = 20
-/** How long a starting node waits for those routes before it serves. They arrive late if a new partition's node is down. */
+/** How long a starting node waits to switch before it serves. The routes arrive late if a new partition's node is down. */
 const START_WAIT_MS = 5000
 
 export class QueueResizer {
@@ -46,6 +51,7 @@ export class QueueResizer {
   readonly #records: QueueRecords
   readonly #mqtt: Pick<MqttBroker, 'sessions' | 'publications'>
   #checks = 0
+  #routedGrowth = 0
   #pollTimer: Timer | undefined
   #startByMs: number | undefined
   /** Ids of old local partitions that are waiting for messages in flight. */
@@ -107,12 +113,14 @@ export class QueueResizer {
   #switchGeneration(): void {
     const { router, memory } = this.#ports
     for (const declaration of this.#resized()) {
-      const { growth = 0, older } = declaration
+      const { growth = 0, older, ordered } = declaration
       if (growth <= router.growth) continue
       // Do not wait for routes if an earlier incarnation has switched, since its publications may be repeated, or if the old partitions are
       // empty, since all other nodes have then switched and those partitions are being deleted.
       const mayWait = growth > memory.growth && older !== undefined && older.open.length > 0
       if (mayWait && !this.#isRouted(declaration)) break
+      if (growth > this.#routedGrowth) this.#ports.announceRouted((this.#routedGrowth = growth))
+      if (mayWait && ordered === true && !this.#areOthersRouted(growth)) break
       router.growth = growth
       memory.noteGrowth(growth)
     }
@@ -123,6 +131,13 @@ export class QueueResizer {
     this.#pollTimer = undefined
     this.#switchGeneration()
     if (!this.#isBehind() || this.#ports.clock.now() >= (this.#startByMs ?? Infinity)) this.#ports.onReady()
+  }
+
+  /** Ignores starting members, which wait for their routes before they serve, and older releases, which do not report theirs. */
+  #areOthersRouted(growth: number): boolean {
+    return this.#ports
+      .others()
+      .every(({ state, routedGrowth = growth }) => state === 'joining' || routedGrowth >= growth)
   }
 
   #isRouted(declaration: QueueDeclaration): boolean {

@@ -9,11 +9,15 @@ describe('a node that joins while a queue is being resized', () => {
   let clock: VirtualClock
   let isRouted: boolean
   let readyCalls: number
+  let others: ReturnType<ResizerPorts['others']>
+  let announced: number[]
 
   beforeEach(() => {
     clock = new VirtualClock()
     isRouted = false
     readyCalls = 0
+    others = []
+    announced = []
   })
 
   function resizerWith(open: readonly number[], kept: readonly number[], remembered = 0, ordered = false) {
@@ -32,6 +36,8 @@ describe('a node that joins while a queue is being resized', () => {
       remote: { matchParts: () => [] },
       forwarder: { whenFlushed: () => undefined },
       clock,
+      others: () => others,
+      announceRouted: growth => void announced.push(growth),
       onReady: () => (readyCalls += 1),
       incarnations: () => undefined,
       offlineIncarnations: () => [],
@@ -58,6 +64,18 @@ describe('a node that joins while a queue is being resized', () => {
     isRouted = true
     await clock.advance(50)
     assert.deepEqual([readyCalls, router.growth, resizer.isReady()], [1, 2, true])
+  })
+
+  it('announces its routes, and switches an ordered queue only once every serving member that reports routes has them too', async () => {
+    isRouted = true
+    others = [{ state: 'ready', routedGrowth: 1 }]
+    const { resizer, router } = resizerWith([1], [0, 1], 0, true)
+    resizer.check()
+    await clock.advance(1000)
+    assert.deepEqual([announced, router.growth], [[2], 0])
+    others = [{ state: 'ready', routedGrowth: 2 }, { state: 'joining', routedGrowth: 0 }, { state: 'ready' }]
+    await clock.advance(50)
+    assert.deepEqual([announced, router.growth], [[2], 2])
   })
 
   it('serves publishers after five seconds if the routes to the new partitions do not arrive', async () => {
