@@ -1,5 +1,6 @@
 import { pause } from '../../src/core/backoff.ts'
 import type { NodeId } from '../../src/core/ids.ts'
+import { decodeIncarnation } from '../records/incarnation-record.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { isAtRevision, newNonce, withRetries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -47,6 +48,8 @@ async function askReplicaHost(
   const { entry: life } = await store.get(keys.incarnation(nodeId))
   const record = entry && decodeReplicaRecord(entry)
   if (entry === undefined || life === undefined || record?.disks.at(-1) !== disk) return undefined
+  // The node had drained before its machine went down, so its replica holds nothing and is never promoted.
+  if (decodeIncarnation(life, 1)?.isRetired === true) return undefined
   const replicaHost = record.copies[0]?.nodeId
   if (replicaHost !== undefined && record.leftAt !== life.modRevision) {
     const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), leftAt: life.modRevision })
