@@ -162,6 +162,12 @@ describe('replica records and failover', () => {
       assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
     })
 
+    it('does not wait for failover if the node had drained completely', async () => {
+      await cluster.settled(a.coordinator.leave(true))
+      const again = await restartAndRequestFailover()
+      assert.deepEqual([recorded(), promotedNodes, again.logger.lines], [['copy-1'], [], []])
+    })
+
     it('keeps the disk of the node if the replica host lost power too, and does not act on the request later', async () => {
       held = [{ ...HELD, name: 'copy-1 after a power cut' }]
       const again = await restartAndRequestFailover()
