@@ -46,7 +46,7 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
   isArriving(nodeId: NodeId): boolean
   /** If the node is a member without a link, resolves when that changes, at the latest after `withinMs`. */
   awaitLink(nodeId: NodeId, withinMs: number): Promise<void> | undefined
-  /** True if this node stores the client's session and it is not migrating away, in which case its new owner may have changed it. */
+  /** True if this node stores the client's session. False for one that is migrating away, since its new owner may have changed it. */
   isHeld(clientId: ClientId): boolean
   /** True if the coordination store is too full for new persistent sessions. */
   isNearlyFull(): boolean

@@ -30,11 +30,16 @@ describe('A session that is migrating when the coordination store is replaced', 
   const holders = (): string[] =>
     stage.world.nodes.flatMap(({ nodeId, broker }) => (broker?.mqtt.sessions.sessions.has('x') ? nodeId : []))
 
+  /** Advances in steps of 20 µs, which is less than the network latency, for at most two seconds. */
+  async function stepUntil(isReached: () => boolean): Promise<void> {
+    for (let step = 0; step < 100_000 && !isReached(); step++) await stage.pass(0.00002)
+    assert.ok(isReached())
+  }
+
   /** Reconnects the client to node-1, and returns as soon as that node's claim is in the store, before the node learns of it. */
   async function beginMigration(): Promise<void> {
     client.connect('node-1')
-    for (let step = 0; step < 100_000 && recordedOwner() !== 'node-1'; step++) await stage.pass(0.00002)
-    assert.equal(recordedOwner(), 'node-1')
+    await stepUntil(() => recordedOwner() === 'node-1')
   }
 
   async function publish(): Promise<void> {
@@ -66,7 +71,7 @@ describe('A session that is migrating when the coordination store is replaced', 
     stage.world.backUpStore()
     await publish()
     await beginMigration()
-    while (!client.isConnected) await stage.pass(0.00002)
+    await stepUntil(() => client.isConnected)
     stage.world.node('node-1').stop()
     client.dropConnection(false)
     stage.world.replaceStore('backup')

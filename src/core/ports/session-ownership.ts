@@ -173,8 +173,9 @@ export interface DepartingSessions {
   whenFlushed(heard: (owing: readonly NodeId[]) => void): void
   /**
    * Removes the old routes, once the new ones are in effect everywhere and nothing is in flight on the old ones.
-   * That is first made durable, so `done` is never called synchronously. It receives deduplication watermarks: per incarnation, the number up to which the
-   * session or its tail has every message. There are none if the routes may have been withdrawn before.
+   * The withdrawal is committed first, so `done` is never called synchronously. `done` receives deduplication
+   * watermarks: per incarnation, the number up to which the session or its tail has every message. There are none if
+   * the routes may have been withdrawn before.
    */
   withdraw(clientId: ClientId, done: (floors: readonly MessageId[]) => void): void
   /** Deletes the session, once the new owner has all of it. */

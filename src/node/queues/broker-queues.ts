@@ -140,7 +140,7 @@ export class BrokerQueues implements QueueControl {
         reject(
           new GrapevineError(
             'COORDINATION_UNAVAILABLE',
-            'could not read the queue declarations from the coordination store',
+            'could not read the queue declarations from the coordination store; check that it is reachable, then start the node again',
           ),
         ),
       )
