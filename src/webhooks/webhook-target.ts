@@ -225,6 +225,7 @@ export class WebhookTarget {
     const body = Buffer.from(JSON.stringify({ cluster, events: batch.map(({ event }) => event) }))
     for (;;) {
       const outcome = await this.#attempt(id, body).catch(errorMessage)
+      if (this.#state === 'closed') return undefined // `close` aborted the request and has reported its events
       const isAccepted = typeof outcome === 'number' && outcome >= 200 && outcome < 300
       if (!isAccepted) this.stats.failures++
       if (typeof outcome === 'number' && (isAccepted || REJECTED.includes(outcome))) {

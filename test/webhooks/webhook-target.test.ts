@@ -179,4 +179,25 @@ describe('WebhookTarget', () => {
       assert.deepEqual([requests.length, target.stats.dropped, target.undelivered.count], [1, count, count])
       assert.match(lines.at(-1) ?? '', /not delivered before shutdown/)
     })
+
+  it('aborts a request that outlasts shutdown, and reports its events as lost instead of retried', async () => {
+    const request = Promise.withResolvers<number>()
+    let isAborted = false
+    const close = (): void => {
+      isAborted = true
+      request.reject(new Error('aborted'))
+    }
+    const logger = { ...silentLogger, warn: (message: string) => void lines.push(message) }
+    const hanging = new WebhookTarget(
+      { name: 'crm', secret: 'some secret text', cluster: 'test', lossEvent: () => event('dropped') },
+      { clock, random: new SeededRandom(1), logger, caller: { post: () => request.promise, close } },
+    )
+    hanging.offer(() => event('a'))
+    await Promise.all([hanging.close(), clock.advance(60_000)])
+    assert.deepEqual(
+      [isAborted, hanging.stats.dropped, hanging.stats.failures, lines.length],
+      [true, 1, 0, 1],
+    )
+    assert.match(lines[0] ?? '', /not delivered before shutdown/)
+  })
 })
