@@ -29,7 +29,7 @@ export class LoadGenerator {
     return this.#child.pid ?? 0
   }
 
-  /** Sends a request; only one may be pending. Throws `RunFailure`. */
+  /** Sends a request; only one may be pending. Throws `RunFailure` if the broker misbehaves, or another error if the process ends. */
   async request<K extends LoadRequest['kind']>(request: LoadRequest & { kind: K }): Promise<LoadResults[K]> {
     const answer = await new Promise<LoadResponse>((resolve, reject) => {
       const onExit = () => {

@@ -36,7 +36,7 @@ interface Contestant {
   runs: RunReport[]
 }
 
-/** Measures one scenario: `repeat` rounds, in each of which every contestant has one run. */
+/** Measures one scenario: `repeat` rounds, in each of which every contestant that is not skipped has one run. */
 export async function runScenario(
   scenario: Scenario,
   entrants: readonly Entrant[],

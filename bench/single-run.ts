@@ -77,7 +77,10 @@ export async function withBroker<T>(
   }
 }
 
-/** Starts measuring the CPU use of unrelated processes. The returned function gives it in mean cores, after subtracting `leftOutSeconds`. */
+/**
+ * Starts measuring the CPU use of unrelated processes; the returned function gives it in mean cores. `leftOutSeconds` is
+ * the CPU time of the scenario's own processes that have already exited, which would otherwise count as unrelated.
+ */
 function watchOthers(): (leftOutSeconds: number) => number {
   const used = () => machineCpuSeconds() - cpuSecondsOf(process.pid)
   const startedAt = performance.now()

@@ -148,13 +148,13 @@ export class ClusterOwnership {
   }
 
   /**
-   * Returns the sessions that other nodes took while this node was unregistered, or claimed first in a replaced store.
+   * Returns the sessions that other nodes took or ended while this node was unregistered, or claimed first in a replaced store.
    */
   findLost(): Promise<readonly ClientId[]> {
     return this.#check.findLost()
   }
 
-  /** Called when the node has re-registered: surrenders the sessions that other nodes took meanwhile. */
+  /** Called when the node resumes: surrenders the sessions that other nodes took meanwhile. */
   resumed(lost: readonly ClientId[]): void {
     this.claims.surrender(lost)
     this.#check.resumed()

@@ -68,7 +68,7 @@ export interface CoordinatorListener {
   onFailed?(error: GrapevineError): void
 }
 
-/** For nodes without a disk, which remember no epoch and so cannot detect a replaced store at startup. */
+/** The default `epochMemory`. It remembers no epoch, so the node cannot detect a replaced store at startup. */
 const NO_EPOCH_MEMORY: EpochMemory = { load: () => Promise.resolve(undefined), save: () => {} }
 
 export class Coordinator implements SessionOwnership {

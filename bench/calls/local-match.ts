@@ -7,7 +7,7 @@ import { bytesPerSubscription } from './subscription-bytes.ts'
 export interface LocalMatchSizes {
   /** Number of filters; half of them have wildcards. */
   readonly filters: number
-  /** Number of topics; far more than the index's match cache holds. */
+  /** Number of distinct topics in the wildcard and miss measurements; far more than the index's match cache holds. */
   readonly topics: number
   /** Number of clients for the memory measurement, with ten subscriptions each. */
   readonly clients: number

@@ -39,7 +39,7 @@ export class Devices {
   readonly #receive = createReceiveBuffer()
   #senders: LoadConnection[] = []
   #subscribers: LoadConnection[] = []
-  /** For `keep-alive`: per device, the number and send time of each unanswered PINGREQ. */
+  /** For `keep-alive`: per device, the sequence number and send time of each unanswered PINGREQ. */
   readonly #pings: [number: number, sentAt: number][][] = []
   #sent = 0
   /** Number of missing deliveries that were counted as lost at the end of a phase. */

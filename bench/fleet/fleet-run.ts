@@ -44,7 +44,7 @@ const WILDCARD_SUBSCRIPTIONS = 4
 const RETURNING_EVERY = 25
 const CONCURRENT_CLIENTS = 200
 const RETRY_MS = 500
-/** A client that is not served within this time is counted as lost. */
+/** How long a client keeps retrying. After that, a returning client counts as lost, and creating a session fails the run. */
 const CLIENT_PATIENCE_MS = 300_000
 /** Wait before each outage, so that acknowledgements and replication can finish. */
 const SETTLE_MS = 3000

@@ -3,7 +3,10 @@ import { readdirSync, readFileSync } from 'node:fs'
 /** Clock ticks per second in /proc/<pid>/stat; the kernel's ABI fixes it at 100 on every common architecture. */
 const ticksPerSecond = 100
 
-/** Returns the CPU seconds used by the live threads of a process and its descendants, or NaN without /proc. */
+/**
+ * Returns the CPU seconds used by the live threads of a process and its descendants. If those cannot be read, it counts
+ * the process alone. NaN without /proc.
+ */
 export function cpuSecondsOf(pid: number): number {
   try {
     return [pid, ...childrenOf(pid)].reduce((sum, each) => sum + nanosecondsOf(each), 0) / 1e9

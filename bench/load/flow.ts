@@ -56,7 +56,7 @@ export class Flow {
         : new SequenceLedger(spec.publishers, spec.subscribers)
   }
 
-  /** Throws `BrokerFault` when the broker refuses, disconnects or stalls. */
+  /** Throws `BrokerFault` when the broker refuses or disconnects a client, or stalls at QoS ≥ 1. */
   async run(): Promise<FlowResult> {
     const { warmupMs, measureMs } = this.#timing
     const connections = await this.#connect()
@@ -144,8 +144,8 @@ export class Flow {
   }
 
   /**
-   * Calls `turn` once per event loop turn until it returns true. A fixed rate needs exact timing and spins. The closed
-   * loop sleeps until data arrives, because spinning would slow the broker if the two cores are hyperthreads.
+   * Calls `turn` repeatedly until it returns true. A fixed rate needs exact timing and spins. The closed loop sleeps
+   * until data arrives or `sleepMs` passes, because spinning would slow the broker if the two cores are hyperthreads.
    */
   async #turns(turn: (now: number) => boolean): Promise<void> {
     this.#progressAt = performance.now()

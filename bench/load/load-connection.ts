@@ -15,7 +15,7 @@ export class BrokerFault extends Error {
   override readonly name = 'BrokerFault'
 }
 
-/** Timeout for one broker response while a run is set up. */
+/** Timeout for a CONNACK or SUBACK. */
 const responseTimeoutMs = 15_000
 
 export interface LoadConnectionOptions {

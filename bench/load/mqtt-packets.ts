@@ -1,4 +1,4 @@
-/** Encodes the MQTT packets other than PUBLISH that the load generator sends. test/bench checks them against mqtt-packet. */
+/** Encodes the MQTT packets other than PUBLISH that the load generator sends. */
 
 /** 4 is MQTT 3.1.1, 5 is MQTT 5.0. */
 export type ProtocolVersion = 4 | 5

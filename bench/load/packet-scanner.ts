@@ -11,13 +11,13 @@ export interface PacketSink {
   onControl(type: number, bytes: Buffer): void
 }
 
-/** Size of the buffer for a packet that is split across reads. A PUBLISH is buffered only up to the first `stampBytes` of its payload. */
+/** Size of the buffer for a packet that is split across reads. A PUBLISH must fit only up to the first `stampBytes` of its payload. */
 const carryBytesMax = 4096
 
 /**
  * Scans a byte stream packet by packet and decodes only what the measurement needs. Payload sizes are known, so the
  * stamp (see `stampBytes`) is located from the packet's end without parsing the properties. The rest of the payload is
- * skipped; only a packet prefix split across reads is copied.
+ * skipped.
  *
  * Throws on a malformed length or an unexpected packet size, which invalidates the run.
  */

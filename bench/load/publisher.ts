@@ -96,7 +96,7 @@ export class Publisher implements LoadReceiver {
     return this.#init.qos === 0 ? 0 : this.#sent - this.#completed
   }
 
-  /** Number of messages not yet delivered; fractional if only some subscribers have received them. */
+  /** Number of messages neither delivered nor counted as lost; fractional if only some subscribers have received them. */
   get #awaited(): number {
     const { ledger, index, copies } = this.#init
     return copies === 0 ? 0 : this.#sent - ledger.settled(index) / copies - this.#writtenOff

@@ -5,7 +5,7 @@ import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 export class DelayProxy {
   /** The port on 127.0.0.1 that new connections are forwarded to. */
   targetPort = 0
-  /** Called for each chunk that a client sends. */
+  /** Called for each chunk that a client sends, on the connections accepted after it was set. */
   onRequest: ((chunk: Buffer) => void) | undefined
   readonly #sockets = new Set<Socket>()
   readonly #server = createServer({ noDelay: true }, socket => this.#forward(socket))

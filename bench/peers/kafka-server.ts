@@ -74,7 +74,7 @@ export class KafkaServer {
   async createTopic(topic: string, partitions = 1): Promise<void> {
     await withAdmin(this.addresses.plain, async admin => {
       await admin.createTopics({ topics: [topic], partitions, replicas: 1 })
-      // The broker learns of the topic shortly after the controller has created it.
+      // The broker learns of the topic shortly after the controller has created it, so poll until it has.
       for (let attempt = 0; ; attempt++) {
         try {
           await admin.metadata({ topics: [topic], forceUpdate: true })

@@ -17,7 +17,7 @@ export const mosquitto: BrokerPeer = {
   hasTls: true,
 
   check() {
-    // `mosquitto -h` exits with 3 and prints its version first.
+    // `mosquitto -h` prints the version but exits with 3, so the exit status is ignored.
     const { error, stdout } = spawnSync(command, ['-h'], { encoding: 'utf8' })
     const version = /mosquitto version (\S+)/.exec(error === undefined ? stdout : '')?.[1]
     if (version !== undefined) return { version }

@@ -11,8 +11,8 @@ const bottom = 22
 const marks = [50, 90, 99, 99.9, 99.99]
 
 /**
- * Renders latency by percentile on logarithmic axes; each step to the right is ten times rarer. The plot stretches with
- * the page (a nested SVG without aspect ratio), but the text does not.
+ * Renders latency by percentile on logarithmic axes, so that p90, p99 and p99.9 are evenly spaced. The plot stretches
+ * with the page (a nested SVG without aspect ratio), but the text does not.
  */
 export function latencyChart(title: string, lines: readonly LatencyLine[]): string {
   const values = lines.flatMap(({ curve }) =>

@@ -31,22 +31,22 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
   /** The incarnation and epoch under which this node currently writes. */
   self(): { readonly incarnation: Incarnation; readonly epoch: number }
   isLive(nodeId: NodeId, incarnation: Incarnation): boolean
-  /** Returns the node's newest registered incarnation, or undefined if it is not a member. */
+  /** Returns the node's newest incarnation that is registered or still holds a peer lease from this node, if any. */
   liveIncarnation(nodeId: NodeId): Incarnation | undefined
   /** False while an absent incarnation holds a peer lease from this node, or may hold one from another. */
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   /** True while waiting for nodes that may own sessions whose records were lost when the store was replaced. */
   isAwaitingOwners(): boolean
   /**
-   * Status of an unregistered node. `over`: it is retired and no state remains. `goes-on`: a member holds its replica
-   * and will promote it. Otherwise undefined.
+   * Status of an unregistered node. `over`: it is retired and no state remains. `goes-on`: its failover to a replica
+   * is pending or in progress. Otherwise undefined.
    */
   fateOf(nodeId: NodeId): 'over' | 'goes-on' | undefined
   /** True if the node is starting or its replica has been promoted, and there is no link to it yet. */
   isArriving(nodeId: NodeId): boolean
   /** If the node is a member without a link, resolves when that changes, at the latest after `withinMs`. */
   awaitLink(nodeId: NodeId, withinMs: number): Promise<void> | undefined
-  /** True if this node stores the client's session. False for one that is migrating away, since its new owner may have changed it. */
+  /** True if the session is stored here but not claimed. False for one that is migrating away, since its new owner may have changed it. */
   isHeld(clientId: ClientId): boolean
   /** True if the coordination store is too full for new persistent sessions. */
   isNearlyFull(): boolean
@@ -65,8 +65,8 @@ interface Gain {
 }
 
 /**
- * One client id's swaps of unknown outcome, by nonce, each with its `Gain`. They may still be applied at any time, so
- * the token that they replace must be remembered.
+ * One client id's swaps, by nonce, whose outcome is unknown or during which the lease was lost. Each may have been applied,
+ * or may be at any time, so its `Gain` is remembered for a later attempt that finds its nonce in the record.
  */
 export type UnsettledWrites = ReadonlyMap<string, Gain>
 
@@ -168,7 +168,7 @@ export class ClaimContest {
     return holder === undefined ? this.#takeFromDead(owner) : this.#takeFromLiveOwner(holder, owner)
   }
 
-  /** Returns the incarnation to ask: the owner, or a later incarnation of its node that has the session on disk. */
+  /** Returns the incarnation to ask: the owner, or a later incarnation of its node, which may have the session on disk. */
   #holderOf({ node, incarnation }: StoredOwnership): IncarnationRef | undefined {
     const isLive = this.#observation.isOwnerRegistered || this.#context.isLive(node, incarnation)
     if (isLive) return { nodeId: node, incarnation }
@@ -316,8 +316,8 @@ export class ClaimContest {
   }
 
   /**
-   * True if the session would start empty although another node may hold its state: the store was emptied, or was
-   * restored with a record whose owner no longer has the session.
+   * True if the session would start empty although, after a store replacement, another node may hold its state:
+   * there is no record, or the record is from an earlier epoch and the session is not resumed from this node's disk.
    */
   #mayBeElsewhere(kind: ClaimKind, { isTransferred }: Gain): boolean {
     const { cleanStart, clientId } = this.#request
@@ -332,7 +332,7 @@ export class ClaimContest {
     const isRace = observation.modRevision !== this.#observation.modRevision
     if (isRace) this.#racesLost++
     if (isRace && this.#observation.wasRead) this.#context.stats.racesLost++
-    // The first attempt assumes that there is no record, so its failure is retried without backoff.
+    // Back off only from the second lost race on: the first attempt assumes that there is no record, so one loss is normal.
     this.#skipsBackoff = !isRace || this.#racesLost === 1
     this.#observation = observation
   }

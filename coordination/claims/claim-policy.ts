@@ -59,7 +59,7 @@ export class ClaimPolicy {
   ): 'nothing-held' | 'give-up' | 'refuse' {
     if (note?.drained === true) return 'nothing-held'
     const deadForMs = this.#deadForMs(incarnationName(owner.node, owner.incarnation), note)
-    // Expiry is delayed by the grace period, because nodes notice the failure at different times.
+    // Expiry is delayed by the grace period, because nodes notice the failure at different times, and further by a pending failover.
     const graceMs = isAwaited ? FAILOVER_GRACE_MS + this.#graceMs : this.#graceMs
     const isOver = owner.expiry !== NEVER_EXPIRES && deadForMs > owner.expiry * 1000 + graceMs
     if (isOver) return 'nothing-held'

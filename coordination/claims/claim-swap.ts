@@ -30,7 +30,7 @@ export interface Swap {
   /** The current owner, as observed at `modRevision`. */
   readonly owner: StoredOwnership | undefined
   readonly modRevision: number
-  /** True if the record came from this node's own write of unknown outcome, which this swap repeats. */
+  /** True if this swap repeats the one that wrote the record, because that one's outcome was unknown or the lease was lost during it. */
   readonly isSettling: boolean
   readonly nonce: string
   /** Time of this claim, in wall clock ms. */

@@ -61,7 +61,7 @@ export class OwnedSessions {
   }
 
   /**
-   * Called after consenting to a takeover. The session is owned here again only after a new claim, which makes the
+   * Gives a session up for a takeover. The session is owned here again only after a new claim, which makes the
    * other node's swap fail.
    */
   release(clientId: ClientId): void {

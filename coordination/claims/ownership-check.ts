@@ -57,7 +57,7 @@ export class OwnershipCheck {
     return superseded
   }
 
-  /** Returns the sessions taken while this node was unregistered, or claimed by others first in a replaced store. */
+  /** Returns the sessions taken or ended while this node was unregistered, or claimed by others first in a replaced store. */
   async findLost(): Promise<readonly ClientId[]> {
     const { store, keys, epoch, claims, owned, promises, presence, registration } = this.#components
     const { clock, logger, nodeId, leaseTtlMs } = this.#components
@@ -92,7 +92,7 @@ export class OwnershipCheck {
     return [...this.#notReclaimed]
   }
 
-  /** Called when the node has re-registered: reports the wills that the leader published meanwhile. */
+  /** Called when the node resumes: reports the wills that the leader published while the node was unregistered. */
   resumed(): void {
     for (const clientId of this.#publishedWills) this.#components.held.willPublished(clientId)
     this.#publishedWills = []

@@ -239,7 +239,7 @@ export class SessionClaims {
     this.#addRelease(clientId, this.#releaseOf(clientId, token, owned))
   }
 
-  /** True if a refused claim for this client id left a write of unknown outcome, which may still be applied. */
+  /** True if a refused claim for this client id left a swap that may have been applied, or may still be. */
   isUnsettled(clientId: ClientId): boolean {
     return this.#unsettled.has(clientId)
   }
@@ -315,7 +315,7 @@ export class SessionClaims {
     return { status: 'refused', reason }
   }
 
-  /** Yields records for the sessions that this node stores but has not claimed. Their wills are not included. */
+  /** Yields records for those of `sessions` that are not in `OwnedSessions`. Their wills are not included. */
   *#unowned(sessions: Iterable<OwnedSession>): Iterable<readonly [ClientId, OwnedRecord]> {
     for (const { clientId, token } of sessions) {
       const expirySeconds = this.#held.expiryOf(clientId) ?? 0

@@ -20,7 +20,7 @@ const CONCURRENT_READS = 8
 const PAGE_SESSIONS = limits.coordinationTransactionOpsMax - 1
 const PAGE_RETRY_MS = 15_000
 
-/** Result of checking sessions stored by earlier incarnations against their records. */
+/** Result of checking this node's sessions against their records in the coordination store. */
 export interface ReadBack {
   /** Sessions whose record is missing or has another token, except `renewed`. The caller discards them. */
   readonly superseded: ClientId[]

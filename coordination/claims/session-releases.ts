@@ -1,9 +1,9 @@
 /**
  * Deletes the records of released sessions, unless another node has taken them over.
  *
- * Deletes are sent in the background, one batch at a time, and retried until the store responds. Each compares the
- * record's revision, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
- * After the store was replaced, deletes wait until all nodes have reclaimed their sessions (PROTOCOL 14.2).
+ * Deletes that cannot be made synchronously are sent in the background, one batch at a time, and retried until the store responds.
+ * Each compares the record's revision, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
+ * After the store was replaced, batches may be postponed until all nodes have reclaimed their sessions (PROTOCOL 14.2).
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -103,7 +103,7 @@ export class SessionReleases {
     this.#waiting.clear()
   }
 
-  /** Deletes synchronously if the store supports it. Returns true on success. */
+  /** Tries to delete synchronously, which needs a store that supports it and a session without a stored will. Returns true on success. */
   #deleteAtOnce(clientId: ClientId, { modRevision, willKey }: Release): boolean {
     if (willKey !== undefined || this.#inFlight.has(clientId)) return false
     const key = this.#keys.session(clientId)
