@@ -59,8 +59,8 @@ export interface EtcdCoordinationOptions {
 }
 
 /**
- * The coordination store on etcd 3.4 or later, using etcd3's raw calls. etcd3's retries are disabled, and its lease,
- * watcher and election helpers are not used because they do not honour deadlines.
+ * The coordination store on etcd 3.4 or later, using etcd3's raw calls. etcd3's retries are disabled. Its lease and
+ * election helpers are not used because they do not honour deadlines; for its watcher, see `EtcdWatch`.
  *
  * Invariant: a write that may have been applied returns `unknown`. Reads and lease calls are retried on the next
  * endpoint until the deadline.

@@ -1,7 +1,7 @@
 import { EtcdLeaseInvalidError } from 'etcd3'
 import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
 
-/** Classification of etcd and gRPC errors. `FAULTS` has the operator advice for each. */
+/** Classification of etcd and gRPC errors. `FAULTS` has the operator advice for each, except `other`. */
 export type EtcdFaultName =
   | 'no-connection'
   | 'late'
@@ -33,14 +33,14 @@ export interface EtcdFault {
   readonly kind: 'refused' | 'notSent' | 'unknown'
   readonly name: EtcdFaultName
   readonly reason: string
-  /** True if the fault is independent of the request and persists until an operator fixes it. */
+  /** True for the faults in `STANDING`, such as a wrong password or a full etcd, which persist until an operator fixes them. */
   readonly isStanding: boolean
 }
 
 /** gRPC status codes with which etcd refuses a request before proposing it, provided the message is etcd's own. */
 const REFUSALS = new Set([3, 5, 7, 8, 9, 11, 16])
 
-/** grpc-js messages for calls that were never sent, and etcd messages for requests that were not proposed. */
+/** Error texts of calls that were never sent, or that the etcd member did not propose. */
 const NOT_SENT = [
   'No connection established',
   'Channel closed before call started',

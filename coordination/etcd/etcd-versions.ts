@@ -29,7 +29,7 @@ function parse(version: string): Version {
   return [major, minor, patch]
 }
 
-/** Negative if `a` is older than `b`, positive if newer. NaN if the deciding component is not a number. */
+/** Negative if `a` is older than `b`, positive if newer. NaN if no component of `a` is a number. */
 function compare(a: Version, b: Version): number {
   return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
 }

@@ -8,8 +8,8 @@ const OTHER_CLUSTER = 'this endpoint belongs to another etcd cluster'
  * clusters would both own it.
  *
  * The cluster is the one that most endpoints belong to at startup. It changes only if etcd was rebuilt: no endpoint
- * serves the old cluster, and a former member serves the new one. Invariant: if there are several endpoints, none gets
- * a call until it has reported its cluster id, initially and after each failure.
+ * serves the old cluster, and a former member serves the new one. Invariant: if there are several endpoints, `EtcdCalls` uses
+ * none until it has reported its cluster id, initially and after each failure.
  */
 export class OneCluster {
   readonly #endpoints: EtcdEndpoints

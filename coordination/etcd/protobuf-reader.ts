@@ -4,7 +4,7 @@ const FIXED64 = 1
 const DELIMITED = 2
 const FIXED32 = 5
 
-/** Reads protobuf fields sequentially. Every method throws on truncated input. */
+/** Reads protobuf fields sequentially. Reading a truncated value throws. */
 export class ProtobufReader {
   /** Offset of the next byte. */
   at = 0

@@ -9,7 +9,7 @@ const NONE = new Uint8Array()
 const PUT: CoordinationOperationResult = { type: 'put' }
 
 /**
- * Decodes etcd's TxnResponse from protobuf, allocating only the result objects; the counterpart of `encodeTxnRequest`.
+ * Decodes etcd's TxnResponse from protobuf, without intermediate message objects; the counterpart of `encodeTxnRequest`.
  * Field numbers are those of etcd's `rpc.proto`. Throws on malformed input.
  */
 export function decodeTxnResponse(bytes: Buffer): CoordinationTransactionResult {

@@ -3,7 +3,7 @@
  *
  * Every process remembers the members it saw disappear, so a new leader also knows of the old leader's death; other
  * deaths are inferred from records that name an absent incarnation. Invariant: the leader records a death only while the
- * incarnation has no member key and no peer lease, deletes the record if it returns, and leaves its sessions and wills alone
+ * incarnation has no member key and no peer lease, deletes the record if it returns, and leaves its sessions and their wills alone
  * until `graceEndMs`. A drained node writes its own record, while it is still a member.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
@@ -117,7 +117,7 @@ export class LeaderDeaths {
     return Math.max(sinceMs + RETURN_GRACE_MS, liveness.isAwaited(nodeId) ? heldMs : -Infinity)
   }
 
-  /** Called when a member key disappears. */
+  /** Called when an incarnation stops being a member: its key is gone, and it holds no peer lease from this node. */
   vanished(ref: IncarnationRef): void {
     const key = this.#context.keys.dead(ref.nodeId, ref.incarnation)
     remember(this.#ends, key, { sinceMs: this.#context.timeline.now(), modRevision: 0 })
@@ -141,7 +141,7 @@ export class LeaderDeaths {
       this.#missed.delete(key)
     }
     for (const note of [...this.#notes.values()]) {
-      // A drained node writes its own death record while it is still a member.
+      // A drained node writes its own death record while it is still a member, so being live does not mean that it has returned.
       const isBack = !note.isDrained && this.#context.liveness.isLive(note.nodeId, note.incarnation)
       if (isBack) await this.#takeBack(term, note)
     }

@@ -24,7 +24,7 @@ interface HousekeepingContext extends Pick<CoordinationContext, 'store' | 'keys'
 
 /** Pause after each transaction of `lost/` deletes, for at most 1,280 keys per second; also the interval for polling `mayTakeFrom`. */
 const PAUSE_MS = 100
-/** Number of checks that a dead incarnation holds no peer lease, after which its cleanup waits for the next count of the sessions. */
+/** Maximum polls for the end of a dead incarnation's peer leases. If they may still be valid, its cleanup waits for the next census. */
 const CHECK_ATTEMPTS = 5
 
 export class LeaderHousekeeping {
@@ -40,7 +40,7 @@ export class LeaderHousekeeping {
 
   /**
    * Deletes the obsolete keys of dead incarnations. Throws like `LeaderTerm.write`; remaining keys are found again
-   * after the next census.
+   * by the next run.
    */
   async run(term: LeaderTerm, census: Census): Promise<void> {
     for (const note of [...this.#context.deaths.notes]) {

@@ -301,7 +301,7 @@ export class LeaderSweep {
     }
   }
 
-  /** When the session expires, by `Timeline.now`; Infinity if the leader must not end it. */
+  /** When the leader may end the session, by `Timeline.now`; Infinity if it must not. */
   #endsAtMs(found: DeadSession): number {
     const { record, note } = found
     if (record.expiry === 0) return note.sinceMs
@@ -310,7 +310,7 @@ export class LeaderSweep {
     return Math.max(note.sinceMs + record.expiry * 1000, this.#heldUntilMs(found))
   }
 
-  /** When the will is due: after its delay or the session expiry if shorter [MQTT-3.1.3-9]; at once if unreadable. */
+  /** When the will is due: after its delay or the session expiry if shorter [MQTT-3.1.3-9]. A pending failover postpones a delayed will. */
   #willAtMs(found: DeadSession, { value }: CoordinationEntry): number {
     const { record, note } = found
     const kept = decodeWill(value)

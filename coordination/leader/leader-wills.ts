@@ -17,7 +17,7 @@ import { isAtRevision } from '../store/store-calls.ts'
 import { decodeWill } from '../records/will-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
-/** Publishes a will, retained or not, under its message id. Resolves when every matching node has accepted it. */
+/** Publishes a will under its message id. Resolves when every matching node has accepted it or, at QoS 0, after the local commit. */
 export type PublishWill = (will: WillRecord) => Promise<void>
 
 interface WillsContext extends Pick<CoordinationContext, 'store' | 'clock' | 'logger' | 'keys'> {
@@ -99,7 +99,7 @@ export class LeaderWills {
     return verdicts.filter((_, index) => held[index] === true)
   }
 
-  /** Publishes wills left in `firing/` by an earlier leader or a lost response. Throws like `LeaderTerm.write`. */
+  /** If due, publishes wills left in `firing/` by an earlier leader, a lost response or a failure. Throws like `LeaderTerm.write`. */
   async recover(term: LeaderTerm): Promise<void> {
     const { store, keys, clock } = this.#context
     if (clock.now() < this.#recoverAtMs) return

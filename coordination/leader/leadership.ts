@@ -92,7 +92,7 @@ export class Leadership {
     return this.#previous
   }
 
-  /** True if this process is the leader, as last reported by the store. */
+  /** True if the store last reported this process as the leader, and it has not stepped down. */
   get isLeading(): boolean {
     return this.#isLeading
   }
@@ -179,7 +179,7 @@ export class Leadership {
     this.#scheduleRetry(() => this.#stepDown())
   }
 
-  /** Deletes the leader key if it still belongs to `term`. Rejects only when the store was closed. */
+  /** Deletes the leader key if it still belongs to `term`. */
   async #deleteTerm(term: number): Promise<void> {
     const { store, keys } = this.#context
     await store.transact({
@@ -205,7 +205,7 @@ export class Leadership {
     this.#retry = clock.schedule(RETRY_MS * (0.5 + random.fraction() / 2), task)
   }
 
-  /** Sends one campaign; the watch reports the winner. Rejects only when the store was closed. */
+  /** Sends one campaign; the watch reports the winner. */
   async #run({ nodeId, memberKey }: Candidate, leaseId: string): Promise<void> {
     const { store, keys } = this.#context
     this.stats.campaigns++

@@ -125,7 +125,7 @@ export class Bans implements BanControl {
     await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
   }
 
-  /** The cache may lag behind the store, where another node may have renewed the ban. */
+  /** Compares the revision, because the cache may lag behind the store, where another node may have renewed the ban. */
   #deleteIfUnchanged(name: string): CoordinationOperation {
     const key = this.#context.keys.bans + name
     const compare = [isAtRevision(key, this.#revisions.get(name) ?? 0)]

@@ -52,7 +52,7 @@ export class KnownNodes {
     return this.#incarnations.get(nodeId)
   }
 
-  /** True if that incarnation has ended and left no state. */
+  /** True if the node's incarnation key records that incarnation as ended; see `IncarnationRecord.overUpTo`. */
   isOver(nodeId: NodeId, incarnation: Incarnation): boolean {
     return incarnation <= (this.#overUpTo.get(nodeId) ?? -Infinity)
   }

@@ -5,7 +5,7 @@
  * can expire. It resumes immediately if the lease turns out to be alive, or else after re-registering under the same
  * incarnation and learning which sessions were taken. Invariant: `isActive` is true only if the lease or peer leases
  * have been held without a gap since ownership was last verified, so peer leases never end a suspension. `generation`
- * changes whenever the lease is lost, so that callers can discard responses they were awaiting.
+ * changes when the node must start re-registering, so that callers can discard responses they were awaiting.
  */
 import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
 import type { ClientId } from '../../src/core/ids.ts'
@@ -22,8 +22,8 @@ import type { CoordinationContext } from '../coordination-context.ts'
 export interface PresenceListener {
   onSuspended(reason: string): void
   /**
-   * Called when the node resumes. `lostClientIds` are the sessions that other nodes took meanwhile. `wasAway` is true
-   * if the node had to re-register, so other nodes may not have waited for it to receive updates.
+   * Called when a suspension ends, or when the node has lost sessions without one. `lostClientIds` are the sessions that other nodes
+   * took meanwhile. `wasAway` is true if the node had to re-register, so other nodes may not have waited for it to receive updates.
    */
   onResumed(lostClientIds: readonly ClientId[], wasAway: boolean): void
   /** Called when this incarnation is permanently fenced. */

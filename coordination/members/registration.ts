@@ -54,7 +54,7 @@ export class Registration {
   #claimRevision = 0
   /** First of this node's consecutive incarnations on this data directory; 0 without a data directory. */
   #sameDirSince: Incarnation = 0
-  /** Incarnations of this node up to and including this number left no state behind. */
+  /** Incarnations of this node up to and including this number are recorded as ended; see `IncarnationRecord.overUpTo`. */
   #overUpTo: Incarnation = 0
   #description: MemberDescription | undefined
   /** Mod revision of the member key as last written by us, even if the key has since expired; 0 before the first write. */
@@ -89,7 +89,7 @@ export class Registration {
     this.#description = dataDirId === undefined ? description : { ...description, dataDirId }
   }
 
-  /** True for an earlier incarnation of this node that ran on this data directory, or whose promoted replica this directory is. */
+  /** True for this node's consecutive earlier incarnations on this data directory. A promoted replica counts as the same directory. */
   isProvenDead({ nodeId, incarnation }: IncarnationRef): boolean {
     const isEarlier = nodeId === this.#context.nodeId && incarnation < this.#incarnation
     return isEarlier && this.#sameDirSince > 0 && incarnation >= this.#sameDirSince
@@ -186,7 +186,7 @@ export class Registration {
     return this.#ending({ overUpTo: this.#incarnation, isRetired: true })
   }
 
-  /** Returns the write that records that this node has migrated all its sessions. It is not retired, being expected to restart. */
+  /** Returns the write that records that this node has migrated all its sessions. It is not retired: its outboxes may hold messages. */
   removal(): LeaveWrite {
     return this.#ending({ overUpTo: this.#overUpTo, hasMoved: true })
   }

@@ -2,7 +2,7 @@
  * Both sides of the peer lease protocol (PROTOCOL 3.6), over the `session` channel:
  *
  *   promise-ask {id, epoch, forMs} → promise-answer {id, forMs}           "take nothing from me", 0: refused
- *   promise-refuse {witness, nodeId, incarnation, revision} → promise-refused {nodeId, incarnation, revision}
+ *   promise-refuse {witness, nodeId, incarnation, revision} → promise-refused {nodeId, incarnation, revision}   "grant that node no more"
  *
  * A node that cannot renew its store lease keeps serving while it holds peer leases from all other members (its witnesses).
  * Invariant: while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen,
@@ -31,7 +31,7 @@ interface PeerLeasesContext extends CoordinationContext {
   readonly epoch: Pick<ClusterEpoch, 'current'>
   /** Knows which earlier incarnations of this node can no longer be running. */
   readonly registration: Pick<Registration, 'isProvenDead'>
-  /** True if that incarnation of any node has ended and left no state. */
+  /** True if that incarnation, of any node, is recorded as ended; see `IncarnationRecord.overUpTo`. */
   isOver(nodeId: NodeId, incarnation: Incarnation): boolean
 }
 

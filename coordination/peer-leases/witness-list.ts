@@ -86,7 +86,7 @@ export class WitnessList {
     const { store, clock, random, keys } = this.#context
     this.#isWriting = true
     const backoff = new Backoff(clock, random, 100, 3000)
-    // A write whose response was lost may have been applied.
+    // The witnesses of all unconfirmed writes. Other nodes may read them, because a write whose response was lost may have been applied.
     let unconfirmed: readonly IncarnationRef[] | undefined
     while (!this.#isStopped && (unconfirmed !== undefined || !areSame(this.#written, this.#wanted))) {
       const written = this.#written

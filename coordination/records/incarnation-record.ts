@@ -13,7 +13,7 @@ export interface IncarnationRecord {
   readonly dataDirId?: string | undefined
   /** First of the consecutive incarnations that ran on this data directory. Defaults to this incarnation. */
   readonly sameDirSince?: Incarnation | undefined
-  /** Incarnations up to this one have ended and left no state. */
+  /** Incarnations up to this one are known to have ended, for example because the node was drained or its data was imported. */
   readonly overUpTo?: Incarnation | undefined
   /** True if the node was retired: other nodes keep no messages for it until it rejoins. See `known-nodes.ts`. */
   readonly isRetired?: boolean | undefined

@@ -12,7 +12,7 @@ const ORIGINS = ['new', 'reconnect', 'moved', 'clean', 'owner-lost', 'reclaimed'
 /**
  * How the owner acquired the session. `new`: it had no owner. `reconnect`: the same node owned it and it resumes.
  * `moved`: it migrated from the previous owner. `clean`: Clean Start discarded the earlier state. `owner-lost`: the
- * previous owner is dead. `reclaimed`: the coordination store had lost the record.
+ * previous owner is dead. `reclaimed`: the owner wrote the record again after the coordination store was restored or emptied.
  */
 export type OwnershipOrigin = (typeof ORIGINS)[number]
 
@@ -25,7 +25,7 @@ export interface OwnershipRecord {
   readonly incarnation: Incarnation
   /** Epoch of the fencing token. */
   readonly epoch: number
-  /** Revision of the fencing token; 0 means this record's own mod revision. Rewrites by the same owner copy it. */
+  /** Revision of the fencing token; 0 means this record's own mod revision. A rewrite that keeps the token sets it explicitly. */
   readonly tokenRevision: number
   /** Random per claim, so the claimant can tell whether a write of unknown outcome was applied. */
   readonly nonce: string

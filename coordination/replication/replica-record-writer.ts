@@ -101,7 +101,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     return this.#unsettled.length === 0 && names.join() === (this.#wanted?.name ?? '')
   }
 
-  /** Writes the record until it lists exactly the wanted replica, or none if none is wanted. Never rejects. */
+  /** Writes the record until it lists exactly the wanted replica, if any; in a new epoch, only after `epochChanged`. Never rejects. */
   async #write(): Promise<void> {
     if (this.#isWriting) return
     this.#isWriting = true

@@ -41,7 +41,7 @@ export class ClusterEpoch {
   #title: PrimaryDiskMark | undefined
   #growth = 0
   #replacedMs = -Infinity
-  /** True from when the store returns a lower revision or an older epoch than before, until a new epoch is adopted. */
+  /** Set once the store is known to have lost data, so that `settle` raises the epoch even if it is unchanged. Cleared by `#adopt`. */
   #hasRegressed = false
   /** True while a replacement has been logged and its new epoch is not adopted yet. */
   #isAnnounced = false

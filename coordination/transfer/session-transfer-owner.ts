@@ -116,14 +116,14 @@ export class TransferOwner {
     else this.#answer(from.nodeId, id, this.#surrender(clientId))
   }
 
-  /** False if the session is migrating to another node or `token` is stale; `to` must then reread the record. */
+  /** False if the session is being claimed here or migrating to a third node, or `token` is stale; `to` must then reread the record. */
   #mayHandOver(clientId: ClientId, token: FencingToken, to: NodeId): boolean {
     return this.#departures.mayBeGiven(clientId, token, to) && this.#owned.mayRelease(clientId, token)
   }
 
   /**
-   * Consents to a takeover by `to` that needs no session state. Returns `retry` if the session is migrating to another
-   * node or the claimant's token is stale.
+   * Consents to a takeover by `to` that needs no session state. Returns `retry` if the session is being claimed here or
+   * migrating to a third node, or if the claimant's token is stale.
    */
   consentClean(clientId: ClientId, token: FencingToken, to: NodeId): 'consent' | 'retry' {
     return this.#mayHandOver(clientId, token, to) ? this.#surrender(clientId) : 'retry'
