@@ -1,6 +1,6 @@
 import tseslint from 'typescript-eslint'
 
-/** Time and randomness must come from the Clock and Random ports, and only outer layers may use `process`. */
+/** Globals that are forbidden outside `ownersOfAmbient`. Other code gets time from the Clock port, and process settings as options. */
 const ambient = [
   { name: 'setTimeout', message: 'Use Clock.schedule.' },
   { name: 'setInterval', message: 'Use Clock.repeat.' },

@@ -9,8 +9,8 @@ import { optimalFilterSize } from 'bloom-filters/dist/formulas.js'
 import { BLOOM_BITS_MAX, BLOOM_BITS_MIN } from '../src/core/interest-hash.ts'
 
 /**
- * Target false-positive rate. It gives 15 to 30 positions per topic filter, up to 4,470,000 filters. False positives
- * add up across nodes: with 80 processes, 100 messages cause about ten unnecessary forwards.
+ * Target false-positive rate. It needs about 15 positions per topic filter, so the largest Bloom filter holds 4.45 million. False
+ * positives add up across nodes: with 80 processes whose Bloom filters are full, 100 messages cause up to ten unnecessary forwards.
  */
 const TARGET_ERROR_RATE = 1 / 1400
 /** A Bloom filter is shrunk when a smaller one would hold this many times the current number of topic filters. */

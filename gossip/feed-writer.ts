@@ -124,7 +124,7 @@ export class FeedWriter {
     return this.#run !== undefined
   }
 
-  /** True if the stored records are complete, so that readers can load them. */
+  /** True once a whole snapshot is stored, so that readers can load the records. A failed write or `stop` resets it. */
   get isWritten(): boolean {
     return this.#isWritten
   }

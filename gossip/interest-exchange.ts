@@ -70,8 +70,8 @@ const DIGEST_SLOTS = 8
  * WIRE.md).
  *
  * Changes travel as numbered deltas, mostly by gossip, which is lossy. Digests, pulls and repairs travel over the links
- * and fix any loss. Only the current incarnations of current members are trusted. A malformed or inconsistent frame, or
- * exceeding a rate limit, closes the sender's link.
+ * and fix any loss. Only the current incarnations of current members are trusted. A malformed frame, an inconsistent
+ * repair or exceeding a rate limit closes the sender's link.
  */
 export class InterestExchange implements InterestListener, RouteBarrier {
   readonly stats: Readonly<InterestStats>

@@ -111,7 +111,7 @@ export class InterestFeeds implements InterestFeedSwitch {
     this.#writer?.renew()
   }
 
-  /** Called for each gossiped delta. Returns true if it should be applied to the index. */
+  /** Called for each delta received by gossip or over a link. Returns true if it should be applied to the index. */
   onGossip(nodeId: NodeId, delta: InterestDelta): boolean {
     if (this.#plan.compares === 'gossip') this.#members.get(nodeId)?.comparison?.onDelta(delta)
     return this.#plan.reads.includes('gossip')

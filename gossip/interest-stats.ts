@@ -24,7 +24,7 @@ export function createInterestStats() {
     segmentsReceived: 0,
     /** Repairs of a known interest, such as after lost changes, a checksum mismatch or a Bloom filter rebuild. Excludes initial pulls. */
     repairs: 0,
-    /** Peers' digests that showed no difference and no overdue change; see the metric `gossip_digests_total`. */
+    /** Peers' digests that showed no difference and no overdue change; see the metric `grapevine_gossip_digests_total`. */
     digestsAgreed: 0,
     digestsBehind: 0,
     digestsDiffered: 0,

@@ -139,7 +139,7 @@ export class OfflineInterest {
     this.#components.sender.cancelAbout(nodeId)
   }
 
-  /** Sends a peer a digest for each offline node, so that it can pull what it lacks. */
+  /** Sends a peer a digest for each offline node whose interest is known here, so that the peer can pull what it lacks. */
   sendDigests(peer: NodeId): void {
     const { transport } = this.#components
     for (const [nodeId, summary] of this.#held)

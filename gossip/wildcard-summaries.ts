@@ -1,8 +1,8 @@
 /**
  * Decides which of this node's wildcard filters are announced verbatim and which go into its Bloom filter (PROTOCOL 8.5).
  *
- * The first few filters of a shape are announced verbatim. Further ones are hashed, and the shape is announced once, with a *cover*: the
- * narrowest filter that matches everything they match. A filter never changes representation while it is subscribed, so routing has no
+ * Filters of one shape are announced verbatim until `#maySummarize` holds. Further ones are hashed, and the shape is announced with a
+ * *cover*: a filter that matches everything they match. A filter never changes representation while it is subscribed, so routing has no
  * gap. Invariant: every hashed filter is covered by an announced summary of its shape.
  */
 import { shapeOf, summaryGroup } from '../src/core/filter-shape.ts'
@@ -15,7 +15,7 @@ interface Family {
   verbatim: number
   hashed: number
   /**
-   * The narrowest filter that matches everything the hashed filters match. It is announced while `hashed` is above 0,
+   * A filter that matches everything the hashed filters match. It is announced while `hashed` is above 0,
    * and only widens.
    */
   cover: string

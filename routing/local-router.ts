@@ -40,7 +40,7 @@ type RouterJournal = Pick<SessionJournal, 'appended' | 'atomically'>
 
 export class LocalRouter {
   readonly stats = {
-    /** Publications dropped because their id had already arrived by another path. */
+    /** Deliveries skipped because the publication's id had already arrived here. */
     duplicateIds: 0,
   }
   /** The hook through which publications are traced and sampled. */
@@ -107,7 +107,7 @@ export class LocalRouter {
 
   /**
    * Like `deliverOrdinary`, but returns `DUPLICATE` for a known id; the earlier delivery may not be on disk yet.
-   * `sender` is undefined if this node publishes on behalf of the id's origin.
+   * `sender` is undefined if the publication is published on this node.
    *
    * The link already deduplicates a sender's own ids. An id is therefore looked up only if it may arrive by two paths (the sender is not
    * its origin, it is a will's, or a later id has been seen), or at QoS 2, since this node may have crashed before acknowledging. If the
@@ -138,7 +138,7 @@ export class LocalRouter {
     return matchCount
   }
 
-  /** A relayed QoS 2 message may be a retransmission that a resize has routed to another queue partition than the original. */
+  /** Delivers an unseen id. Relayed QoS 2 also goes to `deliverLacking`: it may be a resend that a queue resize has routed elsewhere. */
   #deliverFirst(publication: Publication, sender: Sender | undefined, wasRelayed: boolean): number {
     const matchCount = this.deliverOrdinary(publication, sender)
     if (wasRelayed && publication.qos === 2 && publication.growth !== undefined)
@@ -146,7 +146,7 @@ export class LocalRouter {
     return matchCount
   }
 
-  /** Delivers a duplicate to sessions that migrated here after the first delivery and may have missed it. */
+  /** Delivers a retransmitted publication to the matching sessions that may have missed it in a migration or a queue resize. */
   deliverLacking(publication: Publication, sender?: Sender): void {
     for (const match of this.#index.match(publication.topic)) {
       if (match.noLocal && match.subscriber.clientId === publication.publisher) continue
@@ -231,8 +231,8 @@ export class LocalRouter {
 
   /**
    * Like `deliverOnce`, for one member of the target group, or of every group for `everyGroup`. Returns the journal sequence to
-   * await, or undefined if the target is a single group or a queue that cannot take it here. A duplicate never goes to a second member,
-   * at QoS 2 not even after a restart [MQTT-4.8.2-5].
+   * await, or undefined if the target is a single group or a queue that cannot take it here. A recent duplicate does not go to a
+   * second member, at QoS 2 not even after a restart [MQTT-4.8.2-5].
    */
   deliverToGroup(
     publication: Publication,

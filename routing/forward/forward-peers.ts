@@ -122,13 +122,13 @@ export class ForwardPeers {
 
   /**
    * Empties the in-memory window of a forgotten node's queue, and reads the next part of its outbox. Shared-subscription
-   * messages are redispatched; the others are discarded.
+   * messages and queue offers are redispatched, unless they are QoS 2 and may have been delivered; the others are discarded.
    */
   empty(peer: ForwardPeer): void {
     const { nodeId, queue } = peer
     if (!this.#isRouting) return
     const count = queue.abandon(
-      // A node that announced its departure has accepted every message that it delivered to a group member.
+      // A node that announced its departure has accepted every message that it delivered, so the rest can go to another node.
       entry => isForGroup(entry.frame) && (peer.isLeaving || !mayBeDelivered(entry)),
       undelivered => this.#listener.onTakenBack(nodeId, undelivered),
     )
@@ -151,7 +151,7 @@ export class ForwardPeers {
     for (const peer of this.#byId.values()) if (peer.presence === 'forgotten') this.empty(peer)
   }
 
-  /** Moves a lagging peer's queue to disk. If the peer is unreachable, its shared-subscription messages are redispatched. */
+  /** Moves a lagging peer's queue to disk. If the peer is unreachable, the messages that pass `canRedispatch` are rerouted. */
   makeDurable(peer: ForwardPeer): void {
     const { nodeId, queue } = peer
     const shared = peer.isResumed ? [] : queue.takeBack(canRedispatch)

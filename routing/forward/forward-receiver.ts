@@ -54,7 +54,7 @@ interface Source {
 
 export class ForwardReceiver {
   readonly stats = {
-    /** Publications received from peers, excluding duplicates. */
+    /** Publications received from peers, excluding the retransmissions counted in `duplicates`. */
     received: 0,
     /** QoS ≥ 1 retransmissions after a link loss, which were not delivered again. */
     duplicates: 0,
@@ -85,7 +85,7 @@ export class ForwardReceiver {
     else this.#supportsHold.delete(nodeId)
   }
 
-  /** Tells the peer, once per link, the last sequence accepted from this incarnation (RESUME), so that it sends from there. */
+  /** Tells the peer, once per link, the last sequence accepted from its `incarnation` (RESUME), so that it resumes after that one. */
   greet(nodeId: NodeId, incarnation: Incarnation): void {
     let sender = this.#senders.get(nodeId)
     if (sender?.incoming.incarnation !== incarnation) {

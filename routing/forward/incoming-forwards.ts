@@ -1,14 +1,14 @@
+interface Checkpoint {
+  sequence: number
+  readonly storeSequence: number
+}
+
 /**
  * Tracks the sequences that one peer incarnation has forwarded to this node, and the highest one that can be acknowledged.
  *
  * It detects duplicates by sequence and delays acceptance until the journal has committed what each delivery appended.
  * Invariant: `accepted` never passes a publication whose writes are uncommitted.
  */
-interface Checkpoint {
-  sequence: number
-  readonly storeSequence: number
-}
-
 export class IncomingForwards {
   readonly incarnation: number
   #received = 0

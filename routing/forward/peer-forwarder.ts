@@ -151,7 +151,7 @@ export class PeerForwarder implements Forwarder {
     this.#onTrace = listener
   }
 
-  /** Sets the listener for undelivered shared-subscription messages. It must redispatch them synchronously. */
+  /** Sets the listener for undelivered shared-subscription messages and queue offers. It must redispatch them synchronously. */
   onUndelivered(listener: UndeliveredListener): void {
     this.#onUndelivered = listener
   }

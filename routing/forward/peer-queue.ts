@@ -309,7 +309,7 @@ export class PeerQueue {
     return count < limits.outboxWindowMessagesMax && byteCount < limits.outboxWindowBytesMax
   }
 
-  /** True if the outbox can take the frame. An offline node's outbox takes nothing while this node is short of memory or disk. */
+  /** True if the outbox can take a newly added frame. For an offline peer, this node must also not be short of memory or disk. */
   #canStore(frame: Uint8Array): boolean {
     return this.#fits(frame) && !(this.#isOffline && this.#components.room.isFull)
   }

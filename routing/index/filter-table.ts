@@ -49,7 +49,7 @@ export class FilterTable<V extends object> {
     }
   }
 
-  /** Appends the values of all filters that match the topic. Returns false if it stopped after `visitsMax` nodes. */
+  /** Appends the values of all filters that match the topic. Returns false if it stopped after `visitsMax` trie nodes. */
   match(topic: string, into: V[], visitsMax = Infinity): boolean {
     const exact = this.#exact.get(topic)
     if (exact !== undefined) into.push(exact)

@@ -38,7 +38,7 @@ export class TrieLocalIndex implements LocalIndex {
   readonly #matched: FilterSubscriptions[] = []
   /** Queue partitions by `partitionRoute` and filter. */
   readonly #parts = new Map<string, Map<string, Set<LocalDelivery>>>()
-  /** Filters that only queue partitions use. */
+  /** Filters that only queue partitions have subscribed to since they were added. `filters` omits them. */
   readonly #partsAlone = new Set<string>()
 
   /** `secret`: 32 random bits, so that clients cannot choose filters whose hashes collide. */

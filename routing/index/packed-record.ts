@@ -19,7 +19,7 @@ const BASE = 64
 const NO_IDENTIFIERS: readonly number[] = []
 const OPTIONS = Array.from({ length: 2 * HASHED }, (_, flags) => `#${String.fromCharCode(BASE | flags)}`)
 
-/** A starting node calls this for every session, so it allocates little more than the result. */
+/** Allocates little more than the result, because a starting node may pack the subscriptions of millions of stored sessions. */
 export function packRecord(subscriptions: readonly LocalSubscription[], hashed: readonly boolean[]): string {
   const prefix = commonPrefix(subscriptions, hashed)
   const fields = new Array<string>(1 + 2 * subscriptions.length)

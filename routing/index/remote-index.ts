@@ -69,9 +69,9 @@ export class HashedRemoteIndex implements RemoteIndex {
   /** For each slot of `#answers`, the low word of the topic hash last looked up there. */
   readonly #lows = new Int32Array(limits.topicCacheEntriesMax)
   readonly #highs = new Int32Array(limits.topicCacheEntriesMax)
-  /** Reused for every match result that is not cached, to avoid an allocation. */
+  /** Holds the result of a topic's first lookup, which is not cached. It is reused, to avoid an allocation. */
   readonly #uncached = new Answer()
-  /** The most recently used cached match result. */
+  /** The match result of the latest cache hit. */
   #latest: Answer | undefined
   readonly #matched: RemotePattern[] = []
   /** Scratch space for `#plusHolders`. */
@@ -177,7 +177,7 @@ export class HashedRemoteIndex implements RemoteIndex {
         return this.#refresh(remembered)
       }
     }
-    // Cache a topic only on its second lookup, so that one-off topics cost nothing.
+    // Cache a topic only on its second lookup, so that no `Answer` is allocated for a one-off topic.
     this.#lows[at] = low
     this.#highs[at] = high
     this.#answers[at] = undefined

@@ -90,12 +90,12 @@ export class RemoteNode implements RemoteNodeInterest {
     return !this.#components.unknown.has(this)
   }
 
-  /** Number of shared subscriptions, and of wildcard filters that are announced as text rather than in the Bloom filter. */
+  /** Number of shared subscriptions, queue partition filters, and wildcard filters that are not in the Bloom filter. */
   get patternCount(): number {
     return this.#patterns.size - this.#offlineGroups - this.#summaries.size
   }
 
-  /** Yields the shared subscriptions and the wildcard filters that are not in the Bloom filter, with their member counts. */
+  /** Yields the shared subscriptions, queue partition filters, and wildcard filters not in the Bloom filter, with their member counts. */
   *subscriptions(): Iterable<NodePattern> {
     for (const { group, filter } of this.#patterns.values()) {
       if ((filterOfOffline(filter) ?? shapeOfSummary(group)) !== undefined) continue
