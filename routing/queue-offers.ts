@@ -2,8 +2,8 @@
  * Routes a publication addressed to a durable queue (`$queue/<name>/…`) whose publisher can be notified that the queue
  * is full.
  *
- * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. If the publisher can no
- * longer be notified, it is forwarded as an ordinary message instead and displaces older ones from a full queue.
+ * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. If that node is unreachable, or refuses
+ * after the publisher can no longer be notified, the publication is forwarded as an ordinary message, which can displace older ones.
  */
 import type { NodeId } from '../src/core/ids.ts'
 import type { Acceptance, Forwarder, SharedTarget } from '../src/core/ports/routing.ts'

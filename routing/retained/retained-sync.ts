@@ -62,7 +62,7 @@ export class RetainedSync {
   readonly stats = {
     /** Anti-entropy passes that this node requested because checksums differed. */
     passes: 0,
-    /** Newer entries received through anti-entropy. */
+    /** Newer entries and missing payloads stored through anti-entropy. */
     repaired: 0,
     /** Malformed frames. */
     rejected: 0,

@@ -161,7 +161,7 @@ export class PublishTracer implements TraceControl {
     }
   }
 
-  /** Called when a traced frame is passed to the transport. */
+  /** Called when a traced QoS ≥ 1 frame is passed to the transport. */
   sent(frame: Uint8Array): void {
     const spanId = traceContextOf(frame)?.spanId ?? ''
     this.#unsent.get(spanId)?.event('sent')

@@ -59,7 +59,7 @@ export class TracedPublication {
   }
 }
 
-/** Wraps an `Acceptance` and records a span event when the peer accepts the message, it enters an outbox, or its publisher is paused. */
+/** Wraps an `Acceptance` and records a span event when the forward is settled, it enters an outbox, or its publisher is paused. */
 class TracedAcceptance implements Acceptance {
   readonly #acceptance: Acceptance | undefined
   readonly #span: OpenSpan

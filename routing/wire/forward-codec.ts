@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes the frames of the "forward" channel (WIRE.md).
  *
- * A PUBLISH is encoded once for all peers. The sequence and remaining expiry time are at fixed offsets and are stamped
+ * One encoded PUBLISH can serve several peers: the sequence and remaining expiry time are at fixed offsets and are stamped
  * before each send. Input is untrusted: every length is checked.
  */
 import type { SharedTarget } from '../../src/core/ports/routing.ts'
@@ -57,7 +57,7 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /**
- * Encodes a PUBLISH frame for one member of the `target` group or, without a target, for ordinary subscribers.
+ * Encodes a PUBLISH frame for the shared subscriptions or durable queue that `target` selects or, without it, for ordinary subscribers.
  * `stampPublish` fills in the sequence and expiry. With `trace`, the frame carries the trace context.
  */
 export function encodePublish(
@@ -191,7 +191,7 @@ export interface ForwardedPublish {
   readonly sequence: number
   /** At QoS 0 its payload and properties are views into the frame; at QoS ≥ 1 copies. */
   readonly publication: Publication
-  /** The shared subscription that the publication is for; undefined for ordinary subscribers. */
+  /** Selects the shared subscriptions or durable queue that the publication is for; undefined for ordinary subscribers. */
   readonly target: SharedTarget | undefined
 }
 

@@ -29,7 +29,7 @@ export interface Calibration {
   readonly comparisons: readonly Comparison[]
 }
 
-/** The groups of measurements that `sim calibrate --only` can select, each with its own constants and models. */
+/** The groups of measurements that `sim calibrate --only` can select, each with its own constants. */
 export const calibrationParts = [
   'gossip',
   'structures',

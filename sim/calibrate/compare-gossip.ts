@@ -199,7 +199,7 @@ function figuresOf(result: PointResult | undefined): GossipFigures {
   return { p50: result.suback.all.p50, p95: result.suback.all.p95, cores: result.cpu.mean }
 }
 
-/** Returns simulation settings that match the real run: all nodes on one core, and defaults otherwise. */
+/** Returns simulation settings that match the real run: all nodes on one core, evenly spaced changes and no initial filters. */
 function pointOf({ nodes, changesPerSecond }: GossipCase): PointSettings {
   const scenario = parseScenario({
     ...{ seed: 1, seconds: 60, nodes, nodesPerCore: nodes, changesPerSecond },

@@ -6,7 +6,7 @@ export interface Lab {
   readonly windowMs: number
   /** Number of times each quantity is measured; the median is used. */
   readonly repetitions: number
-  /** Scale factor for client, queue and filter counts and for the length of the gossip measurements, so that tests finish quickly. */
+  /** Scale factor for most client, queue and filter counts and for the length of the gossip measurements, so that tests finish quickly. */
   readonly size: number
   /** Aborting ends every process and makes the current measurement throw. */
   readonly signal: AbortSignal

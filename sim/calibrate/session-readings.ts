@@ -169,7 +169,7 @@ async function cpuPerMigration(lab: Lab, node: StartedNode, other: StartedNode):
   return (1e6 * seconds) / (count * MEASURED_MIGRATIONS)
 }
 
-/** Returns a filter with 16 characters that are as incompressible as real device ids. */
+/** Returns a filter whose 16-character device id is as incompressible as a real one. */
 function filterOf(crowd: string, index: number): string {
   const device = createHash('sha1').update(`${crowd} ${index}`).digest('hex').slice(0, 16)
   return `site/${device}/state/val`

@@ -94,7 +94,7 @@ export interface LocalResult {
     readonly hitNs: number
     readonly strayNs: number
     readonly wildcardNs: number
-    /** Heap used by the index and the sessions' subscription maps, excluding the sessions. */
+    /** Heap used by the index and by stub sessions, which hold little more than their subscription maps. */
     readonly heapBytes: number
   }
 }

@@ -26,7 +26,7 @@ const meter: Meter = {
   },
 }
 
-/** Returns this thread's CPU time, which excludes other load on the machine. Node before 23.9 falls back to elapsed time. */
+/** Returns this thread's CPU time, which excludes other load on the machine, or elapsed time if Node.js lacks `threadCpuUsage`. */
 function threadMs(): number {
   if (typeof runtime.threadCpuUsage !== 'function') return Number(runtime.hrtime.bigint()) / 1e6
   const { user, system } = runtime.threadCpuUsage()

@@ -39,7 +39,7 @@ export interface StoreFigures {
   readonly records: number
   /** Size of one session ownership record, key and value. */
   readonly recordBytes: number
-  /** Keys attached to a lease: members and the leader. Sessions have none. */
+  /** Number of member and leader keys, which are attached to leases. Session keys are not. */
   readonly leaseKeys: number
   /** Watch events for member keys, summed over all nodes. */
   readonly watchEventsPerSecond: number

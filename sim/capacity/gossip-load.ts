@@ -32,7 +32,7 @@ export function gossipLoad(
   { values }: Constants,
 ): GossipLoad {
   const { clients, nodes, persistentShare, subscriptionsPerClient, churnPerHour } = workload
-  // Count only distinct filters, because one with many subscribers rarely changes. Wildcards are treated as distinct.
+  // Count only distinct filters, because one with many subscribers rarely changes. `distinctShare` is applied to wildcards too.
   const own = subscriptionsPerClient * workload.distinctShare
   const withSessions = movesPerSecond * persistentShare + connectsPerSecond * (1 - persistentShare)
   const changesPerSecond = 2 * own * withSessions + (clients * churnPerHour * workload.distinctShare) / 3600

@@ -22,7 +22,7 @@ import type { GossipLoad } from './gossip-load.ts'
 
 /** Sizes of a node's routing structures. */
 export interface Structures {
-  /** `built`: all structures were built. `filter built`: only one node's Bloom filter. Otherwise calculated. */
+  /** `built`: the remote index was built. `filter built`: only one node's Bloom filter was. All other sizes are calculated. */
   readonly basis: 'built' | 'filter built' | 'extrapolated'
   readonly exactFiltersPerNode: number
   readonly bits: number

@@ -177,7 +177,8 @@ export class FaultInjector {
 
   /**
    * Destroys the node's disk (`burn`) or its latest writes (`power-cut`), unless data could legitimately be lost: the node has no in-sync
-   * replica, some data is on one disk only, another node is down, or the coordination store is down or was just replaced.
+   * replica, some data is on one disk only, another node is down, or the coordination store is down or was just replaced. A power cut is
+   * also skipped if the node itself is down.
    */
   #loseData(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
     const { trace, nodes } = this.#world

@@ -50,7 +50,7 @@ export class Workload {
   readonly #readers: SimClient[] = []
   /** Shared-subscription members whose sessions end repeatedly. */
   readonly #brief: BriefMember[] = []
-  /** A separate generator for the `#brief` group, so that it does not change the draws of other clients. */
+  /** Decides whether the `#brief` group exists and when its members leave and return, without using up draws of `#random`. */
   readonly #briefRandom: Random
   /** A client that drops its connection at a random time and never returns. */
   #permanentlyLeaving: SimClient | undefined

@@ -65,7 +65,7 @@ export interface Span {
   readonly toMs: number
 }
 
-/** A node's state once the cluster is quiescent. */
+/** A node's state at the end of the run. */
 export interface FinalNodeState {
   readonly nodeId: string
   /** Number of this node's member keys in the coordination store. */

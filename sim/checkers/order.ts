@@ -85,8 +85,8 @@ export const inOrder: Checker = outcome => {
 }
 
 /**
- * True if the node that received the message later went without a lease renewal for `FAILOVER_AFTER_MS`, and the
- * subscriber's ownership record changed at least twice before delivery. The node then forwards it to an outdated owner.
+ * True if the message was in transit during a gap of over `FAILOVER_AFTER_MS` in the lease renewals of the publisher's node, and the
+ * subscriber's ownership record changed at least twice before delivery. That node then forwards the message to an outdated owner.
  */
 export function isDelayedByUnreachableNode(
   { sends: [first] }: PublishRecord,

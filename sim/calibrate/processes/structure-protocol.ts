@@ -1,4 +1,7 @@
-/** Heap bytes per item of each structure (the `per…` fields), and CPU µs per applied subscription change. */
+/**
+ * In field order: heap bytes per remote pattern, per further node that announces it, per retained message, per deduplication id of a
+ * durable queue and per local subscription; then CPU µs per applied subscription change.
+ */
 export interface StructureResponse {
   readonly perPattern: number
   readonly perFurtherNode: number
