@@ -133,7 +133,7 @@ export async function openBackup(file: string): Promise<BackupReader> {
     throw invalid(`cannot read ${file} (${systemErrorCode(error) ?? errorMessage(error)}); check the path`)
   })
   const input = createReadStream(file)
-  // Errors surface when the frames are read.
+  // The callback ignores errors, because they surface when the frames are read.
   const frames = new FrameReader(pipeline(input, createGunzip({ chunkSize: 256 * 1024 }), () => undefined))
   const damaged = (error: unknown): never => {
     throw invalid(`${file} is truncated or corrupt (${errorMessage(error)}); use another backup`)

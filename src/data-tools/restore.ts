@@ -136,7 +136,7 @@ async function unpack(
   for await (const page of backup.section()) settings.push(page)
   for (const { store } of workers) {
     for await (const page of backup.section()) {
-      // The next page is decompressed while this one is written.
+      // Flush before the append, not after it, so that the next page is decompressed while this one is written.
       await store.flush()
       store.append(page.map(([key, value]) => ({ type: 'put', key, value })))
       progress('unpacking', backup.share)

@@ -11,7 +11,7 @@ export interface WorkerStore {
   readonly dir: string
   /** The node id in the data directory's marker file. */
   readonly nodeId: NodeId
-  /** The id under which the worker joins the cluster. */
+  /** The member id under which an import registers the worker's data and sessions. */
   readonly member: NodeId
   readonly store: Store
 }

@@ -30,7 +30,7 @@ interface EventFieldsByName {
 
 export type NodeEventName = WebhookEvent
 
-/** An event with the fields that a webhook receives, except that a message's payload is a Buffer. */
+/** An event with the fields that a webhook receives, except that a message's payload is a Buffer and has no `encoding`. */
 export type NodeEvent<Name extends NodeEventName = NodeEventName> = {
   [Each in Name]: {
     readonly event: Each

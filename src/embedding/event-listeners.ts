@@ -81,7 +81,7 @@ export class EventListeners implements NodeEvents, NodeEventSource {
     if (this.#byName.size === 0 || !this.#byName.has('message.published')) return
     const { topic, payload, qos, retain, publisher } = publication
     const clientId = publisher === '' || isInProcessId(publisher) ? null : publisher
-    // The payload is shared with subscribers, and may be a view into a reused buffer.
+    // Copy the payload: it is shared with subscribers, and may be a view into a reused buffer.
     this.#emit('message.published', { topic, payload: Buffer.from(payload), qos, retain, clientId })
   }
 

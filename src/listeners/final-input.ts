@@ -22,7 +22,7 @@ function destroyAfterInput(this: FailingSocket, error?: NodeJS.ErrnoException): 
   this.write = discard
   this._readableState.errored = null
   this.prependOnceListener('end', destroy)
-  // After a write error the kernel still returns the remaining input, followed by end of file.
+  // Only a read error needs an explicit end of file: after a write error the kernel still returns the remaining input and then ends it.
   if (isReadError) this.push(null)
   this.read(0)
   return this

@@ -157,7 +157,7 @@ async function open(
       if (handed === undefined || systemErrorCode(error) !== 'ENOTSUP') throw listenError(error, options)
     }
   }
-  // Node applies `maxConnections` only to connections that the server accepts itself.
+  // Node applies `maxConnections` only to connections that the server accepts itself, so handed-over ones are counted here.
   let openCount = 0
   const onClose = (): void => {
     openCount--

@@ -43,7 +43,7 @@ export interface ListenerComponents {
 export interface Listener {
   /** The `host:port` that was actually bound. */
   readonly address: string
-  /** The URL that clients use: `mqtt://…`, `mqtts://…`, `ws://…/mqtt` or `wss://…/mqtt`. */
+  /** The URL that clients use, such as `mqtt://HOST:PORT` or `wss://HOST:PORT/mqtt`. */
   readonly url: string
   /**
    * Rereads the TLS files and returns a function that applies them to new connections; existing connections are

@@ -92,7 +92,7 @@ export class RevocationList {
     const digest = DIGESTS[hexOf(isPss ? children(children(children(parameters)[0])[0])[0] : id)]
     if (digest === undefined || signed === undefined || signature === undefined) return false
     const key = { key: authority.publicKey, ...(isPss && { padding: constants.RSA_PKCS1_PSS_PADDING }) }
-    // A BIT STRING begins with its count of unused bits.
+    // Skip the signature's first byte: a BIT STRING begins with its count of unused bits.
     if (!verify(digest, signed.encoded, key, signature.content.subarray(1))) return false
     this.#signers.add(authority.fingerprint256)
     return true

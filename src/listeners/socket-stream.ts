@@ -19,7 +19,7 @@ interface ClientSocket extends Socket {
 /** A client's TCP or TLS connection as a `ByteStream`. All sockets share one set of event handlers to save memory. */
 export class SocketStream implements ByteStream {
   readonly #socket: Socket
-  /** The descriptor of an unencrypted socket, or -1. The system reuses it once the socket is destroyed. */
+  /** The descriptor of an unencrypted socket, or -1. Invalid once the socket is destroyed, because the system reuses the number. */
   readonly #fd: number
   readonly buffers: ReadBuffers
   /** The client's `address:port`. Captured in the constructor, because it is unknown after the connection is lost. */

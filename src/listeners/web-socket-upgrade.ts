@@ -25,7 +25,7 @@ export const upgradeServerOptions = {
   headersTimeout: limits.connectTimeoutMs,
   requestTimeout: limits.connectTimeoutMs,
   connectionsCheckingInterval: 1000,
-  // Browsers send every cookie of the domain with the upgrade request.
+  // Above Node's default, because browsers send every cookie of the domain with the upgrade request.
   maxHeaderSize: 64 * 1024,
 } as const satisfies ServerOptions
 

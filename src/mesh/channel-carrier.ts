@@ -20,7 +20,7 @@ export function streamCarrier(stream: Stream): ChannelCarrier {
         if (data instanceof Uint8Array) listener.onData(data)
         else for (const chunk of data) listener.onData(chunk)
       })
-      // The stream may have closed while libp2p was still handing it over.
+      // The stream may have closed while libp2p was still handing it over, before the close listener above was added.
       if (stream.status !== 'open') queueMicrotask(() => listener.onClose(undefined))
     },
   }

@@ -8,7 +8,7 @@ export interface ChannelStreamListener {
   onFrame(frame: Uint8Array): void
   /** Called after the writer refused a frame, once its queue is below half of the limit again. */
   onDrain(): void
-  /** Called once, however the stream ended. No callback follows. */
+  /** Called once, however the stream ended. No frame follows. */
   onClose(reason: string): void
 }
 

@@ -14,7 +14,7 @@ export function channelProtocol(channel: PeerChannel): string {
   return `/grapevine/${channel}/${LINK_WIRE_VERSION}`
 }
 
-/** The first frame that each end sends on every stream. */
+/** The handshake frame that each end sends on every stream of a link, before any channel data. */
 export interface Hello {
   readonly wireVersion: number
   /** 8 bytes in hex, chosen by the end that opened the streams. The same on all streams of a link. */

@@ -46,7 +46,7 @@ export interface MeshHostOptions<Pubsub> {
 const CONNECTIONS_MAX = 4096
 
 /**
- * A libp2p host on TCP that accepts and dials only cluster members. It does no discovery and stores nothing on disk.
+ * A libp2p host, on TCP or a Unix socket, that accepts and dials only cluster members. It does no discovery and persists no state.
  *
  * When one connection to a peer closes, all are closed: gossipsub keeps its streams on one connection and does not move
  * them to another.

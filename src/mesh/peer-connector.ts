@@ -273,7 +273,7 @@ export class PeerConnector {
       }
       this.#attempt = attempt
       stats.dials++
-      // The peer is notified of the new connection (see `connected`) and then opens the link.
+      // Connecting is enough: the peer is notified of the new connection (see `connected`) and then opens the link.
       const done = (): void => {
         if (this.#attempt === attempt) this.#endAttempt()
       }

@@ -27,7 +27,7 @@ export interface PeerLinkOptions {
 
 /** A heartbeat is an empty frame; no channel's own frames are ever empty. */
 const HEARTBEAT = new Uint8Array(0)
-/** Heartbeats use the channel with the least traffic. */
+/** Heartbeats use a channel that normally has little traffic. */
 const HEARTBEAT_CHANNEL = 'session'
 
 /**

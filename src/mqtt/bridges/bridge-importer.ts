@@ -84,7 +84,7 @@ export class BridgeImporter {
         if (code >= reason.unspecifiedError)
           this.#drop(message, `it was refused with ${describeReason(code)}`)
         else this.#owner.counters.imported++
-        // The acknowledgement of a message dropped just before may still be waiting [MQTT-4.6.0-2].
+        // Keep PUBACKs in order [MQTT-4.6.0-2]: the PUBACK of a message dropped just before may not have been sent yet.
         if (qos > 0) await previous
         acknowledge()
       },

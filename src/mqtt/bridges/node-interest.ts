@@ -41,7 +41,7 @@ export class NodeInterest {
   #isComplete: boolean
   #hasRemovals = true
   #encoded: string | undefined
-  /** Filters of connectors that skip link-imported messages. They are summarized only if a client also subscribes. */
+  /** Filters of connectors that skip link-imported messages. They are summarized only if a client or another queue needs them. */
   #connectorFilters = new Set<string>()
   #polled = new Set<string>()
 

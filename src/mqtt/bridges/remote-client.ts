@@ -39,7 +39,7 @@ export interface RemoteOptions {
   readonly sessionExpirySeconds: number
   /** Sets Mosquitto's bridge flag, which gives MQTT 3.1.1 subscriptions No Local and Retain As Published. */
   readonly isBridge?: boolean
-  /** Maximum number of unacknowledged QoS 1 messages in each direction. CONNACK may lower it for outgoing ones. */
+  /** Maximum number of unacknowledged outgoing QoS 1 messages; CONNACK may lower it. In MQTT 5 it is also sent as Receive Maximum. */
   readonly inflightMax: number
   /** Maximum size of an outgoing packet. CONNACK may lower it. */
   readonly packetBytesMax?: number | undefined
@@ -154,7 +154,7 @@ export class RemoteClient {
 
   close(): void {
     if (this.#error !== undefined) return
-    // Unsent messages must not reach the remote broker after the next connection has sent newer ones.
+    // Discard buffered output: it must not reach the remote broker after the next connection has sent newer messages.
     if (this.#stream.pendingBytes > 0 || this.#limits === undefined) this.#stream.destroy()
     else {
       this.#stream.write(generate({ cmd: 'disconnect' }, { protocolVersion: this.#options.version }))

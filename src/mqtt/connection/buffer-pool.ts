@@ -1,4 +1,4 @@
-/** Pool of output buffers. A connection holds one only while it has data to send, so idle clients use none. */
+/** Pool of output buffers. A connection takes one only when it has data to send, so idle clients normally hold none. */
 
 /**
  * The size classes, each with a bounded free list; larger buffers are allocated on demand and

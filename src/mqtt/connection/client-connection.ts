@@ -120,7 +120,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   /** True if the session has messages that are waiting for a journal commit. */
   #awaitsStore = false
   #isReading = true
-  /** True if reading is paused for too many unacknowledged publishes or a slow subscriber. */
+  /** True if reading is paused until pending acknowledgements have been sent; see `awaitAcknowledgements`. */
   #awaitsAcknowledgements = false
   #droppedCount = 0
 

@@ -19,7 +19,7 @@ interface Recent {
   /** Created on first use; most clients never need it. */
   rate: RateLimit | undefined
   connectedAtMs: number
-  /** True if the last connection ended with DISCONNECT. */
+  /** True if the last connection ended with DISCONNECT, or none has been recorded. */
   hasLeft: boolean
   bannedUntilMs: number
 }

@@ -4,7 +4,7 @@ import type { QoS } from '../../core/qos.ts'
 
 /**
  * A QoS 0 publication that stays in the packet it arrived in, from a client or another node. The payload is sliced only
- * on demand; delivery to subscribers of the same protocol version reuses the packet as it is.
+ * on demand; delivery to subscribers of the same protocol version can reuse the packet as it is.
  */
 export class PlainPublication implements PacketPublication, PlainPacket {
   readonly qos: QoS = 0

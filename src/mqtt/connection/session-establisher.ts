@@ -133,7 +133,7 @@ export class SessionEstablisher {
     if (isTransferred && arrivals.isStaged(clientId)) arrivals.activate(clientId, token, true)
     const session = this.#held.get(clientId)
     const expected = isTransferred ? token : resumableToken
-    // A session without routes has migrated. Its record names this node only if the coordination store was replaced.
+    // A session with withdrawn routes has migrated away, so it is stale even if a replaced coordination store names this node as owner.
     const isIntact = session !== undefined && session.departure?.isWithdrawn !== true
     const isResumable = isIntact && expected !== undefined && compareTokens(session.token, expected) === 0
     if (request === undefined) this.#finishClaimWithoutClient(clientId, token, isResumable)
@@ -181,7 +181,7 @@ export class SessionEstablisher {
     const { journal } = this.#services
     this.#held.endIfOverdue(clientId)
     const held = this.#held.get(clientId)
-    // A session without expiry ends with its old connection [MQTT-3.1.2-23].
+    // A session with expiry interval 0 ends with its old connection [MQTT-3.1.2-23].
     const isPresent = held !== undefined && isResumable && !cleanStart && held.expiryIntervalSeconds > 0
     if (held !== undefined) this.#held.replaceClient(held)
     if (connection.state === 'closed') {

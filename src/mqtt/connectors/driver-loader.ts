@@ -1,4 +1,4 @@
-/** Loads a connector's driver, and redacts the secrets that the driver has read from error texts. */
+/** Loads a connector's driver, and remembers the secrets that the driver reads in order to redact them in error texts. */
 import { printable } from '../../core/logging/printable.ts'
 import type {
   ConnectorAdapters,

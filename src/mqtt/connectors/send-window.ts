@@ -19,13 +19,13 @@ export interface Entry {
   readonly delivery: Delivery
   readonly sequence: number
   readonly bytes: number
-  /** How often the connection closed while this was the only message in flight. */
+  /** Number of `suspect` results that this message got in batches marked `isAlone`. Each one ends the connection. */
   disconnects: number
 }
 
 export interface Batch {
   readonly entries: readonly Entry[]
-  /** True if no other message is in flight at the same time. */
+  /** True if the batch was formed under an in-flight limit of 1, so that no other message is in flight with it. */
   readonly isAlone: boolean
   readonly isProbe: boolean
 }

@@ -41,7 +41,7 @@ export interface SenderPorts {
   /** Settles a message that must no longer be sent, such as an expired one, and returns true for it. */
   readonly discards: (delivery: Delivery) => boolean
   settle(delivery: Delivery, outcome: 'done' | 'reject'): void
-  /** Removes secrets and control characters from an error text, for logs and the admin API. */
+  /** Redacts secrets and escapes control characters in an error text, for logs and the admin API. */
   redact(text: string): string
 }
 

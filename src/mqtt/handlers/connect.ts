@@ -20,7 +20,7 @@ import type { PacketFault } from '../wire/packet-types.ts'
  *
  * 1. Refuses unsupported requests (`connectFault`), banned clients and clients over the connection rate limit.
  * 2. Authenticates, from the packet (credential-check.ts) or by an AUTH exchange (client-authentication.ts).
- * 3. Refuses or redirects the client if the node is draining, and enforces the connection count limits.
+ * 3. Refuses or redirects the client if the node is draining, and enforces the per-user connection limits.
  * 4. `SessionEstablisher.connect` finds or claims the session, migrating it if necessary, and sends CONNACK.
  *
  * An in-process client is exempt from bans, per-client limits, authentication and ACLs, but counts towards `connectionsMax`.

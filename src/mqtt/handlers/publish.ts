@@ -174,7 +174,7 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
     connection.openReceives = (connection.openReceives ?? new Set()).add(packetId)
     const payload = decoder.copyPayload()
     const publication = publicationOf(connection, topic, payload, properties && Buffer.from(properties))
-    // The packet identifier and every recipient's copy of the message must be committed atomically.
+    // The packet identifier and every local recipient's copy of the message must be committed atomically.
     const receipt = session?.publications.receipt(packetId)
     if (receipt === undefined) {
       // Forward only after the local commit; otherwise a resend after a crash would reach peers under a new id.
