@@ -1,7 +1,7 @@
 import type { PacketFault } from './wire/packet-types.ts'
 import type { EndCause } from '../core/logging/connection-end-log.ts'
 
-/** The MQTT 5 reason codes in use (MQTT 5 section 2.4), named as in the specification. */
+/** A subset of the MQTT 5 reason codes (section 2.4), named as in the specification. */
 export const reason = {
   success: 0x00,
   grantedQoS1: 0x01,

@@ -140,7 +140,7 @@ export class SessionArrivals implements ArrivingSessions {
     held.put(session)
     held.wentOffline(session)
     this.#takeOver(session, staged.pendingForwards)
-    // During start-up the node has not joined yet; the wait for routes then starts with the first tail frame.
+    // An unclaimed session is activated at start-up, before routes can propagate, so its wait starts with the first tail frame.
     if (isClaimed) waits.awaitRoutes(session, arrival)
     return session
   }

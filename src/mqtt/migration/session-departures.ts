@@ -52,8 +52,8 @@ export class SessionDepartures implements DepartingSessions {
   readonly #services: DepartureServices
   readonly #components: DepartureComponents
   /**
-   * True while stored sessions may be superseded, because they have not been compared with their ownership records yet. A request
-   * that carries a session's stored token proves that it is current; any other must be retried.
+   * True while a promoted replica is still comparing its stored sessions with their ownership records, so that some may be superseded.
+   * A request that carries a session's stored token proves that the session is current; any other request must be retried.
    */
   isVerifying = false
   /**

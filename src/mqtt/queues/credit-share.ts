@@ -104,8 +104,8 @@ export class CreditShare implements QueueConsumer {
   }
 
   /**
-   * Forgets messages held longer than `heldMs`, which the partition has redelivered, and withdraws a request for credit
-   * that went unused.
+   * Forgets messages held for `heldMs` or longer, which the partition times out. Withdraws the request for more credit if the current
+   * credit was never fully used since the last rebalance.
    */
   expireHeld(heldMs: number): void {
     const nowMs = this.#clock.now()

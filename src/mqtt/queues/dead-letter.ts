@@ -36,7 +36,7 @@ function transferId(queueId: string, position: number): MessageId {
   return { incarnation, number: position + 1 }
 }
 
-/** True if a queue transferred the message. Clients cannot choose ids, so its dead-letter properties can be trusted. */
+/** True if a queue transferred the message. The id decides, because a client can forge the dead-letter properties but not an id. */
 export function isTransferred({ id }: Publication): boolean {
   return id !== undefined && id.incarnation >= DEAD_LETTERS_FROM
 }
@@ -69,7 +69,7 @@ export function parseConnectorOrigin(
   return { origin, properties: without(publication.properties ?? NONE, [CONNECTOR_PROPERTY], 'last') }
 }
 
-/** Returns a message of the queue `from` as a dead letter for the queue `to`. If `from` is a consumer group, the topic gets its prefix. */
+/** Returns a message of the queue `from` as a dead letter for the queue `to`. */
 export function deadLetterOf(
   message: Message,
   from: SourceQueue,

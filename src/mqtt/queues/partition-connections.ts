@@ -2,8 +2,8 @@
  * Connects consumers to partitions, on this node or another.
  *
  * A consumer's attachment looks up the partition's owner, and does so again whenever the owner changes or becomes
- * unreachable. When a link fails, the partition redelivers all messages sent over it: a message may be processed twice
- * but is never skipped.
+ * unreachable. When a link fails, the partition redelivers the unacknowledged messages sent over it: a message may be
+ * processed twice but is never skipped.
  */
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'

@@ -73,7 +73,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   readonly #readers: QueueReaders
   readonly #order = new KeyOrder<Item>()
 
-  /** `onLost` is called when the partition migrates or is deleted. */
+  /** `onLost` is called if the partition's session is taken over, as by a migration, while this dispatcher is its client. */
   constructor(
     session: QueueSession,
     declaration: () => QueueDeclaration,

@@ -15,7 +15,7 @@ const CACHED_DELIVERY_MAX = 100_000
 const PREFETCH_BYTES_MAX = 32 * 1024
 
 interface Pending {
-  /** Undefined for a message that is delivered or unavailable. An element without a payload is replaced on arrival. */
+  /** An element becomes undefined once it is delivered or proves unavailable. One that lacks its payload is replaced when that arrives. */
   readonly messages: (Publication | undefined)[]
   readonly match: LocalMatch
   next: number

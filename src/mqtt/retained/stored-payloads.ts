@@ -15,7 +15,7 @@ interface StoredPayloadsComponents {
   readonly retainedJournal: Pick<RetainedJournal, 'read'>
   readonly journal: Pick<SessionJournal, 'committed' | 'onCommitted'>
   readonly logger: Logger
-  /** Called when a stored entry's payload enters or leaves the cache. */
+  /** Called when an entry's payload leaves the cache, or enters it through `read`. */
   readonly onChanged: (entry: RetainedEntry) => void
 }
 
@@ -27,7 +27,7 @@ interface Reading {
 
 interface CachedPayload {
   readonly entry: RetainedEntry
-  /** The journal sequence of the entry's write. */
+  /** The journal sequence of the entry's write; 0 if the entry was read from the journal. */
   readonly sequence: number
 }
 

@@ -48,7 +48,7 @@ export interface QueueTotals {
 }
 
 export class DeliveryQueue {
-  /** The messages in flight, by packet identifier. */
+  /** The messages in flight, by `#keyOf` their position. For a client, that key is the packet identifier. */
   #inflight = NONE_IN_FLIGHT
   #waiting: QueuedMessage[] = []
   #head = 0
@@ -56,10 +56,7 @@ export class DeliveryQueue {
   nextPosition = 0
   /** Messages from this position on are not sent yet, because earlier ones are still to arrive after a migration. */
   holdFrom = Infinity
-  /**
-   * No message may be inserted at or below this position: a later one was sent or dropped, possibly by a previous
-   * owner.
-   */
+  /** No message may be inserted at or below this position, because delivery may already have reached it, here or on a previous owner. */
   #passed = -1
   /** Total `queuedBytes` of the messages in this queue. */
   byteCount = 0

@@ -12,7 +12,7 @@ export class InflightTable<Message> {
   size = 0
   /** Two elements per slot, key and message; both undefined if the slot is free. The slot count is a power of two. */
   #slots = emptySlots<Message>(1)
-  /** Messages whose slot was taken, which happens only if the client acknowledges out of order or positions are skipped. */
+  /** Messages whose slot was taken, which happens only if the keys in use are not consecutive, as after an out-of-order PUBACK. */
   #overflow: Map<number, Message> | undefined
   readonly #idleSlotsMax: number
 

@@ -450,8 +450,8 @@ export class Session implements LocalDelivery {
   }
 
   /**
-   * Adds a message forwarded by the previous owner, unless the queue is full. If its position is taken or delivery has
-   * passed it, it gets a later one.
+   * Adds a message forwarded by the previous owner, subject to the queue's limits and drop policy. If its position is taken or
+   * delivery has passed it, it gets a later one.
    */
   addTail(record: QueuedRecord): void {
     const queue = this.#messages()
@@ -551,7 +551,7 @@ export class Session implements LocalDelivery {
       slow.dropped(this)
       return false
     }
-    // A full node drops messages only for offline clients; connected ones apply backpressure to publishers.
+    // A full node drops messages only for offline clients; for connected ones, only the queue's own limits apply.
     let isNodeFull = this.client === undefined && room.isFull
     while (isNodeFull || queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
       const isWithinExcess =

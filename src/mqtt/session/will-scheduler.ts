@@ -70,7 +70,7 @@ export class WillScheduler {
     if (!isReplaced) this.#keep(clientId, token, willRecord(will), clock.wallNow() + delayMs)
   }
 
-  /** Discards the will after a normal disconnect [MQTT-3.14.4-3]. */
+  /** Removes the will's copy from the coordination store, for example after a normal disconnect [MQTT-3.14.4-3]. */
   discard({ clientId, token }: WillOwner): void {
     this.#keep(clientId, token, undefined)
   }
