@@ -171,7 +171,7 @@ export class BrokerNode implements NodeStatusSource {
     this.bans.start(matches => this.mqtt.sessions.disconnectMatching(matches))
     await this.queues.load(this.mqtt)
     const { sessions } = this.mqtt
-    // A promoted replica verifies offline sessions without shared subscriptions last, so returning clients need not wait (PROTOCOL 16.6).
+    // A promoted replica verifies most offline sessions (`isPassive`) last, so that returning clients need not wait (PROTOCOL 16.6).
     sessions.departures.isVerifying = standIn !== undefined
     await this.#verify(sessions.unclaimed().filter(({ isPassive }) => standIn === undefined || !isPassive))
     const staged = sessions.arrivals.staged()
@@ -373,7 +373,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#events.membersChanged(members)
     this.#nodeEvents.membersChanged(members)
     const peers = this.#peers()
-    // The index must treat a new peer as interested in everything before the first frame can reach it.
+    // The transport is told last: the index must treat a new peer as interested in everything before a link to it comes up.
     this.forwarder.setMembers(peers)
     this.mqtt.sessions.tails.setMembers(peers.map(({ nodeId }) => nodeId))
     this.retainedPlacement.setMembers(this.coordinator.members)

@@ -41,7 +41,7 @@ export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSou
   drainStatus(): DrainStatus
   /**
    * Reloads users, ACLs and certificates. Resolves with the number of clients disconnected because they no longer authenticate. If a file
-   * is invalid, nothing changes and it rejects with a `GrapevineError` that names the file and line.
+   * is invalid, nothing changes and it rejects with a `GrapevineError` that names the file.
    */
   reload(): Promise<number>
   /** Discards the cached results of `AccessHooks.authorize`, so that it is called again for every client. */

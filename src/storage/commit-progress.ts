@@ -85,7 +85,7 @@ export class CommitProgress {
     return this.reach(this.#appended)
   }
 
-  /** Resolves when the batch with this sequence is committed; rejects if the store fails first. */
+  /** Resolves when the batch with this sequence is committed; rejects if the store has failed or fails first. */
   reach(sequence: number): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
     if (sequence <= this.#committed) return Promise.resolve()

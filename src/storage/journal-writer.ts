@@ -53,7 +53,7 @@ export class JournalWriter {
     return this.#append({ type: 'put', key, value })
   }
 
-  /** Like `put`, for a key that has never had a value. */
+  /** Like `put`, for a key that is known not to exist. */
   putNew(key: string, value: Uint8Array): number {
     return this.#append({ type: 'put', key, value, isNew: true })
   }

@@ -15,7 +15,7 @@ const types = { full: 1, first: 2, middle: 3, last: 4 } as const
 export interface LogContent {
   /** The complete writes, each as a list of fragments that are views into the log. */
   readonly writes: readonly (readonly Uint8Array[])[]
-  /** Offset of the first invalid or incomplete write, if any. */
+  /** Offset of the first invalid record or incomplete write, if any. */
   readonly brokenAt: number | undefined
   /** True if the invalid data at `brokenAt` can be explained by a crash during the last write. */
   readonly isTorn: boolean

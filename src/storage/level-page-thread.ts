@@ -170,7 +170,7 @@ async function servePages(
   const database = new Database<string, Uint8Array>(workerData as string, options)
   await database.open()
   let next: Request = ['', '', 0]
-  // An uninterrupted scan keeps one iterator, with one read per page. Shorter runs do not, for the reason given in `readPage`.
+  // After this many consecutive pages, a scan keeps one iterator, with one read per page. Shorter scans do not; `readPage` says why.
   const pagesBeforeScan = 8
   let pagesInRun = 0
   let scan: ReturnType<typeof database.iterator<string, Uint8Array>> | undefined

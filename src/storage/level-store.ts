@@ -57,7 +57,7 @@ const SCAN_PAGE_ROWS = 2000
  *
  * Group commit: one write is in progress at a time, and batches appended meanwhile form the next group. LevelDB logs
  * groups atomically and in order, as `Store` requires. Only the last operation on each key is written, and a key that
- * is created and deleted within one group is not written at all.
+ * is put with `isNew` and deleted within one group is not written at all.
  *
  * Known limit: LevelDB's fsync covers only the current log file. After a power loss in mode `batch` or `never`, the
  * previous log can be incomplete if its table file was not finished yet; `open` then reports STORE_CORRUPT.
@@ -185,7 +185,7 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isSyncDue = false
   }
 
-  /** Forces a write with fsync: the pending group, or an empty one. */
+  /** Writes the pending group, or an empty one, so that the fsync that is due (`#isSyncDue`) takes place. */
   #sync(): Promise<void> {
     this.#gathering ??= { operations: new Map(), upTo: this.progress.appended }
     return this.#writeGroups()

@@ -3,7 +3,7 @@
  * first subscriber's packet is written directly to its output, since most messages have only one subscriber.
  *
  * A publication is delivered to all its subscribers consecutively, so only the latest publication's variants are
- * cached. Deliveries of a variant differ only in the packet identifier, which the caller patches into its own copy.
+ * cached. Deliveries of a variant differ only in the packet identifier and DUP flag, which the caller patches into its own copy.
  * Invariant: the returned bytes are valid until the next publication is encoded.
  */
 import { Buffer } from 'node:buffer'
@@ -45,7 +45,7 @@ export class PublishEncoder {
   #remaining = 0
   #propertyBytes = 0
 
-  /** Makes `publication` the current one. Returns true if it was not already, that is, on its first delivery. */
+  /** Makes `publication` the current one. Returns true if it was not already, that is, on the first of its consecutive deliveries. */
   isFirst(publication: Publication): boolean {
     if (publication === this.#publication) return false
     this.#publication = publication

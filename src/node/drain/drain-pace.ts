@@ -10,7 +10,7 @@ import { limits } from '../../core/limits.ts'
 /** The lowest limit on session offers in flight; above 0, so that a drain ends even on a node that stays busy. */
 const WINDOW_MIN = 4
 const WINDOW_STEP = 16
-/** Each member gets the remaining sessions in about this many runs of consecutive offers, or more if `drainOffersInFlightMax` caps a run. */
+/** A member's next run of consecutive offers is its share of the remaining sessions divided by this, up to `drainOffersInFlightMax`. */
 const RUNS_PER_TARGET = 8
 
 export class DrainPace {

@@ -3,7 +3,7 @@
  * The node is drained when it has no sessions, the current members have accepted all its forwards, and they have flushed
  * theirs to it. Outboxes for offline nodes may remain.
  *
- * This class only schedules; `ClusterOwnership.offer` migrates, and no session is ended. Invariants: a session is
+ * This class only schedules; `ClusterOwnership.offer` migrates, and no persistent session is ended. Invariants: a session is
  * offered to one member at a time and never while its client is connected; without a target no client is disconnected,
  * unless the drain is forced.
  */
@@ -89,7 +89,7 @@ const RETRY_MS_MIN = 1000
 const RETRY_MS_MAX = 30_000
 /** A drain stalls after this long with no ready target or only offline nodes to wait for, unless it is forced and still has clients. */
 const STALLED_AFTER_MS = 3000
-/** Sessions scanned per event-loop turn, so that a large scan does not block other work. */
+/** Sessions scanned per call of `#offerSome`, so that a large scan does not block other work. */
 const SCANNED_PER_TURN_MAX = 2000
 
 export class Drain {

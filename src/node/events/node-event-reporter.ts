@@ -5,7 +5,7 @@ import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
 
 interface ReporterContext {
   readonly nodeId: NodeId
-  /** The node's configured id, if `nodeId` has a failover suffix. */
+  /** The node's configured id, if `nodeId` has a failover suffix that operators should not see. */
   readonly configuredId?: NodeId | undefined
   readonly clock: Pick<Clock, 'now'>
   readonly events: Pick<NodeEvents, 'nodeChanged'> | undefined
@@ -70,7 +70,7 @@ export class NodeEventReporter {
       ({ nodeId, incarnation }) =>
         !members.some(member => member.nodeId === nodeId && member.incarnation === incarnation),
     )
-    // Leases of members that fail together expire within one renewal interval. If the reporter left within that time, choose another.
+    // Leases of members that fail together expire within one renewal interval. If the reporter failed within that time, choose another.
     for (const [nodeId, { reporter, atMs }] of this.#delegated) {
       const isRecent = clock.now() - atMs <= renewIntervalMs + EXPIRY_JITTER_MS
       const hasFailed = gone.some(member => member.nodeId === reporter && member.state !== 'draining')

@@ -94,7 +94,7 @@ class FilterSample {
   /** Messages that may still be examined in this second. */
   budget: number = limits.sampledPerSecondMax
   readonly #levels: readonly string[]
-  /** Every matching topic begins with this; `a/#` also matches `a`. */
+  /** Every matching topic begins with this. It omits the slash before the wildcard, because `a/#` also matches `a`. */
   readonly #start: string
   /** Index of the first wildcard level. Topics that agree at this level form a branch. */
   readonly #branchLevel: number
@@ -121,7 +121,7 @@ class FilterSample {
     const rank = known?.rank ?? this.#admit(topic)
     if (rank === undefined) return
     const count = (known?.latest.count ?? 0) + 1
-    // A copy, because the payload may be a view of a large buffer that is reused.
+    // A copy, because the payload may be a view of a large buffer, which the sample must not retain.
     const head = new Uint8Array(payload.subarray(0, limits.shownPayloadBytesMax))
     const latest = {
       topic,

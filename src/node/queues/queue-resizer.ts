@@ -31,7 +31,7 @@ export interface ResizerPorts {
   readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
   readonly others: () => readonly Pick<Member, 'state' | 'routedGrowth'>[]
-  /** Sets this member's `routedGrowth`. */
+  /** Tells the other members the latest resize generation whose new partitions this node has routes to. */
   readonly announceRouted: (growth: number) => void
   /** Called when `isReady` may have become true. */
   readonly onReady: () => void
@@ -41,7 +41,7 @@ export interface ResizerPorts {
 const CHECKS_PER_MARKER = 3
 /** How long an ordered queue waits for an offline node to switch: long enough for a restart or a failover. */
 const OFFLINE_WAIT_MS = 60_000
-/** Interval for checking whether an ordered queue can switch. A publisher that moves to a node that switches later is reordered. */
+/** Short, so that nodes switch an ordered queue almost together: moving to a node that has not switched reorders a publisher's messages. */
 const SWITCH_POLL_MS = 20
 /** How long a starting node waits to switch before it serves. The routes arrive late if a new partition's node is down. */
 const START_WAIT_MS = 5000

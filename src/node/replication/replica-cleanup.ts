@@ -1,5 +1,5 @@
 /**
- * Deletes hosted replicas whose node is now replicated elsewhere or not at all, left the cluster empty, or was forgotten.
+ * Deletes hosted replicas whose node is now replicated elsewhere, is no longer replicated, or is retired.
  *
  * Invariant: no replica record names a deleted replica, so it cannot be promoted. The replica stops acknowledging before the record is read for
  * the last time. An offline node's replica may be the only copy of its sessions, and is kept.

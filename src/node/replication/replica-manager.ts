@@ -186,8 +186,8 @@ export class ReplicaManager {
     )
     const isMixed = !this.#members.every(supportsCurrentFailover)
     const candidates = this.#failed.without(this.#isPromoted && isMixed ? [] : able)
-    // `turn` spreads a machine's workers over different hosts; older releases always use 0. A promoted replica adds 1, to avoid the
-    // machine that holds the replica of its own host.
+    // `turn` spreads a machine's workers over different hosts. A promoted replica adds 1, to avoid the machine that holds the replica
+    // of its own host. Older releases always use 0, so all members do while one of those is in the cluster.
     const turn = isMixed ? 0 : workerNumberOf(this.#self) + Number(this.#isPromoted)
     const next = chooseReplicaHost(this.#self, candidates, turn)
     const present = candidates.find(({ nodeId }) => nodeId === this.#host)

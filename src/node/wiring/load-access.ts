@@ -23,7 +23,7 @@ import type { AuthenticationMethod } from '../../core/ports/enhanced-authenticat
 import type { BasePorts } from '../broker-ports.ts'
 
 /**
- * Builds the access policy from the files named under `auth`. Rejects with AUTH_FILE_INVALID, naming the file and line,
+ * Builds the access policy from the files named under `auth`. Rejects with AUTH_FILE_INVALID, naming the file,
  * or with CONFIG_INVALID if no client could connect.
  */
 export async function loadAccess(

@@ -12,7 +12,7 @@ import type { SharedCoordination } from './shared-coordination.ts'
 
 type OpenedCoordination = SharedCoordination & { readonly leaseStandby?: LeaseStandby }
 
-/** Opens the configured coordination store. An embedded one keeps its data in `store`. */
+/** Opens the configured coordination store. An embedded one keeps its data in `store`, unless workers have ever shared it. */
 export function openCoordination(
   config: NodeConfig,
   store: Store,

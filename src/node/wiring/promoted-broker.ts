@@ -131,7 +131,7 @@ async function openBroker(
   return broker
 }
 
-/** Reports the heap as exhausted early, so that loading aborts before the heap is full and messages for offline clients are dropped. */
+/** Reports the heap as exhausted early, so that loading aborts before the heap is full, which would drop messages for offline clients. */
 function withHeadroom(monitor: ResourceMonitor): Capacity {
   return {
     get isFull() {

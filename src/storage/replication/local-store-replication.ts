@@ -21,7 +21,7 @@ export class LocalStoreReplication implements StoreReplication {
   readonly #context: LocalStoreReplicationContext
   readonly #options: Omit<ReplicaSetOptions, 'life'>
   readonly #host: ReplicaHost
-  /** Linked nodes whose version does not support replication. */
+  /** Nodes that did not support replication when their link last came up. */
   readonly #withoutReplication = new Set<NodeId>()
   readonly #honoringRestarts = new Set<NodeId>()
   #own: ReplicaSet | undefined

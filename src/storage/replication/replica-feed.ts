@@ -69,7 +69,7 @@ export class ReplicaFeed {
   #nextFrame = 0
   /** The current resync is complete once the replica has the groups up to this number; undefined until known. */
   #syncedAt: number | undefined
-  /** The highest group number that the replica can validly report. Undefined while it needs a resync. */
+  /** The highest group number that the replica can validly report. Undefined at first and after an invalid report, until a resync ends. */
   #offered: number | undefined
   /** Incremented on every link change and resync, to cancel work that belongs to an earlier one. */
   #round = 0
@@ -258,7 +258,7 @@ export class ReplicaFeed {
     const keys = await needed
     if (this.#round !== round) return
     this.rowsCompared += rows.length
-    // An empty replica needs every row, and the keys come back in the order of the index.
+    // An empty replica requests every row, in the order of the index. The values still in memory then save a second read.
     const isKept =
       keys.length > 0 && keys.every((key, i) => rows[i]?.key === key && rows[i].value !== undefined)
     await this.#sendRows(round, keys, isKept ? rows.map(({ value }) => value) : undefined)
