@@ -30,6 +30,8 @@ interface Change {
   /** The pending will change. A `value` of undefined deletes the will. */
   will?: { readonly value: Uint8Array | undefined }
   expiry?: number
+  /** True once an attempt has found the store unavailable. Its write may have been applied, making `owned.expirySeconds` stale. */
+  isUncertain?: boolean
   waiting: ((isKept: boolean) => void)[]
 }
 
@@ -122,6 +124,7 @@ export class ClaimRewrites {
         if (change.will === undefined && change.expiry === undefined) return this.#end(clientId, change, true)
       }
       if (attempt === 'unavailable') {
+        change.isUncertain = true
         if (clock.now() >= endMs) this.#settle(change, false)
         await backoff.pause()
       }
@@ -145,7 +148,7 @@ export class ClaimRewrites {
   async #attempt(clientId: ClientId, change: Change): Promise<Attempt> {
     const { owned, will, expiry } = change
     let record: StoredOwnership | undefined
-    if (expiry !== undefined && expiry !== owned.expirySeconds) {
+    if (expiry !== undefined && (expiry !== owned.expirySeconds || change.isUncertain === true)) {
       const found = await this.#read(clientId, owned)
       if (typeof found === 'string') return found
       record = found

@@ -132,6 +132,24 @@ describe('SessionClaims', () => {
     assert.equal(rig.recordOf('x')?.expiry, 60)
   })
 
+  it('restores the expiry interval of a reconnecting client after a shorter one was written with an unknown outcome', async () => {
+    const answer = await rig.claim(a, 'x', 3600)
+    assert.ok(answer.status === 'claimed')
+    const { store } = a
+    const transact = store.transact.bind(store)
+    store.transact = async transaction => {
+      const outcome = await transact(transaction)
+      return rig.recordOf('x')?.expiry === 60 ? { outcome: 'unknown', reason: 'no leader' } : outcome
+    }
+    a.claims.setExpiry('x', answer.token, 60)
+    await rig.advance(1000)
+    assert.equal(rig.recordOf('x')?.expiry, 60)
+    a.claims.setExpiry('x', answer.token, 3600)
+    store.transact = transact
+    await rig.advance(5000)
+    assert.equal(rig.recordOf('x')?.expiry, 3600)
+  })
+
   it('marks only records with expiry 0 and no will as volatile, so that an embedded store need not persist them', async () => {
     const { state } = rig.service
     const before = state.revision
