@@ -8,6 +8,8 @@ import type {
   RedriveView,
 } from '../../src/admin/routes/queue-routes.ts'
 import { configSchema } from '../../src/config/schema.ts'
+import { deadLetterOf, lateMessageOf, originOf, parseRedrive } from '../../src/mqtt/queues/dead-letter.ts'
+import { encodeUserProperty } from '../../src/mqtt/wire/properties.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -183,5 +185,34 @@ describe('dead letters of durable queues', function () {
     await until('h', ({ done }) => done === 4)
     const { refused, dropped } = await statusOf('h')
     assert.deepEqual([refused, dropped], [2, 2])
+  })
+})
+
+describe('a message that is moved out of a partition replaced by a resize', () => {
+  const queue = { name: 'q', id: 'id' }
+  const properties = Buffer.concat([
+    encodeUserProperty('dead-letter-source', 'other'),
+    encodeUserProperty('dead-letter-reason', 'rejected'),
+    encodeUserProperty('dead-letter-redrive', 'q routed'),
+  ])
+  const publication = {
+    ...{ topic: '$queue/q/x', payload: Buffer.from('x'), qos: 1 as const, retain: false },
+    ...{ properties, expiresAtMs: undefined, publisher: '' },
+  }
+
+  it('does not pass as a dead letter or a redriven message because of properties that its publisher set', () => {
+    const moved = lateMessageOf({ position: 0, publication }, queue)
+    assert.deepEqual([originOf(moved), parseRedrive(moved)], [undefined, undefined])
+  })
+
+  it('keeps its source queue and reason if it is a dead letter', () => {
+    const letter = deadLetterOf(
+      { position: 0, publication },
+      { name: 'source', id: 's' },
+      'q',
+      'attempts-max',
+    )
+    const moved = lateMessageOf({ position: 0, publication: letter }, queue)
+    assert.deepEqual(originOf(moved), { source: 'source', reason: 'attempts-max' })
   })
 })

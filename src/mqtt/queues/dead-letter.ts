@@ -49,12 +49,14 @@ function transferOf({ position, publication }: Message, queueId: string, topic: 
 /** Returns a message that reached a replaced partition of `from`, addressed to the current partitions. */
 export function lateMessageOf(message: Message, from: SourceQueue): Publication {
   const topic = queuePrefix(from.name) + publishedTopic(message.publication.topic, from.name)
-  return { ...transferOf(message, from.id, topic), properties: withConnectorOrigin(message.publication) }
+  return { ...transferOf(message, from.id, topic), properties: transferredProperties(message.publication) }
 }
 
-function withConnectorOrigin(publication: Publication): Uint8Array | undefined {
+/** Adds a connector's origin, and removes dead-letter properties that a client set, because they are trusted after the transfer. */
+function transferredProperties(publication: Publication): Uint8Array | undefined {
   const { origin } = metadataOf(publication)
-  const { properties } = publication
+  const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY, REDRIVE_PROPERTY]
+  const properties = without(publication.properties ?? NONE, forged, 'all')
   if (origin === undefined) return properties
   return Buffer.concat([properties ?? NONE, encodeUserProperty(CONNECTOR_PROPERTY, origin)])
 }
@@ -78,18 +80,17 @@ export function deadLetterOf(
 ): Publication {
   const { publication } = message
   const { topic } = publication
-  const properties = withConnectorOrigin(publication) ?? NONE
+  const properties = transferredProperties(publication) ?? NONE
   // If the message is already a dead letter, the prefix of `from` was added to its topic and must be removed.
   const isLetter = isTransferred(publication) && !metadataOf(publication).isRedriven
   const own = publishedTopic(topic, from.name)
   // A consumer group's dead letter gets the group's prefix, so that republishing it (`put-back`) does not reach the other groups.
   const published = isLetter ? own : isGroupName(from.name) ? queuePrefix(from.name) + own : topic
-  const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY]
   return {
     ...transferOf(message, from.id, queuePrefix(to) + published),
     expiresAtMs: undefined,
     properties: Buffer.concat([
-      without(properties, [...forged, REDRIVE_PROPERTY], 'all') ?? NONE,
+      without(properties, [REDRIVE_PROPERTY], 'all') ?? NONE,
       encodeUserProperty(SOURCE_PROPERTY, from.name),
       encodeUserProperty(REASON_PROPERTY, reason),
     ]),
