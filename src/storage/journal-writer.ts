@@ -92,7 +92,7 @@ export class JournalWriter {
    * nothing is written and the journals must not be used again.
    */
   atomically(change: () => void): void {
-    if (this.#gathering !== undefined) throw new Error('atomically must not be nested')
+    if (this.#gathering !== undefined) return change()
     const operations: StoreOperation[] = []
     this.#gathering = operations
     try {

@@ -119,14 +119,15 @@ describe('StoreSessionJournal', function () {
     assert.deepEqual([store.appended, journal.appended], [0, 0])
   })
 
-  it('refuses nested calls of atomically', () => {
-    const journal = sessionJournal(memory().store)
-    const nest = (): void => {
-      journal.atomically(() => undefined)
-    }
-    assert.throws(() => {
-      journal.atomically(nest)
-    }, /nested/)
+  it('adds the writes of a nested call of atomically to the outer batch', () => {
+    const { store } = memory()
+    const journal = sessionJournal(store)
+    const sequences: number[] = []
+    journal.atomically(() => {
+      journal.atomically(() => sequences.push(journal.putSession(session('a'))))
+      sequences.push(journal.putSession(session('b')))
+    })
+    assert.deepEqual([sequences, store.appended], [[1, 1], 1])
   })
 
   it('yields sessions one at a time while loading', async () => {

@@ -2,7 +2,8 @@
  * A session's previous owners and the messages it has received, used to deduplicate and order copies that arrive by
  * different paths. Few sessions have a history.
  *
- * Invariant: for a journaled session, a history change is appended in the same event loop turn as the message that caused it.
+ * Invariant: for a journaled session, a gap is closed in the same batch as the message that closes it. Other history changes are appended in the
+ * same event loop turn as their message.
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'

@@ -275,6 +275,16 @@ export class Session implements LocalDelivery {
 
   /** For `mayLack`, see `SessionHistory.takes`. */
   deliver(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+    if (this.#history?.gaps === undefined) this.#deliverIfNew(publication, match, from, mayLack)
+    else this.#deliverAtomically(publication, match, from, mayLack)
+  }
+
+  /** If a crash kept a closed gap without the message that closed it, the message's retransmission would be dropped as a duplicate. */
+  #deliverAtomically(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
+    this.#services.journal.atomically(() => this.#deliverIfNew(publication, match, from, mayLack))
+  }
+
+  #deliverIfNew(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
     if (match.qos > 0) {
       if (this.#history?.takes(publication, match, from, mayLack) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return

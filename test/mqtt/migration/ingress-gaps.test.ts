@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../src/core/limits.ts'
 import { IngressGaps } from '../../../src/mqtt/migration/ingress-gaps.ts'
+import { Session } from '../../../src/mqtt/session/session.ts'
+import { MqttHarness } from '../support/mqtt-harness.ts'
 
 const at = (incarnation: number, number: number): { incarnation: number; number: number } => ({
   incarnation,
@@ -41,5 +43,25 @@ describe('IngressGaps (ranges of message ids that a migrated session may have mi
     const received = Array.from({ length: limits.gapsMax + 1 }, (_, i) => at(100 - i, 1))
     gaps.open('a', [], received)
     assert.deepEqual([gaps.list().length, gaps.has(at(100 - limits.gapsMax, 1))], [limits.gapsMax, false])
+  })
+})
+
+describe('a migrated session that receives a message it had missed', () => {
+  it('stores the message and the closed gap in one batch, so that a crash cannot keep only the latter', async () => {
+    const harness = new MqttHarness()
+    const client = await harness.connect('c', { clean: false, properties: { sessionExpiryInterval: 600 } })
+    client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a', qos: 2 }] })
+    await harness.settle()
+    client.vanish()
+    await harness.settle()
+    const [match = assert.fail()] = harness.local.match('a')
+    const session = match.subscriber
+    assert.ok(session instanceof Session)
+    session.history.gaps = new IngressGaps([{ from: 'old', incarnation: 1, above: 0, upTo: 1 }])
+    const before = harness.journal.appended
+    const message = { topic: 'a', payload: Buffer.from('x'), retain: false, publisher: '', id: at(1, 1) }
+    session.deliverLacking({ ...message, qos: 2, properties: undefined, expiresAtMs: undefined }, match)
+    assert.deepEqual([session.history.gaps, session.queuedCount], [undefined, 1])
+    assert.equal(harness.journal.appended, before + 1)
   })
 })

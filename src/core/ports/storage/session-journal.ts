@@ -282,8 +282,8 @@ export interface SessionJournal {
   /** Atomically replaces the active session of that client id, if any, with the staged one. */
   activateStaged(record: SessionRecord): number
   /**
-   * Writes all changes made by `change`, for any sessions, as one atomic batch with one sequence number. Calls must not
-   * be nested.
+   * Writes all changes made by `change`, for any sessions, as one atomic batch with one sequence number. A nested call
+   * adds to the outer batch.
    */
   atomically(change: () => void): void
   /** Approximate size of the batch that `atomically` is collecting; 0 outside it. */
