@@ -102,17 +102,17 @@ export interface AccessRules {
 /** How a listener authenticates clients that use no authentication method. */
 export interface ListenerAuth {
   readonly anonymous: boolean
-  /** If absent, user names and passwords are ignored. */
+  /** If absent, user names and passwords are not checked. */
   readonly credentials?: CredentialSource | undefined
 }
 
 /** All authentication and authorization state, replaced atomically on reload. */
 export interface AccessPolicy {
-  /** Opaque; equal on nodes that have the same users and ACLs. */
+  /** For comparing nodes: a hash of the user and ACL files, `auth.anonymous`, `auth.order` and `auth.refuseUnreadable`. */
   readonly digest?: string
   /** The methods available for enhanced authentication (MQTT 5 section 4.12). */
   readonly methods?: readonly AuthenticationMethod[]
-  /** If absent, user names and passwords are ignored. */
+  /** If absent, user names and passwords are not checked. */
   readonly credentials?: CredentialSource
   /** Authentication settings of individual listeners, by listener name. They override the global ones. */
   readonly entries?: ReadonlyMap<string, ListenerAuth>

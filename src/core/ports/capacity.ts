@@ -1,6 +1,6 @@
 /** Reports whether a node has enough memory and disk for more queued messages, sessions and retained messages. */
 export interface Capacity {
-  /** True if nothing new may be stored. Checked per item, so that a burst is detected as it arrives. */
+  /** True if the heap or disk is nearly full. Read it for each item to be stored, so that a burst is detected as it arrives. */
   readonly isFull: boolean
   /** True if there is not even enough memory to accept another client or to load data from disk. */
   readonly isExhausted: boolean

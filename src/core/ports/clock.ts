@@ -1,4 +1,4 @@
-/** A scheduled task that has not run yet. Cancelling twice, or after it ran, does nothing. */
+/** Handle of a scheduled task. Cancelling twice, or after a one-time task has run, does nothing. */
 export interface Timer {
   cancel(): void
 }

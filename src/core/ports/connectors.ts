@@ -25,7 +25,7 @@ export interface ConnectorDefinition {
   readonly deadLetters?: string | undefined
   /** True to send messages that arrived through a cluster link too. */
   readonly includeRemote?: boolean | undefined
-  /** Rate limit for sending, shared by all partitions. */
+  /** Rate limit for sending, divided evenly among the partitions. */
   readonly publishesPerSecond?: number | undefined
   /** Time allowed for `ConnectorDriver.open` and for each `Destination.send`. */
   readonly timeoutMs: number
@@ -114,7 +114,7 @@ export interface ConnectorDriver {
   resync?(): void
   /** Present if the driver also brings messages into this cluster. */
   readonly imports?: Readonly<ImportCounters>
-  /** Called last, after the destination is closed. */
+  /** Called after the open destination, if any, is closed. A call of `open` may still be pending. */
   stop?(): void
 }
 
@@ -174,7 +174,7 @@ export interface SenderStatus {
   readonly inflight: number
 }
 
-/** The status of one partition of a connector. Its counters start at 0 when the owner node opens the partition. */
+/** The status of one partition of a connector. Counters start at 0 when the owner opens it; an update resets all but those in `queue`. */
 export interface ConnectorStatus extends SenderStatus, Readonly<ImportCounters> {
   readonly queue: QueueStatus
   /** The partition's share of `ConnectorDefinition.maxBytes`. */

@@ -68,7 +68,7 @@ export type CoordinationOutcome =
       readonly reason: string
       /** True if the request was rejected (out of space, unknown lease, too many operations), as opposed to the store being unreachable. */
       readonly isRefusal?: boolean
-      /** True if the store will reject every request until an operator intervenes (no permission, out of space). */
+      /** True if the fault affects other requests too, and lasts until an operator intervenes (no permission, out of space). */
       readonly isStanding?: boolean
     }
 
@@ -103,7 +103,7 @@ export interface CoordinationStoreStatus {
   readonly sizeInUseBytes: number
   /** Size at which the store rejects writes; undefined if it has no quota. */
   readonly quotaBytes: number | undefined
-  /** The active alarm that blocks writes (etcd's NOSPACE or CORRUPT); undefined if there is none. */
+  /** Why writes are blocked: etcd's NOSPACE or CORRUPT alarm, or the embedded store's disk fault; undefined if they are not. */
   readonly alarm: string | undefined
   /** Version of the store's software, for status displays. */
   readonly version: string

@@ -30,7 +30,7 @@ export interface MemberDescription {
   readonly mqttAddress: string
   /** Base URL of the admin HTTP interface. */
   readonly adminUrl: string
-  /** Process start time, wall clock ms. */
+  /** When the broker started to join, in wall clock ms. */
   readonly startedAtMs: number
   /** Identifies the data directory and its host. The directory is locked, so an earlier incarnation with the same value has exited. */
   readonly dataDirId?: string

@@ -1,6 +1,6 @@
 import type { Incarnation, NodeId } from '../ids.ts'
 
-/** Each channel has its own stream in each direction, so that a large snapshot does not block publishes. */
+/** Each channel has its own bidirectional stream, so that a large snapshot does not block publishes. */
 export type PeerChannel = 'forward' | 'interest' | 'session' | 'retained' | 'copies'
 
 /** Identity and addresses of a member that this node may connect to. */
@@ -69,8 +69,8 @@ export interface PeerTransport {
   /** True if the link is up, so `send` can succeed. */
   isUp(nodeId: NodeId): boolean
   /**
-   * Queues a copy of a non-empty frame; queued frames are flushed once per tick. Returns false, without queueing, if
-   * the link is down or the channel's queue exceeds `limits.peerQueueBytesMax`. In the latter case `onDrain` follows.
+   * Queues a copy of a non-empty frame; queued frames are flushed once per tick. Returns false, without queueing, if the link is down, the
+   * frame is too large, or the channel's queue would exceed `limits.peerQueueBytesMax`. In the last case `onDrain` follows.
    */
   send(nodeId: NodeId, channel: PeerChannel, frame: Uint8Array): boolean
   /**

@@ -21,7 +21,7 @@ export interface QueueDeclaration {
   readonly inflightMax: number
   /** Time a consumer has to acknowledge a message. Does not apply to stream readers or to a connector's sender. */
   readonly answerMs: number
-  /** A message is dead-lettered after this many attempts. Requires `deadLetters`. */
+  /** A message is dead-lettered after this many attempts. Ignored without `deadLetters`. */
   readonly attemptsMax: number
   /** A message delivered this often without success is dead-lettered, even if its consumers only disconnected. Requires `deadLetters`. */
   readonly deliveriesMax?: number | undefined
@@ -41,7 +41,7 @@ export interface QueueDeclaration {
   readonly growth?: number | undefined
   /** The partitions from before the last resize, until they are drained. */
   readonly older?: QueueGeneration | undefined
-  /** Present if this declaration describes a single partition. */
+  /** Present if this declaration describes one partition of a queue that is partitioned or was resized. */
   readonly part?: QueuePart | undefined
   /** Sum of the final counters of the partitions that resizes have removed. */
   readonly retired?: QueueCounters | undefined
@@ -66,9 +66,9 @@ export interface QueueCounters {
 export interface QueueGeneration {
   readonly partitions: number
   readonly growth: number
-  /** Indexes of the partitions that may still hold messages, which precede all messages of the new partitions. */
+  /** Indexes of the partitions that are not drained yet. In an ordered queue, their messages precede those of the new partitions. */
   readonly open: readonly number[]
-  /** Indexes of the partitions that may still receive messages from a node that is down. */
+  /** Indexes of the partitions that still exist: those in `open`, and drained ones that may still receive late messages. */
   readonly kept: readonly number[]
 }
 
@@ -110,7 +110,7 @@ export interface QueueUpdateRefusal {
 /** Status of a queue or partition on its owner. The counters start when the owner opens it. */
 export interface QueueStatus extends Readonly<QueueCounters> {
   readonly name: string
-  /** Absent if the queue has a single partition. */
+  /** The partition's label; absent if the queue was never partitioned. */
   readonly partition?: string | undefined
   readonly nodeId: NodeId
   /** Time since the oldest message was enqueued; undefined if the queue is empty. */
@@ -122,7 +122,7 @@ export interface QueueStatus extends Readonly<QueueCounters> {
   readonly underWay: number
   /** Messages awaiting a retry. */
   readonly again: number
-  /** Messages awaiting transfer to the dead-letter queue. */
+  /** Messages awaiting transfer to the dead-letter queue or, after a resize, to the new partitions. */
   readonly parked: number
   readonly consumers: readonly {
     readonly clientId: string
@@ -246,8 +246,8 @@ export interface QueueConsumer {
   /** Returns false if the consumer did not accept the message. */
   deliver(message: Delivery): boolean
   /**
-   * Called once when messages are waiting that exceed this consumer's credit and no other consumer can take.
-   * `hasPriority`: the messages are on the consumer's own node, or their node has no responsive local consumer.
+   * Asks for more credit, because this consumer's is used up and messages are waiting. Not repeated until the credit changes.
+   * `hasPriority` is false if the consumer is remote and competes with a responsive consumer on the partition's own node.
    */
   requestCredit?(hasPriority: boolean): void
   /** Called when the queue's owner has confirmed the latest credit change, or has become unreachable. */
@@ -336,12 +336,12 @@ export type QueueFrame =
    * The consumer's node repeats acknowledgements with `finished`; the owner replies `confirmed` once they are on disk.
    */
   | ({ readonly type: 'finished' | 'confirmed'; readonly queue: string } & MessageRefs)
-  /** The receiving node does not own the queue, or no longer does. */
+  /** The sender of this frame does not own the queue, or no longer does. */
   | { readonly type: 'gone'; readonly taker: number }
 
 /** Carries queue frames between nodes, in order while a link stays up. */
 export interface QueueLinks {
-  /** Returns false if there is no link or its send queue is full. */
+  /** Returns false if the link is down. */
   send(nodeId: NodeId, frame: QueueFrame): boolean
   onFrame(listener: (from: NodeId, frame: QueueFrame) => void): void
 }

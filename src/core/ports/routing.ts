@@ -59,8 +59,8 @@ export interface SharedGroup {
   /**
    * Selects the member for the next message: round robin or, with a `ticket` (an integer ≥ 0), always the same member
    * while membership is unchanged. Members are preferred in the order of the `eligibility` levels. Returns undefined if
-   * no member is both eligible under `among` and allowed to read the topic. Without `publication`, queue space is not
-   * checked.
+   * no member is both eligible under `among` and allowed to read the topic. Without `publication`, neither queue space
+   * nor the ACL is checked.
    */
   next(ticket?: number, among?: Eligibility, publication?: Publication): LocalMatch | undefined
   /** Returns the member that `next` would select, without advancing the rotation. */
@@ -119,8 +119,8 @@ export interface LocalIndex {
   /** Clears cached matches. Call when read permissions change. */
   clearMatchCache(): void
   /**
-   * Snapshot of the distinct filters of ordinary subscriptions, in no order, without those that only queue partitions have. It is cheap to
-   * take, and later changes do not affect it, so it can be read across several turns.
+   * Snapshot of the distinct filters of ordinary subscriptions, in no order, without those that only queue partitions have used. It is
+   * cheap to take, and later changes do not affect it, so it can be read across several turns.
    */
   filters(): Iterable<string>
   /** Yields the local shared subscriptions, and the filters of queue partitions by `partitionRoute`, unordered. */
@@ -128,7 +128,7 @@ export interface LocalIndex {
   /** Number of distinct filters. A shared subscription's filter counts once per group. */
   readonly filterCount: number
   readonly subscriptionCount: number
-  /** Number of shared subscriptions; they are included in `subscriptionCount`. */
+  /** Number of members of all shared subscriptions; they are included in `subscriptionCount`. */
   readonly sharedSubscriptionCount: number
 }
 
@@ -239,7 +239,7 @@ export type HeldPublisher = Required<Pick<Acceptance, 'hold' | 'releaseHold'>>
 
 /** Pauses publishers, for a bounded time, while a connected subscriber's queue is at its limit. */
 export interface BackPressure {
-  /** True if the last publication was delivered to a subscriber whose queue is at its limit. */
+  /** True if a delivery in this event loop turn, since the last `hold`, went to a subscriber whose queue is at its limit. */
   readonly isDue: boolean
   /** Pauses the publisher until those subscribers have space or time out. */
   hold(publisher: HeldPublisher): void

@@ -63,7 +63,7 @@ export type FreezeAnswer = 'frozen' | 'busy' | 'nothing'
 
 /**
  * The new owner's response to a frame of the migration tail (`TailFrame`): the position received so far, durable once
- * `whenKept` calls back. `later`: the session is migrating, so retry. `gone`: no session here expects the tail.
+ * `whenKept` calls back. `later`: the session is migrating or being claimed, so retry. `gone`: no session here expects the tail.
  */
 export type TailAnswer = { readonly position: number; readonly isRouted: boolean } | 'later' | 'gone'
 
@@ -123,7 +123,7 @@ export interface SessionHolder {
    * will.
    */
   willPublished(clientId: ClientId): void
-  /** Yields the sessions on this node's disk that it has not claimed since it started, except those migrating away. */
+  /** Yields the stored sessions that this node has not claimed since it started or aborted their migration, except those migrating away. */
   unclaimed(): Iterable<{ readonly clientId: ClientId; readonly token: FencingToken }>
   /** True if `unclaimed` includes the session. */
   isUnclaimed(clientId: ClientId): boolean
@@ -202,9 +202,9 @@ export interface TailFrame {
    * `complete`: no more frames follow.
    */
   readonly end: 'more' | 'caught-up' | 'complete'
-  /** Offline nodes that may still have messages for the session; empty unless `caught-up`. */
+  /** Offline nodes that may still have messages for the session; used only with `caught-up`. */
   readonly owing: readonly NodeId[]
-  /** The deduplication watermarks returned by `DepartingSessions.withdraw`; empty unless `complete`. */
+  /** The deduplication watermarks returned by `DepartingSessions.withdraw`; used only with `complete`. */
   readonly floors: readonly MessageId[]
 }
 

@@ -23,7 +23,7 @@ export interface FinishedSpan extends TraceContext {
   readonly parentSpanId: string | undefined
   readonly name: 'publish' | 'forward' | 'receive'
   readonly nodeId: NodeId
-  /** The node's wall clock in fractional ms. */
+  /** Like `endMs`, by the node's wall clock in fractional ms. */
   readonly startMs: number
   readonly endMs: number
   readonly attributes: SpanAttributes
@@ -59,7 +59,7 @@ export interface TracePage {
 
 /** Traces live publications through the cluster for a limited time. */
 export interface TraceControl {
-  /** Starts a trace on every linked member. Returns its name, or undefined if too many traces are running. */
+  /** Starts a trace on every linked member. Returns its name, or undefined if too many are running or still readable. */
   start(request: TraceRequest): string | undefined
   /** Returns undefined unless the trace exists and was started on this node. */
   read(name: string, from: number): TracePage | undefined

@@ -29,7 +29,7 @@ export interface ClientDisconnected extends ClientEndpoint {
   readonly dropped: number
 }
 
-/** Messages are dropped for a slow or long-offline client. `dropped` follows when dropping stops, except for QoS 0 messages. */
+/** Messages for a client are being dropped, as when its queue is full. `dropped` follows when that stops, except for QoS 0 messages. */
 export interface ClientDropping {
   readonly kind: 'dropping' | 'dropped'
   readonly clientId: ClientId
@@ -40,8 +40,8 @@ export interface SessionEnded {
   readonly kind: 'session-ended'
   readonly clientId: ClientId
   /**
-   * `connection`: the session ended with its connection. `anew`: the client started a new session on any node, another node took the
-   * session without its state, or the session stored a queue partition that was removed.
+   * `connection`: the session ended with its connection. `anew`: the client started a new session on any node, or another node took the
+   * session without its state.
    */
   readonly why: 'connection' | 'expired' | 'anew'
 }

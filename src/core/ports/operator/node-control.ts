@@ -9,7 +9,7 @@ export interface LocalSession {
   readonly connected: boolean
   /** The client's address and port; undefined while it is offline. */
   readonly remote: string | undefined
-  /** True if the client exceeds its publish rate limit and is being throttled or rejected. */
+  /** True if the client has exceeded its publish rate limit in the last ten seconds. */
   readonly limited: boolean
   readonly subscriptions: number
   /** QoS ≥ 1 messages queued for the client, including those in flight. */
@@ -83,7 +83,7 @@ export interface SessionOwner {
   readonly how: string
   /** The previous owner, if it was another node. */
   readonly from: NodeId | undefined
-  /** Wall clock ms of the last change of owner. */
+  /** Wall clock ms of the last claim, even one that did not change the owner. */
   readonly sinceMs: number
   /** The Session Expiry Interval as of the last write of the record. */
   readonly expiryIntervalSeconds: number

@@ -20,7 +20,7 @@ export type WebhookEvent = (typeof webhookEvents)[number]
 
 /** Receives the events of this node. Its methods never throw or block. */
 export interface NodeEvents extends ClientEvents {
-  /** Reports that a node has joined or left. `NodeEventReporter` picks one member to report it, and another if that one fails. */
+  /** Reports that this node has joined, or that a node has left. `NodeEventReporter` picks the member that reports a departure. */
   nodeChanged(event: 'node.joined' | 'node.left', nodeId: NodeId): void
   /**
    * Called for every message published on this node, before routing: also wills, admin messages and dead letters, but not `$SYS`

@@ -62,7 +62,7 @@ export interface MemberStatus {
   readonly suspended: boolean
   /** The shortage of disk or memory that the member last reported; null if there is none. */
   readonly health: string | null
-  /** True if the member's users or ACL differ from the queried node's. */
+  /** True if the member's users, ACL or related `auth` settings differ from the queried node's. */
   readonly accessDiffers: boolean
   /** The member's `node.zone`. */
   readonly zone?: string

@@ -19,7 +19,7 @@ export interface Bounded<T> {
 /** A session on the queried node whose subscriptions match the message. */
 export interface LocalRecipient {
   readonly clientId: string
-  /** The session's matching non-shared filters. */
+  /** The session's matching non-shared filters, at most `limits.explainedReasonsMax`. */
   readonly filters: readonly string[]
   /** The delivery QoS: the lower of the message's QoS and the highest subscribed QoS. */
   readonly qos: QoS
@@ -33,7 +33,7 @@ export interface LocalRecipient {
 
 /** Why a message would be forwarded to a node. */
 export type RouteReason =
-  /** The node has non-shared subscriptions with this wildcard filter. Never a false positive. */
+  /** The node has a non-shared subscription with this wildcard filter, or a queue partition with this filter. */
   | { readonly kind: 'pattern'; readonly filter: string }
   /** The node's Bloom filter contains the topic, or a hashed wildcard filter that matches it, so it probably has a subscriber. */
   | { readonly kind: 'exact'; readonly falsePositiveRate: number }
@@ -134,7 +134,7 @@ export interface NodeRoutes {
   readonly patterns: number
   /** Number of filters that `patterns` does not count; undefined if unknown. */
   readonly exactFilters: number | undefined
-  /** Undefined for the queried node, which holds the filters themselves, and for a peer with no Bloom filter yet. */
+  /** Undefined for the queried node, which holds the filters themselves, and for a peer whose interest is unknown. */
   readonly table: ExactTable | undefined
 }
 

@@ -19,7 +19,7 @@ export interface TopicSample {
 
 export interface TopicSamples {
   readonly topics: readonly TopicSample[]
-  /** True if more topics matched than the result may hold. */
+  /** True if more topics may match than the result holds. */
   readonly hasMore: boolean
   /** True if messages were skipped because their rate was too high. */
   readonly hasSkipped: boolean

@@ -74,8 +74,8 @@ export interface SessionRecord {
    */
   readonly disconnectedAtMs: number | undefined
   /**
-   * The user that the client last authenticated as; empty if anonymous. Absent if unknown, in which case queued
-   * messages are checked against the ACL when the client connects.
+   * The user that the client last authenticated as; empty if anonymous. Absent if not recorded (see `SessionRights.record`), in which
+   * case queued messages are checked against the ACL when the client connects.
    */
   readonly username?: string
   /** Present while the session is migrating away. */
@@ -186,7 +186,7 @@ export interface FilterSource extends Iterable<readonly [filter: string, subscri
   readonly size: number
 }
 
-/** The unloaded part of a long queue. None of these messages was sent or came from a shared subscription. */
+/** The unloaded part of a long queue. These messages count as unsent, and none came from a shared subscription. */
 export interface UnloadedMessages {
   readonly positions: PositionSet
   /** Total of `queuedBytes`. */
