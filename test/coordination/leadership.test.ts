@@ -70,7 +70,7 @@ describe('Leadership', () => {
     assert.equal(b.leadership.isLeading, true)
   })
 
-  it('does not stay leader if a campaign that was in flight when it resigned succeeds', async () => {
+  it('stops leading and deletes the leader key if it resigns just after winning an election', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
     await a.killAtOnce()
     await cluster.clock.advance(0.6)
@@ -80,7 +80,7 @@ describe('Leadership', () => {
     assert.equal(cluster.service.state.get(cluster.keys.leader), undefined)
   })
 
-  it('retries a campaign that got no response', async () => {
+  it('is still the leader after a 6 s store outage that began just after its election', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
     b.store.answerDelayMs = 0
     await a.killAtOnce()

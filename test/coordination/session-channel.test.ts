@@ -76,7 +76,7 @@ describe('SessionChannel', () => {
   }
 
   it('accepts a burst of 60,000 frames, as sent by 10,000 concurrent session migrations', async () => {
-    // Each migration sends about six frames: a takeover request, a `moved` notice and four acknowledgements of tail messages.
+    // The new owner sends about six frames per migration: the takeover request, the `moved` and `routed` notices, and tail responses.
     await send(60_000)
     assert.ok(here.isUp('there'))
     assert.equal(channel.flooded, 0)

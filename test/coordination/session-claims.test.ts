@@ -66,7 +66,7 @@ describe('SessionClaims', () => {
       b.isLinked = false
     })
 
-    it('retries once per second, and refuses the claim after three seconds', async () => {
+    it('asks the owner three times, and then refuses the claim', async () => {
       assert.deepEqual(await rig.claim(b, 'x'), { status: 'refused', reason: 'owner-unreachable' })
       assert.equal(b.asks, 3)
     })

@@ -17,7 +17,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
   let newTail: () => TransferTail
   let hasMore: boolean
   let routedSenders: Set<string>
-  /** Callbacks that wait until the other nodes have flushed their pending forwards. */
+  /** Callbacks that wait until the other nodes have flushed their messages for this node. */
   let flushes: ((owing: readonly string[]) => void)[]
   /** Store revision up to which this node has seen member joins. */
   let seenUpTo: number

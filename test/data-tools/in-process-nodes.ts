@@ -45,7 +45,7 @@ export function inProcessNodes() {
       admin: { port: 0 },
       auth: { anonymous: true },
       routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 },
-      // No failover, however slow the machine is.
+      // Long enough that a busy machine causes no failover.
       sessions: { standInAfterMs: 600_000 },
       ...(etcd !== undefined && { coordination: { store: 'etcd', etcd: { endpoints: [etcd] } } }),
       ...sections,

@@ -76,7 +76,7 @@ describe('two embedded nodes with an ACL and presence events', function () {
     await assert.rejects(collect(0, '$queue/none'), { ...expected, code: 'SUBSCRIPTION_REFUSED' })
   })
 
-  it('emit events in the webhook format for network clients only, even if another event handler throws', async () => {
+  it('emit client, subscription and session events in the webhook format for network clients only, even if another handler throws', async () => {
     const node = mesh.node(0)
     const events: NodeEvent[] = []
     const record = (event: NodeEvent): number => events.push(event)

@@ -134,7 +134,7 @@ export class LoadedCluster {
 
   /**
    * Stops the publishers and asserts that no acknowledged message is missing, duplicated at QoS 2 or out of order. Pass
-   * `isOrderKept: false` if publishers change nodes while another node is catching up (docs/LIMITS.md).
+   * `isOrderKept: false` for a scenario that may reorder messages (see "Message order" in docs/LIMITS.md).
    */
   async assertDeliveries({ isOrderKept = true } = {}): Promise<void> {
     const { publishers, subscribers } = this

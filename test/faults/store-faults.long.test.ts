@@ -21,7 +21,7 @@ describe('a cluster of three under load whose stores fail', function () {
     cluster = undefined
   })
 
-  it('keeps serving connected and new clients while the leader of a three-member etcd is killed repeatedly', async () => {
+  it('keeps serving clients and migrating their sessions while the leader of a three-member etcd is killed repeatedly', async () => {
     cluster = await LoadedCluster.start({ etcdMembers: 3 })
     const { lab } = cluster
     await cluster.connectAll()

@@ -141,7 +141,7 @@ describe('access to a real etcd that requires mutual TLS', function () {
     describe('when etcd requires authentication', () => {
       before(askForPasswords)
 
-      it('lets putIfAbsent create a key through the first working endpoint, but not overwrite the key', async () => {
+      it('lets putIfAbsent create a key although one endpoint is unusable, but not overwrite the key', async () => {
         const store = await open(login('grapevine', 'secret'))
         const access = await readEtcdAccess(login('grapevine', 'secret'), [etcd.url])
         const key = '/grapevine/test/restarting/a'
