@@ -70,23 +70,27 @@ describe('Leadership', () => {
     assert.equal(b.leadership.isLeading, true)
   })
 
-  it('stops leading and deletes the leader key if it resigns just after winning an election', async () => {
+  it('does not stay leader if a campaign that was in flight when it resigned succeeds', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+    const transact = b.store.transact.bind(b.store)
+    b.store.transact = transaction => {
+      b.store.transact = transact
+      b.leadership.resign()
+      return transact(transaction)
+    }
     await a.killAtOnce()
-    await cluster.clock.advance(0.6)
-    b.leadership.resign()
     await cluster.clock.advance(10_000)
-    assert.equal(b.leadership.isLeading, false)
+    assert.deepEqual([b.leadership.stats.termsWon, b.leadership.isLeading], [1, false])
     assert.equal(cluster.service.state.get(cluster.keys.leader), undefined)
   })
 
-  it('is still the leader after a 6 s store outage that began just after its election', async () => {
+  it('retries a campaign that did not reach the store', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
-    b.store.answerDelayMs = 0
+    const transact = b.store.transact.bind(b.store)
+    b.store.transact = () => Promise.resolve({ outcome: 'unavailable', reason: 'no leader' })
     await a.killAtOnce()
-    b.store.setContact('cut')
-    await cluster.clock.advance(6000)
-    b.store.setContact('open')
+    assert.equal(b.leadership.leader, undefined)
+    b.store.transact = transact
     await cluster.clock.advance(6000)
     assert.equal(b.leadership.isLeading, true)
   })
