@@ -193,7 +193,7 @@ export const sessionDetailsSchema = z
             'How the owner acquired the session: new, reconnect, moved, clean, owner-lost or reclaimed.',
           ),
         from: z.string().nullable().describe('The previous owner, if it was another node.'),
-        sinceMs: z.number().describe('When the owner last changed, Unix time in milliseconds.'),
+        sinceMs: z.number().describe('When the session was last claimed, Unix time in milliseconds.'),
         expiryIntervalSeconds: z.number().describe('Session expiry interval, as last recorded.'),
         recordBytes: z
           .number()
