@@ -110,7 +110,7 @@ describe('FeedWriter, which writes the interest of a node to the coordination st
       if (node.image() === undefined) unreadable++
       logValues = Math.max(logValues, node.records.all('d/').length)
     }
-    // A snapshot can take several writes. In between, its stored patterns may not match the record describing it, so a reader retries.
+    // A few failed loads are tolerated: after a Bloom filter rebuild, the records can be unreadable until the next snapshot is stored.
     assert.ok(unreadable < 8, `${unreadable} times`)
     await node.clock.advance(500)
     node.assertComplete()

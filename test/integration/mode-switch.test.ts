@@ -6,7 +6,7 @@ import { LoadPublisher } from '../durability/load-publisher.ts'
 import { LoadSubscriber } from '../durability/load-subscriber.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
-/** The load continues until these message and round counts are exceeded, however slow the machine is. */
+/** However slow the machine is, the load continues until more than this many messages are acknowledged. */
 const MESSAGES_MIN = 1000
 const ROUNDS_MIN = 20
 

@@ -43,7 +43,7 @@ describe('Listener streams', () => {
           peer.write(Buffer.alloc(1000))
           await delay(1)
         }
-        // Without a turn of the event loop, these bytes are still in the kernel when the write fails.
+        // No event loop turn follows this write, so its byte is still in the kernel when `stream.write` below fails.
         peer.write(Buffer.alloc(1))
         peer.reset()
         if (failing === 'write') stream.write(Buffer.from('too late'))

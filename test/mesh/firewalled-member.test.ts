@@ -9,7 +9,7 @@ describe('A member whose mesh port is firewalled', () => {
     ['node-0', 'node-1'],
     ['node-1', 'node-0'],
   ] as const) {
-    it(`links as ${firewalledId} with ${openId}, without waiting for a dial to time out`, async () => {
+    it(`links as ${firewalledId} with ${openId} if it has dialsEagerly set, without waiting for a dial to time out`, async () => {
       const harness = new MeshHarness()
       // This server never responds, like a firewall that drops packets.
       const sockets: Socket[] = []

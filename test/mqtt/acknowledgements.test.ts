@@ -135,7 +135,7 @@ describe('the acknowledgement of a PUBLISH', () => {
     )
   })
 
-  it('is subject to backpressure: a full forward queue pauses only the clients that publish to it at QoS 1', async () => {
+  it('is subject to backpressure: a full forward queue pauses a client that publishes to it at QoS 1, but not one that does so at QoS 0', async () => {
     const harness = new MqttHarness()
     wantRemotely(harness.remote, 'node-1', ['a'])
     wantRemotely(harness.remote, 'node-2', ['b'])

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { assertDeliveredInOrder, Regions, type Client } from './regions.ts'
 
-/** Every wait has a limit in virtual time. The real time depends only on the test's share of the CPU. */
+/** Generous, because the real duration depends on the test's share of the CPU. Every wait has its own limit in virtual time. */
 const TIMEOUT_MS = 1_500_000
 
 describe('three linked clusters with a round trip of 100 ms', function () {
   this.timeout(TIMEOUT_MS)
 
-  it('lose no message, create no loop and converge their retained messages across partitions, and send no unsubscribed topics', async () => {
+  it('lose no message, create no loop and converge their retained messages across network partitions, and send no unsubscribed topics', async () => {
     const regions = new Regions()
     const [eu, us, asia] = [
       await regions.add('eu', 3, 2),

@@ -86,7 +86,7 @@ export class Regions {
     await this.pass(2)
   }
 
-  /** Holds all packets between the clusters, without closing their connections, until the returned function is called. */
+  /** Holds all packets between `one` and `others`, without closing their connections, until the returned function is called. */
   partition(one: Region, ...others: Region[]): () => void {
     const directions = others.flatMap(({ name }) => [[one.name, name] as const, [name, one.name] as const])
     for (const direction of directions) this.#network.block(...direction)

@@ -17,7 +17,7 @@ describe('IngressGaps (ranges of message ids that a migrated session may have mi
     assert.deepEqual([lacking, gaps.has(at(2, 9)), gaps.has(at(3, 1))], [[6, 8], false, true])
   })
 
-  it('stop covering message ids only when the previous owner that lacked them reports forwarding up to those ids', () => {
+  it('stop covering message ids when the previous owner that lacked them reports forwarding up to those ids, but not when another node does', () => {
     const gaps = new IngressGaps()
     gaps.open('a', [at(1, 5)], [at(1, 8)])
     gaps.shrink('b', [at(1, 8)])

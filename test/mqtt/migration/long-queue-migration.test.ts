@@ -148,7 +148,7 @@ describe('A migrating session with a long queue', function () {
         if (who !== 'old owner') b = await cluster.restart(b)
         const client = who === 'old owner' ? first : await connectAndResume(b)
         await cluster.advance(100)
-        // c routes to both nodes, so these messages arrive directly and through the old owner.
+        // While c routes to both nodes, these messages arrive both directly and through the old owner.
         const late = range(COUNT, COUNT + 20)
         for (const text of late) c.publish('t/1', text, 2)
         await cluster.advance(20_000)

@@ -106,7 +106,7 @@ describe('A publisher that migrates between nodes', function () {
       publish(await publisher(b), 2, 2)
       await cluster.advance(100)
     }
-    // Each outbox holds, without duplicates, everything published until the client last left that node.
+    // Each outbox holds, without duplicates, everything that the client had published by the end of its latest connection to that node.
     assert.deepEqual(
       [a, b].map(
         ({ forwarder }) => forwarder.peers.queues().find(({ nodeId }) => nodeId === 'c')?.outboxMessages,

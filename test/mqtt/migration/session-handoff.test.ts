@@ -3,10 +3,7 @@ import { until } from '../../contract/harness.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 
-/**
- * The states of PROTOCOL 5.6. a and b are partitioned but both reach the coordination store; c, if present, reaches
- * both.
- */
+/** Covers PROTOCOL 5.6. Unless a test changes it, `a` and `b` are partitioned but reach the coordination store, and `c` reaches both. */
 describe('A session whose owner is partitioned from the node that its client connects to', function () {
   this.timeout(30_000)
   let cluster: MigrationCluster
