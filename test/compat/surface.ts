@@ -164,7 +164,7 @@ interface JsonSchema {
   readonly additionalProperties?: JsonSchema | boolean
 }
 
-/** Records each route with its inputs and response fields. The fields also cover the commands' --json output. */
+/** Records each route with its inputs and response fields. Admin commands print these responses with --json. */
 function describeRoutes(lines: Lines, { paths }: OpenApi): void {
   for (const [path, operations] of Object.entries(paths)) {
     for (const [method, { parameters = [], requestBody, responses = {} }] of Object.entries(operations)) {

@@ -33,7 +33,7 @@ describe('DISCONNECT (section 3.14)', () => {
       assert.equal(String((await watcher.expect('publish')).payload), 'gone')
     })
 
-    it(`[MQTT-3.14.4-2] [MQTT-3.14.4-1] after a protocol violation the broker closes the connection and sends nothing after its DISCONNECT ${over}`, async () => {
+    it(`[MQTT-3.14.4-2] [MQTT-3.14.4-1] after a protocol violation the broker closes the connection and responds to no later packet ${over}`, async () => {
       const topic = broker.unique()
       const client = await broker.connect(version)
       await client.subscribe(topic)

@@ -3,7 +3,7 @@ import type { RawClient } from '../support/raw-client.ts'
 import { connectFrame, field, property, u32 } from '../support/raw-packet.ts'
 import { assertDisconnect, assertRefused, useBroker } from './harness.ts'
 
-/** Returns the PUBLISH packets received so far. */
+/** Takes the client's unread packets, and asserts that each is a PUBLISH. */
 async function publishes(client: RawClient): Promise<{ payload: string; messageId: number; qos: number }[]> {
   return (await client.drain()).map(packet => {
     assert(packet.cmd === 'publish')

@@ -94,7 +94,7 @@ export function useBroker(options: TestBrokerOptions = {}): BrokerUnderTest {
   return broker
 }
 
-/** The CONNECT fields of a session that is kept for an hour. */
+/** The CONNECT fields of a persistent session. In MQTT 5 its expiry interval is one hour. */
 export function durable(
   version: MqttVersion,
   clientId: string,
@@ -128,8 +128,8 @@ export function assertDisconnect(packet: Received | undefined, ...codes: readonl
 }
 
 /**
- * Waits for the broker to close a refused connection. MQTT 5 requires exactly one CONNACK, with an error (one of `codes`,
- * if given) and no session. MQTT 3.1.1 requires a CONNACK with `returnCode`, or no packet if that is undefined.
+ * Waits for the broker to close a refused connection. In MQTT 5, asserts exactly one CONNACK, with an error (one of `codes`, if
+ * given) and no session. In MQTT 3.1.1, asserts one CONNACK with `returnCode`, or no packet if `returnCode` is undefined.
  */
 export async function assertConnectRefused(
   client: RawClient,

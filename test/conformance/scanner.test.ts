@@ -126,7 +126,7 @@ describe('The lists of normative MQTT statements', () => {
     assert.deepEqual(servers, ['MQTT-3.2.2-9', 'MQTT-3.2.2-10', 'MQTT-3.2.2-12', 'MQTT-3.3.4-5'])
   })
 
-  it('reject a malformed line and a duplicate id', () => {
+  it('fail to parse if they have a malformed line or a duplicate id', () => {
     assert.throws(() => parseStatements('3.1.2-1 everybody Must.'), /not a statement/)
     assert.throws(() => parseStatements('3.1.2-1 server Must.\n3.1.2-1 both Must.'), /two statements/)
   })

@@ -15,7 +15,7 @@ export interface ByteStreamPeer {
   /** Breaks the connection (TCP RST). */
   reset(): void
   readonly isClosed: boolean
-  /** Called whenever `pendingBytes`, `received()` or `isClosed` may have changed. */
+  /** Called when the peer receives data or closes. A simulated peer need not call it. */
   onChange: () => void
 }
 
@@ -286,7 +286,7 @@ export function byteStreamContract(
       }
     })
 
-    it('closes immediately on destroy', async () => {
+    it('closes on destroy, and reports no error', async () => {
       stream.destroy()
       await until(() => events.closes.length > 0 && peer.isClosed)
       assert.deepEqual(events.closes, [undefined])

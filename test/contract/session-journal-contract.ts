@@ -381,7 +381,7 @@ export function sessionJournalContract(
     describe('for a session migrating from another node', () => {
       const origin = { nodeId: 'other', token: { epoch: 1, revision: 3 } }
 
-      /** Stores a session `c`, then stages a migrating session with the same client id and one part of each type. */
+      /** Stores a session `c`, then stages a migrating session with the same client id and parts of every type that is stored. */
       function stageBeside(): void {
         journal.putSession(session('c'))
         journal.enqueue('c', message(1))

@@ -227,7 +227,7 @@ describe('ClusterEpoch', () => {
     assert.ok(areBack(nodes))
   })
 
-  it('surrenders a session that it could not reclaim, even if it loses its lease again before resuming', async () => {
+  it('surrenders a session that it could not reclaim, even if it is notified of the store replacement again before resuming', async () => {
     const nodes = await startWithDisks('a', 'b')
     const [a, b] = nodes as [SimNode, SimNode]
     await cluster.settled(b.claim('x'))
@@ -378,7 +378,7 @@ describe('ClusterEpoch', () => {
       )
     })
 
-    it('cannot be claimed by other nodes until their stopped node is forgotten', async () => {
+    it('cannot be claimed without Clean Start by other nodes until their stopped node is forgotten', async () => {
       await restart()
       cluster.replaceStore()
       await until(
@@ -412,7 +412,7 @@ describe('ClusterEpoch', () => {
       assert.equal((await cluster.settled(b.claim('x'))).status, 'claimed')
     })
 
-    it('cannot be claimed while their node is stopped, even by another node that has restarted since', async () => {
+    it('cannot be claimed without Clean Start while their node is stopped, even by another node that has restarted since', async () => {
       await restart()
       cluster.replaceStore()
       await until(

@@ -230,7 +230,7 @@ describe('Coordinator: claims', () => {
     assert.deepEqual(await verify(), new Map())
   })
 
-  it('keeps an ownership record within 170 bytes', async () => {
+  it('keeps the ownership record of a new session within 170 bytes if the node id has seven characters', async () => {
     const [a] = (await cluster.start('node-10')) as [SimNode]
     await claimed(a, 'x', { expiryIntervalSeconds: 0xffff_ffff })
     const [key = ''] = cluster.keys('/sessions/')
@@ -270,7 +270,7 @@ describe('Coordinator: claims', () => {
       assert.deepEqual(cluster.keys('/lost/'), [])
     })
 
-    it('are refused if sessions.onOwnerLost is wait, and granted once the owner returns', async () => {
+    it('are refused for a persistent session without Clean Start if sessions.onOwnerLost is wait, and granted once the owner returns', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const first = await claimed(a, 'x', kept)
       await died(a)

@@ -115,7 +115,7 @@ describe('Coordinator: membership and leadership', () => {
     assert.deepEqual(cluster.keys('/members/a/'), [`/grapevine/test/members/a/${a.coordinator.incarnation}`])
   })
 
-  it('joins only after the lease of a killed process with the same node id expires, and logs the wait', async () => {
+  it('logs that it is waiting for the lease of a killed process with the same node id to expire, and then joins', async () => {
     const [first] = (await cluster.start('a')) as [SimNode]
     await first.kill()
     const second = cluster.create('a')

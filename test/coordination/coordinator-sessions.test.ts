@@ -391,7 +391,7 @@ describe('Coordinator: session ownership', () => {
       assert.deepEqual([a.surrendered, adopted], [['elsewhere'], ['own']])
     })
 
-    it('does not surrender a stored session that this node claims or starts to migrate during the ownership check that follows a lost lease', async () => {
+    it('does not surrender a stored session that is no longer listed as unclaimed at the end of the ownership check that follows a lost lease', async () => {
       const [a, b] = (await cluster.start('a', 'b')) as [SimNode, SimNode]
       const stored = [{ clientId: 'x', token: (await claimed(a, 'x')).token }]
       const again = await restarted(a)
