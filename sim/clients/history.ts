@@ -29,7 +29,7 @@ export interface ConnectionRecord {
   disconnectReason: number | undefined
   /** When the client dropped or abandoned the connection without DISCONNECT. */
   abandonedMs: number | undefined
-  /** True if the client abandoned the socket without closing it, so the broker notices only by keep-alive timeout. */
+  /** True if the client abandoned the socket without closing it, so the broker may not notice before the keep-alive timeout. */
   isLeftOpen: boolean
   closedMs: number | undefined
 }

@@ -39,7 +39,7 @@ interface ConnectionState {
   readonly socket: ClientSocket
   lastReceivedMs: number
   readonly inFlight: Map<number, string>
-  /** When the PUBACK for the most recently received message is due; Infinity means never. */
+  /** When the latest PUBACK chosen by `ClientProfile.answer` is due; Infinity means never. */
   answeredMs: number
 }
 
@@ -127,7 +127,7 @@ export class SimClient {
     if (isReturning) this.#retrySoon()
   }
 
-  /** Disables reconnecting permanently. */
+  /** Stops reconnecting, and makes later calls of `connect` do nothing. */
   disableReconnect(): void {
     this.#shouldReconnect = false
     this.#isReconnectDisabled = true

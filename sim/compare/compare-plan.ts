@@ -40,7 +40,7 @@ export interface ComparePlan {
   readonly compare: ValuesOf<typeof compareParameters>
 }
 
-/** Parses the flag values in `given`. Throws CONFIG_INVALID listing every error. */
+/** Parses the flag values in `given`. Throws CONFIG_INVALID listing the invalid values or, if all are valid, the conflicts. */
 export function comparePlan(given: ReadonlyMap<string, string>): ComparePlan {
   const faults: string[] = []
   const asked = withFittedDefaults(readParameters(workloadParameters, given, faults), given)

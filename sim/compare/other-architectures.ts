@@ -1,6 +1,6 @@
 /**
  * Models of the alternative architectures, on the same workload and costs. None is implemented here: each figure is
- * assumed, or computed from assumptions and Grapevine's costs, and states which.
+ * assumed or derived from Grapevine's costs, and states its origin.
  */
 import { IN_USE_MAX } from '../../coordination/store/store-size.ts'
 import {

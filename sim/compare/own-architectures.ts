@@ -1,6 +1,6 @@
 /**
- * Grapevine's architecture and two variants of it: unbatched claims, and subscriptions propagated through etcd. Figures
- * come from measurements and from production code in virtual time.
+ * Grapevine's architecture and two variants of it: unbatched claims, and subscriptions propagated through etcd. Most
+ * figures come from measurements and from production code in virtual time.
  */
 import { IN_USE_MAX } from '../../coordination/store/store-size.ts'
 import { EXACT_CHANGE_BYTES } from '../../gossip/wire/delta-codec.ts'

@@ -158,7 +158,7 @@ export function clientsUntilFull(
   store: Figure & { readonly limit: number },
   node: Figure,
 ): Figure {
-  // Each worker has its own routing structures.
+  // Divide a node's memory among its workers, because each has its own routing structures.
   const memory = (plan.limits.memoryPerNodeGb * 1e9) / plan.workload.workers
   return computed(
     'scaled from the workload: a storm’s claims and changes, the store size and the routing memory, each against ' +

@@ -29,7 +29,7 @@ interface FrameCounts {
 
 /** The nodes and network of one run, on one virtual clock. */
 export class InterestCluster {
-  /** Does not wait for promises to settle between events, because the interest code awaits nothing. */
+  /** Does not wait for promises to settle between events, because the code that this simulation runs awaits nothing. */
   readonly clock = new VirtualClock(() => Promise.resolve())
   readonly network: PlacedNetwork
   readonly gossip: GossipMesh

@@ -43,7 +43,7 @@ export interface PointCosts {
   readonly pauseMs: number
   readonly gossipSendMs: number
   readonly gossipReceiveMs: number
-  /** CPU time to process one received subscription change. */
+  /** CPU time to process the subscription changes in one newly received gossip message. */
   readonly gossipChangeMs: number
   readonly gossipHopMsP50: number
   readonly gossipHopMsP99: number

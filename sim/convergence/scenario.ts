@@ -248,7 +248,7 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
   return faults
 }
 
-/** Estimates the bytes of all nodes' routing tables. A node has one table per 32 nodes, with at least twelve 4-byte slots per filter. */
+/** Roughly estimates the bytes of all nodes' routing tables, assuming that each holds at least twelve bits per filter of every node. */
 function indexBytes(nodes: number, filters: number): number {
   return nodes * Math.ceil(nodes / 32) * 4 * 2 ** Math.ceil(Math.log2(Math.max(1, filters) * 12))
 }

@@ -14,7 +14,7 @@ import type {
   CoordinationWatcher,
 } from '../../src/core/ports/coordination-store.ts'
 
-/** One-way latency between a node and the simulated service. */
+/** One-way latency between a `SimCoordinationStore` and the simulated service. */
 const ONE_WAY_MS = 0.5
 
 /**
@@ -25,7 +25,7 @@ export class SimCoordinationService {
   readonly #clock: Clock
   #state: KeyValueState
   #watches: WatchHub
-  /** The quota reported by `status`, for tests that fill the store. */
+  /** The quota that the clients from `connect` report in `status`, for tests that fill the store. */
   quotaBytes: number | undefined
   #expiry: Timer | undefined
   #leases = 0

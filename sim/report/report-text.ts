@@ -60,7 +60,7 @@ function wrapped(paragraph: string): string {
   return [...lines, line].join('\n')
 }
 
-/** Escapes control characters, because names come from scenario files. */
+/** Escapes control characters, because some text comes from a user's constants file. */
 function printable(text: string): string {
   return text.replace(
     /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,

@@ -2,7 +2,8 @@
  * Isolates a simulation from real time and randomness: the globals in `forbidden` throw while `isolated` runs. The real
  * event loop is used only to drain promises between events and to observe unhandled rejections.
  *
- * Invariant: the main thread's globals are never modified, so a simulation that hangs blocks only its own thread.
+ * Invariant: `isolated` runs only in worker threads, so the main thread keeps its globals, and a simulation that hangs
+ * blocks only its own thread.
  */
 import { isMainThread } from 'node:worker_threads'
 

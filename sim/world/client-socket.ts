@@ -39,7 +39,7 @@ export class ClientSocket {
   #stalledBytes = 0
   /** True if the client closed gracefully. The server sees the close after reading all earlier data. */
   #isClosePending = false
-  /** True once the server side accepts no more writes. */
+  /** True once the server has closed the stream with `end` or `destroy`. */
   #isEnding = false
   #isServerClosed = false
   #isClientClosed = false
@@ -143,7 +143,7 @@ export class ClientSocket {
   }
 
   #makeStream(): ByteStream {
-    // In the methods of this object literal, `this` is the stream.
+    // The methods below reach the socket through this alias, because their `this` is the stream.
     // eslint-disable-next-line @typescript-eslint/no-this-alias
     const socket = this
     return {

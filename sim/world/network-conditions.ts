@@ -34,7 +34,7 @@ interface Direction {
 
 /**
  * Current reachability and latency for each direction. Blocks are counted, so overlapping partitions end when the last
- * one ends. This class delivers nothing: callers hold blocked messages and retry on `onChanged`.
+ * one ends. This class delivers nothing: a `Pipe` holds blocked data and retries on `onChanged`, and gossip drops it.
  */
 export class NetworkConditions {
   readonly #profile: LatencyProfile
@@ -56,7 +56,7 @@ export class NetworkConditions {
     return this.#direction(from, to).blocks > 0
   }
 
-  /** Blocks the direction until `unblock`. In-flight data is held, as TCP retransmission would hold it. */
+  /** Blocks the direction until `unblock`. Data in flight on a `Pipe` is held, as TCP retransmission would hold it. */
   block(from: Site, to: Site): void {
     this.#direction(from, to).blocks++
   }

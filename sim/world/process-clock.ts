@@ -17,7 +17,7 @@ export class ProcessClock implements Clock {
   #suspendedMs = 0
   #wallOffsetMs: number
 
-  /** `onThrown` is called when the process throws an uncaught exception, which ends it. */
+  /** `onThrown` receives every exception that a task throws. The process keeps running unless the callback kills it. */
   constructor(world: VirtualClock, wallOffsetMs: number, onThrown: (error: unknown) => void) {
     this.#world = world
     this.#wallOffsetMs = wallOffsetMs

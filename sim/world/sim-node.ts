@@ -28,7 +28,7 @@ import { StoreClient } from './store-client.ts'
 import type { World } from './world.ts'
 
 const RESTART_MS = 1000
-/** Time that a broker needs to persist a jump of its wall clock. After an earlier exit, it may miscalculate its downtime on restart. */
+/** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
 const CLOCK_SAVED_MS = 2000
 /** Maximum drain time during a graceful shutdown. */
 const DRAIN_MS = 10_000

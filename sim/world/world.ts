@@ -67,7 +67,7 @@ export class World {
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   readonly storeReplacedMs: number[] = []
-  /** By client id, when a new owner first stopped waiting for the previous owner's last messages (`TAIL_LATE`), which may break their order. */
+  /** By client id, when a node first logged that the migrated session may receive messages out of order (`TAIL_LATE`). */
   readonly tailsLate = new Map<string, number>()
   /** Times at which a node marked a peer as lagging. */
   readonly peerLagTimesMs: number[] = []

@@ -12,7 +12,7 @@ export interface Caller {
   readonly from: string
   /** The node that forwarded the request, if any. */
   readonly through?: string
-  /** True if the node's first worker is requesting this worker's own data, in order to merge it. */
+  /** True if the node's first worker sent this request to each worker, in order to merge their responses. */
   readonly isWorker?: boolean
 }
 
@@ -57,8 +57,8 @@ export class Callers {
   }
 
   /**
-   * Runs `act` with an `Authorization` header for a caller that another member has authenticated. The header is valid
-   * until `act` settles.
+   * Runs `act` with an `Authorization` header for a caller that this or another member has already authenticated. The
+   * header is valid until `act` settles.
    */
   async as<T>(caller: Caller, act: (authorization: string) => Promise<T>): Promise<T> {
     const pass = randomUUID()

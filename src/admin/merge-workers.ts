@@ -1,6 +1,6 @@
 /**
  * Makes a node with several workers respond as one: the first worker, which listens on the admin port, queries all workers and merges their
- * responses. Cluster-wide routes need no merging. `/api/v1/explain`, `/api/v1/routes` and `/api/v1/rebalance` cover the first worker only.
+ * responses. Cluster-wide routes need no merging. Some routes, such as `/api/v1/explain` and `/api/v1/routes`, cover the first worker only.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type {
@@ -22,7 +22,7 @@ import { mergedMetrics } from './merged-metrics.ts'
 /** Merges the workers' successful responses, in worker order. `silent` names the workers that failed or timed out. */
 type Merge = (answers: readonly never[], silent: readonly string[]) => object
 
-/** The merge function of each route that needs one, keyed by method and route. */
+/** Merge functions by method and route. `mergeWorkerResponses` itself merges `/metrics` and the session listing. */
 const merges: Readonly<Record<string, Merge>> = {
   'GET /cluster/status': mergeCluster,
   'GET /api/v1/status': mergeStatus,
@@ -108,7 +108,7 @@ function isFinished(cursor: string | undefined): boolean {
   return cursor === '' || cursor === SILENT_CURSOR
 }
 
-/** Returns each worker's URL for its share of the page, or undefined for a worker that has no more pages. */
+/** Returns each worker's URL for its share of the page, or undefined if it has no more pages or failed on an earlier one. */
 function sessionUrls(
   url: string,
   nexts: readonly string[] | undefined,

@@ -45,7 +45,7 @@ const REFUSALS: Readonly<
 
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
-/** Large enough for any payload in base64, so that exceeding `mqtt.packetBytesMax` is reported as TOO_LARGE. */
+/** Exceeds the base64 size of the largest configurable payload, so that `mqtt.packetBytesMax` is the effective limit (TOO_LARGE). */
 const PUBLISH_BODY_BYTES_MAX = 2 * limits.packetBytesMax
 
 /** Adds the routes that publish messages and browse retained messages. */
