@@ -5,6 +5,8 @@
  * fields.
  */
 import { z } from 'zod'
+import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
+import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { placements, type PlacementName } from './placed-network.ts'
 import type { PointSettings } from './point.ts'
 
@@ -248,9 +250,9 @@ function sizeFaults(scenario: Partial<Scenario>): readonly ScenarioFault[] {
   return faults
 }
 
-/** Roughly estimates the bytes of all nodes' routing tables, assuming that each holds at least twelve bits per filter of every node. */
+/** Roughly estimates the bytes of all nodes' routing tables, each of which holds a Bloom filter of every node. */
 function indexBytes(nodes: number, filters: number): number {
-  return nodes * Math.ceil(nodes / 32) * 4 * 2 ** Math.ceil(Math.log2(Math.max(1, filters) * 12))
+  return nodes * bloomTableBytes(bloomBitsFor(filters), nodes)
 }
 
 function eventsOf({ seconds, nodes, changesPerSecond, gossipDegree }: PointSettings): number {
