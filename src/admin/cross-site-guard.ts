@@ -1,6 +1,8 @@
 import type { IncomingHttpHeaders } from 'node:http'
 
 const LOOPBACK = /^(localhost|[\w-]+\.localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?$/i
+/** A same-origin GET to a plain HTTP host other than localhost has neither `Origin` nor `Sec-Fetch-Site`, so the user agent is checked too. */
+const BROWSER_ENGINE = /AppleWebKit\/|Gecko\//
 
 /**
  * Protects against cross-site requests and DNS rebinding. Returns the reason for refusing a browser request, or
@@ -14,8 +16,9 @@ export function crossSiteFault(
   isMutating: boolean,
   hasToken: boolean,
 ): string | undefined {
-  const { origin, host = '' } = headers
-  const isBrowser = origin !== undefined || headers['sec-fetch-site'] !== undefined
+  const { origin, host = '', 'user-agent': agent = '' } = headers
+  const isBrowser =
+    origin !== undefined || headers['sec-fetch-site'] !== undefined || BROWSER_ENGINE.test(agent)
   if (isBrowser && !hasToken && !LOOPBACK.test(host))
     return `without a token, browsers must use localhost, not ${host}; set admin.token to use other names`
   if (isMutating && origin !== undefined && hostOf(origin) !== host.toLowerCase())
