@@ -52,7 +52,7 @@ export class StoreRetainedJournal implements RetainedJournal {
     return values.map((value, index) => value && readEntry(keys[index] as string, value))
   }
 
-  /** Yields every stored entry. Each has its own copy of the payload and properties. */
+  /** Yields every stored entry. Its payload and properties are views into the row that the store returned. */
   async *load(): AsyncIterable<RetainedEntry> {
     for await (const [key, value] of this.#writer.range(RETAINED_PREFIX)) {
       const entry = readEntry(key, value)

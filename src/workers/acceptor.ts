@@ -108,7 +108,7 @@ export class Acceptor {
   }
 }
 
-/** Returns the bytes after the PROXY header: all of them if there is no header, none while the header is incomplete. */
+/** Returns the bytes after the PROXY header: all of them if it is missing or malformed, none while it is incomplete. */
 function skipProxyHeader(read: Buffer): Buffer {
   const header = parseProxyHeader(read)
   if (typeof header === 'string') return read

@@ -99,7 +99,7 @@ export function retireWorkers(
   return {
     stop: async () => {
       const stopped = retiring.map(processes => processes.stop())
-      // A second signal abandons the drain, which would otherwise delay the stop of the node. It resumes at the next start.
+      // `stop` sent the first SIGTERM. A second one abandons the drain, which would delay the node's stop; the next start resumes it.
       for (const child of children) child.kill('SIGTERM')
       await Promise.all(stopped)
     },

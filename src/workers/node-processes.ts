@@ -89,8 +89,8 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
 }
 
 /**
- * Spawns a node in its own process group, so that Ctrl-C reaches only the parent, which then stops its children in
- * order. The child stops when the IPC channel closes, so it ends soon after the parent.
+ * Spawns a node in its own process group, so that Ctrl-C reaches only the parent, which then stops its children
+ * itself. The child stops when the IPC channel closes, so it ends soon after the parent.
  */
 function spawnNode(
   order: ToNodeProcess,
@@ -124,7 +124,7 @@ function withPorts(
   return {
     ...config,
     mqtt: { ...config.mqtt, port: Number(mqttAddress.slice(mqttAddress.lastIndexOf(':') + 1)) },
-    // Only the first worker has an admin listener.
+    // `adminUrl` is empty for workers after the first, which have no admin listener.
     admin: adminUrl === '' ? config.admin : { ...config.admin, port: Number(new URL(adminUrl).port) },
   }
 }

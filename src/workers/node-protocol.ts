@@ -8,7 +8,7 @@ export interface ToNodeProcess {
   readonly config: NodeConfig
   /** Unix socket of the embedded coordination store in a parent process. Undefined with etcd or a store of its own. */
   readonly coordinationSocket?: string | undefined
-  /** Set for a worker: the ids of all workers of its node, including itself. The first is the node's id. */
+  /** Set for a worker: the ids of all workers of its node, beginning with the node's id. A retiring worker gets only its own id. */
   readonly workers?: readonly NodeId[]
   /** Set for a worker: how it reaches the other workers. */
   readonly siblings?: SiblingOptions

@@ -12,8 +12,8 @@ export interface Acceptors {
 }
 
 /**
- * Binds the ports whose connections are handed over to workers. Ports that the workers share are only probed, because
- * SO_REUSEPORT could hide that another process is using them. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE.
+ * Binds the ports whose connections are handed over to workers. A port that the workers share is bound only briefly, without
+ * SO_REUSEPORT, to detect another process that uses it. Rejects with PORT_IN_USE or ADDRESS_UNAVAILABLE.
  */
 export async function openAcceptors(
   config: NodeConfig,

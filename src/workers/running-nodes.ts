@@ -9,7 +9,7 @@ export interface NodeEndpoints {
 
 /** Several nodes on this machine, in one or more processes. */
 export interface RunningNodes {
-  /** The nodes that are currently listening, by id. */
+  /** The nodes that have started listening, by id. A node whose process has died is absent until it listens again. */
   readonly nodes: ReadonlyMap<string, NodeEndpoints>
   /** Rejects on a fatal failure; never resolves. */
   readonly failed: Promise<never>

@@ -96,7 +96,7 @@ export async function startWorkers(
       onDied: nodeId => dispatcher.close(ids.indexOf(nodeId)),
     })
     closers.push(() => processes.stop())
-    // The first worker holds the store's lock by then, so no other node is using this data directory.
+    // Once the first worker listens, it holds the store's lock, so no other node is using this data directory.
     listening.promise
       .then(() => removeStaleRuntimeDirectories(node.dataDir, runtime))
       .catch((error: unknown) =>

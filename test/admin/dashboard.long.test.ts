@@ -223,7 +223,7 @@ describe('the dashboard in Chromium', function () {
         await press('Trace')
         await page.getByText('Tracing for').waitFor()
         const way = page.getByRole('list', { name: 'A message on site/7/temperature' })
-        // A node starts tracing only once it has been notified of the trace.
+        // Publish repeatedly, because node-1 starts tracing only once it has been notified of the trace.
         while (!(await way.getByText('received by node-1').first().isVisible())) {
           await sensor.publishAsync('site/7/temperature', '21.5', { qos: 1 })
           await page.waitForResponse(/traces/)
@@ -292,7 +292,7 @@ describe('the dashboard in Chromium', function () {
         await goTo('Queues')
         await page.getByLabel('Name').fill(name)
         await page.getByLabel('Topic filters').fill(`${name}/#`)
-        // The response comes once every node routes to the queue.
+        // Wait for the response before publishing: the admin API delays it until every node routes to the queue.
         await Promise.all([page.waitForResponse(new RegExp(`queues/${name}$`)), press('Create')])
         const publisher = await mesh.connect(1, 'publisher')
         await publisher.publishAsync(`${name}/1`, 'paint the fence', { qos: 1 })

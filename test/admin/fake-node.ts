@@ -170,7 +170,7 @@ export function localSession(clientId: string): LocalSession {
   }
 }
 
-/** Returns preset results and records its calls. */
+/** Returns preset results, and records session queries, drains, forgotten nodes and mode changes. */
 export class FakeControl implements NodeControl {
   readonly queries: SessionQuery[] = []
   readonly lookedUp: string[] = []

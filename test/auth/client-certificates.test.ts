@@ -120,7 +120,7 @@ describe('client certificates', function () {
         assert.match(await faultOf('retired', ...sent), /was revoked/)
       })
 
-      it('become invalid on established connections when the intermediate CA is revoked', async () => {
+      it('become invalid when a reload revokes the intermediate CA, also if they were presented before it', async () => {
         await start([...cas], pki.crl('issuing') + pki.crl('root'))
         await present(['good', ...sent])
         await present(['good', ...sent], ticket)

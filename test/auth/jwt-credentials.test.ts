@@ -157,7 +157,7 @@ describe('JwtCredentials', () => {
     )
   })
 
-  it('accepts RS256 and PS384 tokens only if they match the configured public key', async () => {
+  it('accepts RS256 and PS384 tokens that match the configured public key, and refuses a token signed with another key', async () => {
     const publicKey = await publicKeyFile()
     for (const alg of ['RS256', 'PS384'])
       assert.equal(

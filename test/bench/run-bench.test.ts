@@ -68,7 +68,7 @@ describe('runBench', function () {
       assert((metrics['p50Ms'] ?? 0) > 0)
       assert((metrics['maxMs'] ?? 0) >= (metrics['p99Ms'] ?? Number.POSITIVE_INFINITY))
     }
-    // 1.2 s at 500 messages/s: the schedule, not the broker, decides how many.
+    // 1 s of warm-up and 0.2 s of measurement at 500 messages/s. The count is exact, because the rate is fixed.
     assert.equal(report.scenarios[1]?.results[0]?.runs[0]?.metrics['published'], 600)
     assert.match(
       scenarioText(report.scenarios[0] ?? assert.fail()),

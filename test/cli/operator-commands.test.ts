@@ -22,7 +22,7 @@ class OperatedNode extends FakeNode {
   readonly others: OperatedNode[] = []
   readonly control: SteeredControl
   readonly routing = new FakeRouting()
-  /** Overrides of member status, by node id; used for replication fields. */
+  /** Overrides of member status fields, such as the replica or the zone, by node id. */
   copies: Readonly<Record<string, Partial<MemberStatus>>> = {}
   gone: ClusterStatus['gone']
   server: AdminServer | undefined

@@ -35,7 +35,7 @@ describe('a queue on an upgraded node whose replica host runs the older release 
     await lab.close()
   })
 
-  it('keeps every message through failover, and its offsets and delivery counts after migrating back @ci', async () => {
+  it('keeps every message through failover, and after migrating back has the offsets and delivery counts that the upgraded node stored @ci', async () => {
     await lab.stop(NEW)
     lab.upgrade(NEW)
     await lab.startNode(NEW)
@@ -80,7 +80,7 @@ describe('a queue on an upgraded node whose replica host runs the older release 
     await lab.until('the messages enqueued on the new node have their offsets', async () => {
       const after = await receive(NEW, '$stream/jobs', COUNT)
       assert.deepEqual(new Set(after.keys()), new Set(before.keys()))
-      // The old release reports offsets in whole milliseconds.
+      // Offsets are in microseconds, and `before` was read from the old release, which truncates them to whole milliseconds.
       const kept = [...after].filter(
         ([payload, offset]) => Math.floor(offset / 1000) * 1000 === before.get(payload),
       )

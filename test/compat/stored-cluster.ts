@@ -1,6 +1,6 @@
 /**
  * A fixture of an etcd cluster: node `a` with two workers and node `b` with one, which host each other's replicas. It holds
- * offline sessions and every kind of queue, and nothing in it expires. The nodes are killed rather than stopped, so that the
+ * offline sessions and the queues of `storedQueues`, and nothing in it expires. The nodes are killed rather than stopped, so that the
  * replicas remain eligible for failover.
  */
 import assert from 'node:assert/strict'

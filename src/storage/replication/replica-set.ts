@@ -46,7 +46,7 @@ export class ReplicaSet implements ReplicationTarget {
   readonly #up = new Set<NodeId>()
   /** When the link to each replica host failed. The replica's lag counts from that time. */
   readonly #downSinceMs = new Map<NodeId, number>()
-  /** The last write group confirmed by each replica, by replica name. Unlisted replicas have confirmed nothing yet. */
+  /** The last write group confirmed by each replica, by replica name. A replica without an entry has confirmed nothing yet. */
   readonly #confirmed = new Map<string, number>()
   readonly #beats: Timer
   readonly #beganAt: number
