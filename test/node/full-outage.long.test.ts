@@ -5,7 +5,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { World } from '../../sim/world/world.ts'
 
-/** 20 machines with 4 workers each. */
+/** As many members as 20 machines with 4 workers each would have. */
 const MEMBERS = 80
 const LEASE_EXPIRY_MS = 15_000
 

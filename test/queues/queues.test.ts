@@ -596,7 +596,7 @@ describe('a durable queue', function () {
     assert.deepEqual(granted, [0x83, 0x83, 0x8f, 0x8f, 0x8f, 1])
   })
 
-  it('drops and counts the oldest messages when full', async () => {
+  it('drops and counts the oldest messages when it is full and a publication matches its filter', async () => {
     const name = await make({ maxBytes: 4096 })
     const publisher = await come(0, 'publisher')
     for (let index = 0; index < 10; index++)

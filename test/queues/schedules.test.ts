@@ -80,7 +80,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual(got, ['p-1', 'p-2', 'p-3', 'p-4', 'p-5', 'p-6'])
   })
 
-  it('is not enqueued in a replaced partition whose owner was offline during the resize', async () => {
+  it('is delivered once and in order if it is published after a resize that the offline owner of the old partition missed', async () => {
     const { got } = await play('a resize while the owner is offline')
     assert.deepEqual(got, ['p-1', 'p-2', 'p-3'])
   })
@@ -92,7 +92,7 @@ describe('a message of a durable queue', function () {
     assert.deepEqual([...new Set(got.map(([payload]) => payload))], all)
   })
 
-  it('stays with a consumer that is still acknowledging the messages of other partitions', async () => {
+  it('stays with its consumer beyond answerMs while that consumer is still acknowledging the messages of other partitions', async () => {
     assert.deepEqual(await play('a slow consumer of several partitions'), { slow: 5, other: 4 })
   })
 

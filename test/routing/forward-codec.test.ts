@@ -99,8 +99,8 @@ describe('the forward codec', () => {
       expiresAtMs: undefined,
       publisher: '',
     })
-    // Kind, QoS, then sequence and expiry. Those are stamped on sending, but outboxes and migrations store the frame as
-    // it is.
+    // Kind, QoS, sequence, expiry, topic. Sequence and expiry are filled in on sending, but must not hold stale bytes until then,
+    // because outboxes and migrations store unsent frames.
     assert.deepEqual(Array.from(frame), [4, 1, ...new Array<number>(16).fill(0), 0, 1, 0x74])
   })
 

@@ -45,7 +45,7 @@ describe('SeenMessages', () => {
     assert.ok(seen.isOvertaken({ incarnation: 1, number: 5 }))
   })
 
-  it('evicts the oldest ids beyond its bounds, but keeps a reserved id regardless of ordinary traffic', () => {
+  it('evicts the oldest ids beyond its bounds, but ordinary ids do not evict a reserved id of the same incarnation', () => {
     const seen = new SeenMessages()
     seen.add({ incarnation: 1, number: RESERVED_FROM })
     const count = limits.seenNumbersMax + 100

@@ -186,7 +186,7 @@ describe('the outbox of a peer', () => {
     assert.deepEqual([b.received, acceptance.outstanding, isFull(reborn)], [['5'], 0, false])
   })
 
-  it('withholds acknowledgements while full, and resumes in order', async () => {
+  it('withholds acknowledgements while it is full and the peer is a member, and resumes in order', async () => {
     await meet({ outboxMessagesMax: 4 })
     let woken = 0
     a.forwarder.onWritable(() => woken++)

@@ -63,7 +63,7 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     assert(kept.filter(({ whole }) => whole !== undefined).length <= inMemory)
   })
 
-  it('caches the payload read last, unless the read was marked as part of a bulk read', async () => {
+  it('caches the payload read last, but not that of a bulk read while the cache is full', async () => {
     const [first, second] = Array.from({ length: 50 }, (_, i) => keep(message(`t/${i}`)))
     await clock.advance(5)
     assert(first !== undefined && second !== undefined)

@@ -51,7 +51,7 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
   const holders = (): string[] =>
     world.nodes.filter(({ broker }) => broker?.mqtt.sessions.sessions.has('device')).map(({ name }) => name)
 
-  /** Writes the restart notice of a process on the node's disk that never gets as far as joining. */
+  /** Writes a restart notice to the coordination store, as a process that starts on `disk` would. No process actually joins. */
   async function announceStart(progress: () => number, disk = home.diskId): Promise<RestartNotice> {
     const ports = { store: world.service.connect(), clock: world.clock, logger: silentLogger }
     const notice = new RestartNotice({ ...ports, keys: new CoordinationKeys('sim') }, RESTART_GRACE_MS)

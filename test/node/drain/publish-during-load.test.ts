@@ -16,7 +16,7 @@ describe('A restarting node that is still loading its sessions', function () {
       const home = world.node('node-0')
       const device = await world.subscribe('device', 'node-0', 'devices/7/#')
       device.disconnect()
-      // node-1 hosts its replica on node-2, so it can acknowledge while node-0 is down.
+      // The replica host of node-1 is node-2, so node-1 can acknowledge while node-0 is down.
       const publisher = await world.connect('backend', 'node-1')
       let acknowledgedDuringLoad = 0
       const acknowledged = (): number =>

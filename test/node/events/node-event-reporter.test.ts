@@ -117,7 +117,7 @@ describe('NodeEventReporter (all members pick the same one, the reporter, to sen
     assert.deepEqual(events, ['a: node.left c'])
   })
 
-  it('reports a machine with several workers once, from another machine, and ignores a retiring worker', () => {
+  it('reports a machine with several workers once, from another machine, and ignores a surplus worker that registers as its own machine', () => {
     const [first, second] = [member('a', { machine: 'a' }), member('a.w1', { machine: 'a' })]
     const retiring = member('a.w2', { machine: 'a.w2' })
     assert.deepEqual(start(first, second, retiring, b), ['a: node.joined a', 'b: node.joined b'])

@@ -49,7 +49,7 @@ describe('a node that joins while a queue is being resized', () => {
     return { resizer: new QueueResizer(ports, records, mqtt as unknown as MqttBroker), router: ports.router }
   }
 
-  /** Returns the partition generation that the node publishes to while it has no route to the new partitions. */
+  /** Returns the resize generation that a node without routes to the new partitions switches to, or 0 if it does not switch. */
   function growthWith(open: readonly number[], kept: readonly number[], remembered = 0): number {
     const { resizer, router } = resizerWith(open, kept, remembered)
     assert.ok(resizer.isReady())
@@ -86,7 +86,7 @@ describe('a node that joins while a queue is being resized', () => {
     resizer.stop()
   })
 
-  it('uses the old partitions while one of them has messages', () => {
+  it('uses the old partitions while one of them has messages and it has no routes to the new ones', () => {
     assert.equal(growthWith([1], [0, 1]), 0)
   })
 

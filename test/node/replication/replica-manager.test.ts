@@ -187,7 +187,7 @@ describe('The replica of a node', () => {
     assert.equal(copying.replicaHost, 'a')
   })
 
-  it('stays on its host while the initial row comparison advances, and moves if the comparison restarts and does not catch up', async () => {
+  it('stays on its host while its resynchronization advances, and moves if the resynchronization starts over and does not catch up', async () => {
     meet(member('a'), member('c'))
     for (const rows of [1000, 2000, 3000, 4000, 5000, 1000]) {
       copying.rowsCompared = rows

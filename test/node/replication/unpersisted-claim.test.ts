@@ -20,7 +20,7 @@ describe('A session whose claim reached the coordination store, but neither the 
     publisher.publish('devices/7/command', 1)
     publisher.publish('devices/7/command', 1)
     await world.clock.advance(200)
-    // Only the first CONNECT after a restart writes a new claim for a session that the node already owns.
+    // The restart makes the next CONNECT write a new claim, although the node already owns the session.
     home.restart('keep')
     await world.clock.advance(2 * READY_MS)
     assert.deepEqual([world.holdersOf('device'), home.broker?.copy], [['node-0'], { at: 'node-1' }])

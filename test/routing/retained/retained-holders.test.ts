@@ -46,7 +46,7 @@ describe('the nodes that hold the payload of a large retained message', () => {
     assert(moved > 300 && moved < 500, `${moved} moved`)
   })
 
-  it('are on different machines when nodes share machines', () => {
+  it('are on different machines when nodes share machines, unless there is only one machine', () => {
     const holders = new RetainedHolders('a', 'test')
     const machines = ['a', 'b', 'c']
     const members = machines.flatMap(machine => [{ nodeId: machine }, { nodeId: `${machine}.w1`, machine }])
