@@ -20,7 +20,7 @@ const PAUSE_MS = 5_000
 const UNAVAILABLE: readonly number[] = [429, 502, 503, 504]
 
 interface HttpOptions extends RequestTemplate {
-  /** What to do with a client if the request fails or the response has no valid `result`. */
+  /** What to do with a client if the request fails, the status is 3xx, 429 or 5xx, or a 200 response has no valid `result`. */
   readonly onFailure: 'deny' | 'ignore' | 'allow'
 }
 

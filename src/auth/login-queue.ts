@@ -1,14 +1,14 @@
+export interface LoginJob {
+  readonly isAbandoned: boolean
+  run(): Promise<void>
+}
+
 /**
  * Limits concurrent password hashing. Client addresses are served round-robin, so an address that floods the node
  * mostly delays itself.
  *
  * Invariants: at most `runningMax` jobs run and at most `waitingMax` wait. Jobs of disconnected clients are skipped.
  */
-export interface LoginJob {
-  readonly isAbandoned: boolean
-  run(): Promise<void>
-}
-
 export class LoginQueue {
   readonly #runningMax: number
   readonly #waitingMax: number

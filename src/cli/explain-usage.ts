@@ -16,7 +16,7 @@ export function explainUsage({ message }: UsageError, args: readonly string[], h
   const unknown = /^Unknown arguments?: (.+)$/.exec(message)?.[1]?.split(', ')
   if (unknown === undefined) return new UsageError(message, command)
   const flags = Array.from(help.matchAll(/^ +(?:-\w, )?--([\w.-]+)/gm), ([, name = '']) => name)
-  // The help of `start` lists the configuration keys only on request.
+  // The help of `start` lists the configuration keys only with --help, so add them as candidates for suggestions.
   if (command === 'grapevine start') flags.push(...configKeys().map(({ path }) => path))
   const commands = Array.from(help.matchAll(/^ +grapevine(?: ([a-z]+))+/gm), ([, name = '']) => name)
   const given = new Set(args.map(arg => arg.replace(/=.*/s, '')))

@@ -21,14 +21,14 @@ export interface StopRequest {
   readonly fault: unknown
   /** Whether there is time for a graceful stop. False after an uncaught error or when the parent has exited. */
   readonly isGraceful: boolean
-  /** Resolves when the process must stop at once: on a signal repeated after `SIGNAL_DEBOUNCE_MS`, an uncaught error or the parent's exit. */
+  /** Resolves when the process must stop at once: on a signal repeated after `SIGNAL_DEBOUNCE_MS`, a fatal error or the parent's exit. */
   readonly forced: Promise<void>
 }
 
 /**
  * Installs the handlers of a process that runs nodes, and keeps it alive. Call it once. Resolves on SIGINT, SIGTERM,
- * SIGHUP, a closed IPC channel or an uncaught error. If `onReload` is given, SIGHUP calls it instead, unless the
- * process has lost its terminal.
+ * SIGHUP, a closed IPC channel, or an uncaught error other than the loss of one connection. If `onReload` is given,
+ * SIGHUP calls it instead, unless the process has lost its terminal.
  */
 export function untilStopped(logger: Logger, onReload?: () => void): Promise<StopRequest> {
   const { promise: forced, resolve: force } = Promise.withResolvers<void>()

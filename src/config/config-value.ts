@@ -152,7 +152,7 @@ function itemFaults(
       return `${name}: ${path}: ${unknownKey(path, keys, `valid keys are ${keys.map(key => key.path).join(', ')}`)}`
     })
   const value = names.reduce<unknown>((inner, key) => (isMapping(inner) ? inner[String(key)] : inner), item)
-  // An item that is not a mapping could contain a secret anywhere.
+  // An item that is not a mapping could contain a secret anywhere, so it is not quoted if the item schema has a secret key.
   const isSecret = at === '' ? keys.some(key => key.secret) : keys.some(key => key.secret && key.path === at)
   const reason = plain(issue.message)
   const key = keys.find(({ path }) => path === at)

@@ -8,7 +8,7 @@ export function connectorQueue(connector: ConnectorDefinition): QueueOptions {
   const { name, filters, partitions, maxBytes, maxAgeMs, deadLetters } = connector
   return {
     ...{ name, filters, partitions, maxBytes, maxAgeMs, deadLetters, connector },
-    // An ordered queue assigns each topic to one partition and delivers only committed messages.
+    // An ordered queue assigns each key (`partition-key`, or else the topic) to one partition, and delivers only committed messages.
     ordered: true,
     inflightMax: SENDER_MESSAGES_MAX,
     // Connectors have their own timeouts and retries, but a queue definition requires these two options.

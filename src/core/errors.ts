@@ -1,8 +1,8 @@
 /**
- * Error codes reported to operators. Peer and client errors are values (reason codes) and do not appear here; a broken
- * invariant throws a plain `Error` and stops the node.
+ * Error codes reported to operators, each with its meaning. Peer and client errors are values (reason codes) and do not appear here; a
+ * broken invariant throws a plain `Error` and stops the node.
  *
- * Every message says what happened, what it means and what to do.
+ * The message of a `GrapevineError` with one of these codes should say what happened, what it means and what to do.
  */
 export const errorCodes = {
   CONFIG_INVALID: 'the configuration is invalid; the node was not started',

@@ -45,13 +45,13 @@ export const limits = {
   filtersPerSubscribeMax: 10_000,
   /** Output buffered for one client; beyond it QoS 0 is dropped (counted) and QoS ≥ 1 stays in the session. */
   clientOutputBytesMax: 8 * 1024 * 1024,
-  /** Headroom above `queues.sessionBytesMax` for a connected client's messages already in flight, until its backpressure times out. */
+  /** Headroom above `queues.sessionBytesMax` for messages that still reach a connected client's queue, until backpressure times out. */
   sessionExcessBytesMax: 32 * 1024 * 1024,
   /** Like `sessionExcessBytesMax`, above `queues.sessionMessagesMax`. Beyond either headroom, messages are dropped (counted). */
   sessionExcessMessagesMax: 65_536,
   /**
    * Messages, and KiB, of a session's queue that are held in memory or read at a time (eight times as many for a connector). The rest of a
-   * persistent session's queue is only on disk.
+   * persistent session's queue is normally only on disk.
    */
   queueWindow: 512,
   /** Sessions per minute whose first dropped message is logged; the others are summarized. */
@@ -117,7 +117,7 @@ export const limits = {
   /** Operations that the local store accepts between two commits. The rest of a burst waits, but a batch is never split. */
   writeOperationsMax: 8192,
   writeBytesMax: 8 * 1024 * 1024,
-  /** Once an atomic write (the fan-out of a QoS 2 message) exceeds this, copies for offline clients are dropped. */
+  /** Once an atomic write, such as the fan-out of a QoS 2 message, exceeds this, copies for offline clients are dropped. */
   atomicWriteBytesMax: 256 * 1024 * 1024,
   /**
    * Recent writes whose keys the change log keeps. After a restart, a replica that lacks older writes is compared with
@@ -167,7 +167,7 @@ export const limits = {
   interestPatternsMax: 2_000_000,
   /** Size on disk of an offline node's last interest; a larger one is kept only in memory. */
   offlineInterestBytesMax: 32 * 1024 * 1024,
-  /** Subscriptions on one node whose SUBACK waits for other nodes to confirm them; later ones fail at once. */
+  /** Waits at each barrier level, such as those of SUBACKs; a further one ends at once, as if it had timed out. */
   barrierWaitsMax: 250_000,
   /** How long a SUBACK waits at the `settled` barrier before it is sent without every node's confirmation. */
   settledMs: 200,
@@ -195,7 +195,7 @@ export const limits = {
   claimsWaitingMax: 250_000,
   /** Queued ownership releases; a release beyond it leaves its record, which the next claim takes over. */
   releasesWaitingMax: 250_000,
-  /** Size of a frame that requests a session from another node; a longer one closes the link. */
+  /** Size of a control frame on the `session` channel, such as a request for a session; a longer one closes the link. */
   sessionFrameBytesMax: 4096,
   /** Average rate of session migration frames from one member; beyond it and the burst allowance, its link is closed. */
   sessionFramesPerSecondMax: 20_000,
@@ -239,7 +239,7 @@ export const limits = {
   orphanedMessagesPerTurnMax: 256,
   /** Shared-subscription messages of one ended session that are redistributed before waiting for their acceptance. */
   orphanedPageMessagesMax: 64,
-  /** Ids of received wills that a session keeps for deduplication: two of the leader's batches of wills. Older ones may be repeated. */
+  /** Ids of received wills that a session keeps for deduplication, enough for two of the leader's batches. Older wills may be repeated. */
   recentWillIdsMax: 128,
   /** Concurrent requests for a session, sent through the coordination store because its owner has no link here; more fail at once. */
   handoffsInFlightMax: 64,

@@ -1,7 +1,7 @@
 /**
  * Normalizes user names and passwords with the parts of SASLprep (RFC 4013) that decide equality: all kinds of spaces
- * become U+0020, the characters of table B.1 are removed, and the rest is NFKC. Prohibited, unassigned and other
- * invisible characters are rejected.
+ * become U+0020, the characters of table B.1 are removed, and the rest is NFKC. Prohibited and unassigned
+ * characters are rejected, and so are the remaining format characters (Unicode category Cf).
  *
  * The bidirectional check (RFC 3454 section 6) is omitted; it rejects strings but changes none. Characters newer than
  * Unicode 3.2 are accepted, although RFC 4013 rejects them.

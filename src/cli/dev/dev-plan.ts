@@ -6,7 +6,7 @@ import { GrapevineError } from '../../core/errors.ts'
 
 const PORT_MAX = 65_535
 
-/** Defaults of `dev` where they differ from those of `start`. */
+/** Defaults of `dev`, by configuration key. They take precedence over the schema's defaults. */
 export const devPresets: Readonly<Record<string, unknown>> = {
   'mqtt.host': '127.0.0.1',
   'mesh.host': '127.0.0.1',

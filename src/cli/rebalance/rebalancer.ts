@@ -12,7 +12,7 @@ const ROUND_SECONDS = 10
 const ROUND_SHARE_MIN = 0.01
 const RECONNECT_TIMEOUT_MS = 30_000
 const RECONNECT_POLL_MS = 500
-/** Give up after 10 × n attempts without progress on n nodes. A random load balancer is that unlucky with probability < 0.0001. */
+/** On n nodes, give up after 10 × n disconnects or migrations without progress. A random load balancer would send each node about 10. */
 const ATTEMPTS_PER_NODE = 10
 
 export interface Survey {
@@ -94,7 +94,7 @@ export class Rebalancer {
     try {
       await this.#balance('offline', ratePerSecond)
       await this.#balance('connected', ratePerSecond)
-      // Disconnected clients that have not returned left offline sessions behind.
+      // Balance the offline sessions again, because disconnected clients that have not returned left some behind.
       if (!this.#obstacles.has('sessions-not-taken')) await this.#balance('offline', ratePerSecond)
     } catch (error) {
       this.#obstacles.add('request-failed')
@@ -161,7 +161,7 @@ export class Rebalancer {
 
   /**
    * Returns false if more than half of the disconnected clients have not reconnected by the timeout. Continuing would
-   * lower the mean with every round, until all clients are disconnected.
+   * lower the mean number of clients per node with every round, until all clients are disconnected.
    */
   async #awaitReconnects(totalBefore: number, disconnected: number): Promise<boolean> {
     const missing = (): number => totalBefore - this.#total('connected')

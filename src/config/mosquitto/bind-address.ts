@@ -4,7 +4,7 @@ import type { Place, Report } from './report.ts'
 
 export interface BindAddress {
   readonly host: string
-  /** Mosquitto's `::` accepts IPv6 only, whereas Grapevine's accepts IPv4 too. */
+  /** True if Mosquitto would listen on `::` for IPv6 only. Grapevine's `::` accepts IPv4 too. */
   readonly isIpv6Only: boolean
 }
 

@@ -18,7 +18,7 @@ export interface Conversion {
   readonly notes: readonly string[]
 }
 
-/** Throws CONFIG_INVALID with the file and line of every directive that prevents the conversion. */
+/** Throws CONFIG_INVALID if directives prevent the conversion, naming their files and lines. */
 export async function convertConf(file: ConfFile): Promise<Conversion> {
   const report = new Report()
   const conf = parseConf(file, report)

@@ -3,7 +3,7 @@ import { nearestName } from '../nearest-name.ts'
 
 const SERVICE_LINK = /_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/
 
-/** Returns one fault per unknown `GRAPEVINE_` variable, so that a misspelling is not silently ignored. */
+/** Returns one fault per unknown `GRAPEVINE_` variable, so that a misspelling is noticed. Skips those that Kubernetes injects. */
 export function unknownVariables(
   env: Readonly<Record<string, string | undefined>>,
   keys: readonly ConfigKey[],

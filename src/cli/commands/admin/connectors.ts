@@ -22,7 +22,7 @@ interface ConnectorsArguments extends AdminArguments {
   readonly force?: boolean | undefined
 }
 
-/** Request timeout. It is longer than the default because the node first queries the other nodes or connects to the destination. */
+/** Timeout of all requests except `delete`. It is long because the node first queries the other nodes or connects to the destination. */
 const TIMEOUT_MS = 30_000
 
 export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
@@ -112,7 +112,7 @@ function pathOf(name: string): string {
   return `/api/v1/connectors/${encodeURIComponent(name)}`
 }
 
-/** Validates the whole file, and returns the connector called `name`, or all of them. */
+/** Validates every connector in the file, and returns the one called `name`, or all of them. */
 async function definitionsOf(file: string, name: string | undefined): ReturnType<typeof loadConnectors> {
   const found = (await loadConnectors(file)).filter(one => name === undefined || one.name === name)
   if (found.length === 0)

@@ -138,7 +138,7 @@ function keepLastValues(argv: Record<string, unknown>): void {
     if (Array.isArray(value) && name !== 'filter' && name !== '_' && name !== '--') argv[name] = value.at(-1)
 }
 
-/** Converts flags to queue options. A negated flag, such as `--no-dead-letters`, sets its option to the `removed` argument. */
+/** Converts flags to queue options. `--no-dead-letters` and a negated numeric flag set their option to the `removed` argument. */
 function optionsOf(
   argv: Readonly<Record<string, unknown>>,
   removed: null | undefined,

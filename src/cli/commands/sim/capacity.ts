@@ -15,7 +15,7 @@ interface CapacityArguments {
   readonly [flag: string]: unknown
 }
 
-/** Fraction of the available memory that a run may use. */
+/** Fraction of the available memory that a run may use, unless `--memory-max` is given. */
 const FREE_SHARE = 0.8
 
 export const capacityCommand: CommandModule<object, CapacityArguments> = {
