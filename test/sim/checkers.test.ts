@@ -83,7 +83,7 @@ describe('Invariant checkers of chaos runs', () => {
     finds(run, 'exactly-once')
   })
 
-  it('the duplicates checker reports a QoS 1 duplicate, unless the publisher resent it or the node of either client restarted', () => {
+  it('the duplicates checker reports a QoS 1 duplicate, unless the publisher resent it or the subscriber’s node restarted', () => {
     const { run, publisher, subscriber } = wellBehaved()
     const once = run.publish(publisher, 2, 40, { qos: 1 })
     run.deliver(subscriber, once, 50)
@@ -284,7 +284,7 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run, 'session-present')
     })
 
-    it('allows a missing session that its client ended or that had expired', () => {
+    it('allows a missing session that its client ended, or that was within 2 s of its expiry', () => {
       const { run, subscriber } = wellBehaved()
       Object.assign(subscriber, { closedMs: 40, disconnectSentMs: 40, endsSession: true })
       const brief = run.connect('sub', 'node-2', 50, { sessionPresent: false, expirySeconds: 10 })

@@ -122,7 +122,7 @@ describe('findLogDamage', function () {
       large.map(({ type }) => type),
       [2, 3, 4],
     )
-    // Remove whole blocks, so that each remaining record is valid on its own.
+    // Remove or repeat only whole blocks, so that each remaining record is valid on its own.
     const withoutMiddleAndLast = Buffer.concat([log.subarray(0, BLOCK), log.subarray(0, BLOCK)])
     const withoutFirst = log.subarray(BLOCK)
     for (const changed of [withoutMiddleAndLast, withoutFirst]) {

@@ -463,7 +463,7 @@ export class MigrationCluster {
     const { leaseId } = await this.settled(this.service.connect().grantLease(LEASE_MS))
     this.#leases.set(incarnation, leaseId)
     const node = new MigrationNode(this, nodeId, incarnation, disk, options, leaseId)
-    // The node learns the other nodes' group members before it serves.
+    // A restarted node inherits its previous incarnation's `groups`, as if it had learned them again before serving.
     for (const [name, members] of this.#everyNode.get(nodeId)?.groups ?? []) node.groups.set(name, members)
     await this.settled(node.start())
     // The other nodes keep the previous incarnation's filters for twice the route delay.

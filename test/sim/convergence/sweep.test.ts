@@ -95,7 +95,7 @@ describe('a simulation of subscription propagation', function () {
       partition: { from: 5, to: 15, cut: 'half' },
     })
     const during = divergence.filter(([at]) => at > 10 && at < 15).map(([, pairs]) => pairs)
-    // Three nodes on each side: eighteen pairs across, in both directions.
+    // Three nodes on each side: nine pairs across the partition, each counted in both directions.
     assert.equal(Math.min(...during), 18)
     assert.equal(divergence.at(-1)?.[1], 0)
     assert.equal(neverApplied, 0)

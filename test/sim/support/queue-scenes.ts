@@ -239,7 +239,7 @@ const scenes = {
     return { got: stage.got('w').map(([payload]) => payload) }
   },
 
-  /** The owner is down during a resize, and its link to the coordination store is slow when it returns. */
+  /** The owner is paused during a resize, and then crashes and restarts with a slow link to the coordination store. */
   async 'a resize while the owner is offline'(stage: Stage) {
     const [other, owner] = stage.world.nodes as [SimNode, SimNode]
     const queue = await stage.declare({ ordered: true }, other)

@@ -39,7 +39,7 @@ describe('CrashDisk', () => {
     assert.equal(disk.isDamaged, false)
   })
 
-  it('loses the last committed batch in a power cut, and none older than 100 ms', async () => {
+  it('loses a committed batch written 50 ms before a power cut, but keeps one written 250 ms before', async () => {
     const store = disk.open(clock)
     store.append([{ type: 'put', key: 'synced', value: value('1') }])
     await clock.advance(200)

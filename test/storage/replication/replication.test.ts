@@ -188,7 +188,7 @@ describe('A replica of a node’s store', function () {
     )
   })
 
-  it('gets a new id after its host loses power, so that it no longer counts as in sync, and recovers the lost writes', async () => {
+  it('gets a new id after its host loses power, and recovers the lost writes', async () => {
     const lab = await syncedLab()
     const nameOf = (): unknown => (JSON.parse(lab.replicaValue('copy') ?? '') as { name: string }).name
     const name = nameOf()
