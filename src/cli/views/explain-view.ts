@@ -93,6 +93,7 @@ function reasonText(reason: ReasonView): string {
 
 /** Formats a fraction as a percentage with two significant digits. */
 export function percent(share: number): string {
+  if (share >= 0.995) return `${Math.round(share * 100)} %`
   return share === 0 ? '0 %' : `${(share * 100).toPrecision(2)} %`
 }
 
