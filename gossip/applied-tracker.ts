@@ -2,7 +2,7 @@
  * Tracks how far each member has applied this node's interest, and resolves the route barriers that wait for it.
  *
  * Acknowledgements are cumulative, so one sequence per member is enough. Invariants: a wait ends exactly once,
- * asynchronously; it is evaluated against the current membership, so a member that leaves never blocks it.
+ * asynchronously; it is evaluated against the current membership, so a departed member blocks it only while it is unseen (`setUnseen`).
  */
 import { limits } from '../src/core/limits.ts'
 import type { NodeId } from '../src/core/ids.ts'

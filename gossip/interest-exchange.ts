@@ -406,7 +406,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   #onApplied(member: MemberInterest, incarnation: Incarnation, sequence: number): string | undefined {
     if (incarnation !== this.#self?.incarnation) return 'an acknowledgement for another incarnation'
     if (sequence > this.#local.sequence) {
-      // The peer acknowledged a sequence that was never announced. The next digest makes it pull this node's interest again.
+      // The peer acknowledged a sequence that was never announced. A later digest makes it pull this node's interest again.
       this.#stats.rejected++
       return undefined
     }

@@ -204,7 +204,7 @@ export class RemoteInterest {
     return undefined
   }
 
-  /** Counts the digest in `stats` by comparison result. It counts as agreeing if no missing change is overdue yet. */
+  /** Counts the digest in `stats` by comparison result. Missing changes that are not overdue yet are ignored. */
   #countDigest(digest: InterestSummary, due: number, isAhead: boolean): void {
     const { stats } = this.#components
     const isSame = this.#sequence === digest.sequence && digest.generation === this.#generation

@@ -66,7 +66,7 @@ export class TransferTail implements WaitingTail {
   #position: number
   /** `caught-up`: only down nodes may still send messages. `withdrawing`: none may. `ending`: nothing more will arrive. */
   #phase: 'following' | 'flushing' | 'caught-up' | 'withdrawing' | 'ending' = 'following'
-  /** The deduplication watermarks; undefined until the routes are withdrawn. */
+  /** The deduplication watermarks from `DepartingSessions.withdraw`; undefined until the routes are withdrawn. */
   #floors: readonly MessageId[] | undefined
   /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
   #owing: readonly NodeId[] | undefined

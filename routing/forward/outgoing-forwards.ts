@@ -13,7 +13,7 @@ export interface OutgoingForward {
   readonly frame: Uint8Array
   /** Expiry time on the node's timeline; undefined if the publication never expires. */
   readonly expiresAtMs: number | undefined
-  /** Monotonic time at which the publication was queued. */
+  /** Monotonic time at which the entry was added to this in-memory list. */
   readonly atMs: number
   /** Settled when the peer accepts. Undefined if nothing waits for that, as when the entry is in the outbox or was refused. */
   acceptance: Acceptance | undefined
@@ -27,7 +27,7 @@ export interface OutgoingForward {
   isRefused: boolean
   /** For a refused entry in the outbox: the redispatch that must complete before its outbox record is deleted. */
   handover?: Handover
-  /** Number of earlier dispatch attempts. */
+  /** Number of earlier dispatch attempts; always 0 for an entry from `addStored`. */
   readonly attempt: number
   /** The publishing client; empty if ordering does not matter. */
   readonly publisher: ClientId

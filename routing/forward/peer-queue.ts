@@ -99,7 +99,7 @@ export class PeerQueue {
     return this.#isDurable
   }
 
-  /** True if publishers should wait. To avoid flapping, it stays true until the queue is under half full. */
+  /** True if publishers should wait. To avoid flapping, it stays true until the queue is under half full or the peer is offline. */
   get isFull(): boolean {
     return this.#isFull
   }
