@@ -74,7 +74,7 @@ const NOTHING_UNSETTLED: UnsettledWrites = new Map()
 const NO_GAIN: Gain = { resumableToken: undefined, isTransferred: false }
 
 const CONTEST_MS = 3000
-/** Timeout for the owner's response; each snapshot frame restarts it. Consent after the contest's deadline still leads to a swap. */
+/** Timeout for the owner's response; snapshot frames restart it, up to `limits.transferMs`. Consent after `CONTEST_MS` is still used. */
 const CONSENT_MS = 4000
 /** Interval for rereading the record while its owner has no link. Polling faster would slow the owner's restart or failover. */
 const UNLINKED_REREAD_MS = 1000

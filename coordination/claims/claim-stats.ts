@@ -9,7 +9,7 @@ export function newClaimStats() {
   return {
     /** Latency from the first request to a remote owner until the session was claimed. */
     takeovers: new LatencyHistogram(STORE_CALL_BOUNDS),
-    /** Claims of sessions not owned here, except those refused up front (suspension, replaced store). Retries after a failover wait count. */
+    /** Claims of sessions not owned here, unless refused up front (suspension, replaced store). A retry after a failover counts again. */
     claims: 0,
     claimed: 0,
     refused: {

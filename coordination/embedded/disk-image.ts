@@ -46,7 +46,7 @@ export class DiskImage {
     return this.#revisionsUpTo + 1
   }
 
-  /** True if applying these operations at `revision` needs no disk write. */
+  /** True if these operations at `revision` need no disk write. Nested transactions and all non-volatile puts count as needing one. */
   isUntouchedBy(operations: readonly CoordinationOperation[], revision: number): boolean {
     return (
       revision <= this.#revisionsUpTo &&

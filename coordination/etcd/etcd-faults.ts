@@ -165,7 +165,7 @@ export const NEEDS_OPERATOR: ReadonlySet<EtcdFaultName> = new Set<EtcdFaultName>
   'other-cluster',
 ])
 
-/** Faults with which etcd refuses everything a node needs until an operator fixes them. */
+/** Faults with which etcd keeps refusing this node's calls, or at least its writes, until an operator fixes them. */
 const STANDING: ReadonlySet<EtcdFaultName> = new Set<EtcdFaultName>([
   'wrong-password',
   'auth-disabled',

@@ -1,8 +1,8 @@
 /**
  * Handles a dead incarnation's wills whose sessions another node took before the leader processed them.
  *
- * Such a will is published if it was due before the client reconnected or the client requested Clean Start, which ended
- * the session [MQTT-3.1.2-8]. Otherwise the client returned in time and the will is discarded [MQTT-3.1.3-9].
+ * Such a will is published if it was due before the client reconnected, or if the session has ended (by Clean Start, or its
+ * record is gone) [MQTT-3.1.2-8]. Otherwise the client returned in time and the will is discarded [MQTT-3.1.3-9].
  */
 import type { ClientId } from '../../src/core/ids.ts'
 import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'

@@ -275,7 +275,7 @@ export class QueueRecords {
     this.#toRepair.delete(name)
     if ('id' in record) {
       if (this.#isStale(record)) {
-        // The record is from a backup. Repair it, or messages in newer partitions or above an older size limit would be lost.
+        // The record may be from a backup. Repair it, or messages in newer partitions or above an older size limit would be lost.
         this.#toRepair.set(name, entry.modRevision)
         return
       }

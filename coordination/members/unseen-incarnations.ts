@@ -5,7 +5,7 @@
  *
  * An incarnation's witnesses are the nodes whose peer leases it needs. This class reads the witness lists when a member
  * disappears, and polls while such incarnations exist, asking a witness to refuse each of them further peer leases.
- * Invariant: an incarnation is listed from when it stops being a member (or from startup) until it is known to hold no
+ * Invariant: another node's incarnation is listed from when it stops being a member (or from startup) until it is known to hold no
  * peer lease, or no member can have granted one and the longest peer lease has expired.
  */
 import type { NodeId } from '../../src/core/ids.ts'
@@ -115,7 +115,7 @@ export class UnseenIncarnations {
     this.#pauseMs = Math.min(POLL_MAX_MS, this.#pauseMs * 2)
   }
 
-  /** True if `ref` may be serving on peer leases. `witnesses` is undefined if its witness list is unreadable. */
+  /** True if `ref` is unseen: of another node, not a member, and possibly on peer leases. `witnesses` is undefined if unreadable. */
   #mayBeHeld(ref: IncarnationRef, witnesses: readonly IncarnationRef[] | undefined): boolean {
     const { clock, nodeId, promiseMs } = this.#context
     const key = incarnationName(ref)

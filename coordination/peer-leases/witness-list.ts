@@ -2,8 +2,8 @@
  * Maintains this incarnation's witness list (`relies/<node>/<incarnation>`): in JSON, the incarnations whose peer leases it needs.
  *
  * The list makes peer leases effective against nodes this one has never seen: before taking anything from an absent
- * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `onChanged` reports
- * every witness that others can read, so until a write is confirmed it reports the union of all lists since the last confirmed one.
+ * incarnation, a node must have one of its witnesses refuse it further peer leases. Invariant: `onChanged` reports either
+ * no witness, which disables peer leases, or every witness that others can read, including those of unconfirmed writes.
  *
  * The key is deleted on leave, by the next incarnation on the same disk, or by the leader or `grapevine nodes fence` once another
  * incarnation of the node has registered. A node that never returns leaves one key of about 30 B per member.

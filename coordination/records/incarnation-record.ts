@@ -11,7 +11,7 @@ export interface IncarnationRecord {
   /** Set when the key was rewritten for an existing incarnation; used instead of deriving it from the mod revision. */
   readonly incarnation?: Incarnation | undefined
   readonly dataDirId?: string | undefined
-  /** First of the consecutive incarnations that ran on this data directory. Defaults to this incarnation. */
+  /** First of the consecutive incarnations on this data directory; a promoted replica counts as the same one. Default: this incarnation. */
   readonly sameDirSince?: Incarnation | undefined
   /** Incarnations up to this one are known to have ended, for example because the node was drained or its data was imported. */
   readonly overUpTo?: Incarnation | undefined
