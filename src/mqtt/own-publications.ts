@@ -39,7 +39,7 @@ export class OwnPublications {
     router.publish(message, message.qos === 0 ? undefined : acceptance)
   }
 
-  /** Resolves when a PUBACK would be sent; at QoS 0, after the local commit only. False means its target queue is full or unknown. */
+  /** Resolves after the local commit and, at QoS ≥ 1, acceptance by peers. False means that the target queue is full or unknown. */
   publishAndWait(message: Publication): Promise<boolean> {
     return new Promise(resolve => {
       const acceptance = new ClusterAcceptance(this.#services.journal, isQueueFilter(message.topic), resolve)

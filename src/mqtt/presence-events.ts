@@ -101,7 +101,7 @@ export class PresenceEvents {
     for (const clientId of this.#unreported.keys()) {
       if (count++ === CRASH_REPORTS_PER_TURN) return this.#services.clock.defer(() => this.#reportCrashes())
       this.#reportCrash(clientId)
-      // The stored record still says "connected", so the next incarnation would report the client again.
+      // Overwrite the stored record, which still says "connected", or the next incarnation would report the client again.
       this.#services.saveSession(clientId)
     }
   }

@@ -35,7 +35,7 @@ export class ClientPublications {
   readonly #journal: PublicationsJournal
   /** QoS 2 messages between PUBLISH and PUBREL, by packet identifier. */
   readonly #received = new Map<number, Receipt>()
-  /** Closed connections with publishes that some destination has not accepted yet. */
+  /** Closed connections, and `ForwardSettlement`s of a migration, with publishes that some destination has not accepted yet. */
   readonly #unsettled = new Set<object>()
   #onSettled: (() => void) | undefined
 
@@ -74,7 +74,7 @@ export class ClientPublications {
     return true
   }
 
-  /** Tracks a closed connection until `settled` is called for it. */
+  /** Tracks a closed connection or a `ForwardSettlement` until `settled` is called for it. */
   awaitSettlement(connection: object): void {
     this.#unsettled.add(connection)
   }
@@ -87,7 +87,7 @@ export class ClientPublications {
     onSettled?.()
   }
 
-  /** Calls `done`, possibly at once, when all closed connections are settled. Replaces an earlier callback. */
+  /** Calls `done`, possibly at once, when everything passed to `awaitSettlement` is settled. Replaces an earlier callback. */
   whenSettled(done: () => void): void {
     if (this.#unsettled.size === 0) done()
     else this.#onSettled = done

@@ -15,7 +15,7 @@ export interface ConnectionServices extends MqttServices {
   readonly connectLimits: ConnectLimits
   readonly retained: RetainedMessages
   readonly refused: RefusedRequests
-  /** Absent if the node has no durable queues. */
+  /** Absent if the MQTT layer is assembled without support for durable queues. */
   readonly queues?: QueuePort | undefined
   readonly links?: Pick<InboundLinks, 'accept'> | undefined
   /** Absent unless `options.presenceEvents` is set. */

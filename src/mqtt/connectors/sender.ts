@@ -1,9 +1,9 @@
 /**
  * Sends the messages of one partition to its destination, and keeps a connection to it open.
  *
- * The sender settles a message only when the destination has accepted or permanently rejected it, or `discards` applies. After any other
- * result, the sender waits for the batches in flight, backs off, and sends everything that is unsettled again, in order. Results of a
- * closed connection are ignored.
+ * The sender settles a message only when the destination has accepted or permanently rejected it, `SendWindow` has isolated it as a poison
+ * message, or `discards` applies. After a retryable failure, the sender waits for the batches in flight, backs off, and sends everything
+ * that is unsettled again, in order. Results of a closed connection are ignored.
  */
 import { Backoff } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'

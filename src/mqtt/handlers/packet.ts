@@ -27,7 +27,7 @@ function headerFault(
   version: ProtocolVersion,
 ): PacketFault | undefined {
   const first = bytes[start] as number
-  // MQTT 3.1 sets DUP on retransmissions and leaves the other bits undefined (its section 2.1).
+  // MQTT 3.1 sets DUP on retransmissions and leaves the other bits undefined (its section 2.1), so its flags are not checked.
   if (version > 3 && (first & 15) !== (FLAGGED.has(first >> 4) ? 2 : 0))
     return malformed('invalid reserved flags')
   return version === 5 && isPadded(bytes, start, bodyStart) ? paddedLength : undefined
@@ -120,7 +120,7 @@ function receiveConnect(
   return fault === undefined ? handleConnect(connection, packet) : fail(connection, fault)
 }
 
-/** A 3.1.1 CONNACK with return code 1, which clients of every version read as "unacceptable protocol version". */
+/** A 3.1.1 CONNACK with return code 1, "unacceptable protocol version". */
 const unacceptableProtocol = new Uint8Array([packetType.connack << 4, 2, 0, 1])
 
 /** Refuses a CONNECT that could not be decoded. An unsupported protocol version gets return code 1 [MQTT-3.1.2-2]. */

@@ -173,7 +173,7 @@ function refusalOf(connection: ClientConnection, session: Session, text: string)
   const parsed = parseFilter(text)
   if (parsed === undefined) return reason.topicFilterInvalid
   const { filter, group } = parsed
-  // A queue filter reaches this point only inside `$share/…` or on a node without queues. Both are refused.
+  // A queue filter reaches this point only inside `$share/…` or if `services.queues` is absent. Both are refused.
   if (isQueueFilter(filter)) return reason.topicFilterInvalid
   if (topicFilterFault(filter, options.topicLevelsMax) !== undefined) return reason.topicFilterInvalid
   if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported

@@ -178,7 +178,7 @@ export class InProcessClient {
       else next.bytes.writeUInt16BE(this.#track(next.response), next.packetIdOffset)
       this.#isWritable = this.#stream.write(next.bytes)
     }
-    // `shift` would copy a long queue for every message.
+    // Remove sent entries in bulk, because `shift` would copy a long queue for every message.
     if (this.#queueStart * 2 <= this.#queue.length) return
     this.#queue = this.#queue.slice(this.#queueStart)
     this.#queueStart = 0

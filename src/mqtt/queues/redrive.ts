@@ -69,7 +69,7 @@ function mover(
   const consumer: QueueConsumer = {
     ...{ clientId, nodeId: connector.nodeId, credit: CREDIT, canAccept: () => received < count },
     deliver: message => {
-      // Messages beyond `count` may be ones that were just moved and have been dead-lettered again.
+      // Decline messages beyond `count`: they may be ones that were just moved and have been dead-lettered again.
       if (received >= count) return false
       received++
       void move(message).then(isMoved => {
