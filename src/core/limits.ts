@@ -185,7 +185,7 @@ export const limits = {
   routeLogBytesMax: 1024 * 1024,
   /** Entries in the interest change log; beyond it a new snapshot is written. */
   routeLogValuesMax: 512,
-  /** Operations of one coordination transaction, nested ones included (etcd's own default). */
+  /** Operations of one coordination transaction plus those of its largest nested transaction (etcd's own default). */
   coordinationTransactionOpsMax: 128,
   /** Past events an embedded coordination store keeps for watchers that start from an older revision. */
   coordinationHistoryEventsMax: 100_000,

@@ -164,7 +164,7 @@ export interface ConnectorAdapters {
 }
 
 export interface SenderStatus {
-  /** `connecting`: the first attempt is in progress. `failing`: the latest attempt to connect or to send failed. */
+  /** `connecting`: the first attempt is in progress. `failing`: the sender has not recovered from a failure to connect or send. */
   readonly state: 'connecting' | 'connected' | 'failing'
   /** The latest failure, which is kept after recovery. `atMs` is wall time. */
   readonly lastError: { readonly text: string; readonly atMs: number } | undefined

@@ -81,7 +81,7 @@ export interface QueuePart {
   readonly index: number
   readonly count: number
   readonly growth: number
-  /** The partition takes a message if the latest resize number (`growth`) known to the publisher's node is in [`from`, `to`). */
+  /** The partition takes a message only if the latest resize number (`growth`) known to the publisher's node is in [`from`, `to`). */
   readonly from: number
   readonly to: number
   /** True while delivery is paused until the older partitions are drained. */

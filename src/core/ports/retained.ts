@@ -73,7 +73,7 @@ export interface RetainedReplica {
   topicsOf(bucket: number): Iterable<string>
   /** Returns the entry, without its payload if that is only in the journal; see `read`. */
   entryOf(topic: string): RetainedEntry | undefined
-  /** Calls `done` once, possibly synchronously, with the entry and any payload in the journal; undefined if it has been replaced. */
+  /** Calls `done` once, possibly synchronously, with the entry and any payload in the journal; undefined if replaced or unreadable. */
   read(entry: RetainedEntry, done: (whole: RetainedEntry | undefined) => void): void
   /**
    * Applies a remote entry if it is newer than the local one, or supplies a missing payload that belongs on this node.

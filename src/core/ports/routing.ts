@@ -57,7 +57,7 @@ export interface SharedGroup {
   readonly size: number
   readonly connected: number
   /**
-   * Selects the member for the next message: round robin or, with a `ticket` (an integer ≥ 0), always the same member
+   * Selects the member for the next message: round robin or, with a `ticket` (an integer ≥ 0), searching from the same member
    * while membership is unchanged. Members are preferred in the order of the `eligibility` levels. Returns undefined if
    * no member is both eligible under `among` and allowed to read the topic. Without `publication`, neither queue space
    * nor the ACL is checked.
@@ -322,9 +322,9 @@ export interface PublishRouter {
    */
   takeOver(publisher: ClientId, debts: readonly PendingForward[], acceptance: Acceptance): void
   /**
-   * Returns the highest message number, not counting wills, received from each recent incarnation: this one first, then the most
-   * recently heard. Every lower number routed to this node has arrived, unless the sender still has it in the outbox of
-   * an earlier incarnation.
+   * Returns the highest message number received directly from each recent incarnation: this one first, then the most recently heard.
+   * Wills and forwards to shared subscriptions do not count. Every lower number routed to this node has arrived, unless the sender still
+   * has it in the outbox of an earlier incarnation.
    */
   receivedUpTo(): readonly MessageId[]
   /** Like `receivedUpTo`, but includes messages relayed by a node other than their origin. Lower numbers may therefore be missing. */
