@@ -71,8 +71,8 @@ export async function readPage(
   max: number,
 ): Promise<StorePage> {
   const bytesMax = 256 * 1024
-  // A closed iterator keeps a copy of its last read until a major garbage collection, so a scan with one read per page would
-  // hold the whole store in memory.
+  // Reads are kept small: a closed iterator keeps a copy of its last read until a major garbage collection, so with one iterator and one
+  // read per page, a scan would hold the whole store in memory.
   const rowsPerRead = 256
   const iterator = database.iterator({ gte: from, lt: to, highWaterMarkBytes: bytesMax })
   try {

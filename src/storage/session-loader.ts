@@ -35,7 +35,7 @@ interface PartialSession extends StoredSession {
 export interface LoadedSession {
   readonly stored: PartialSession
   readonly rows: SessionRows
-  /** True for an ended session whose orphaned messages remain. */
+  /** True if these rows are a set of orphaned shared-subscription messages, which is stored like a session. */
   readonly isOver: boolean
 }
 

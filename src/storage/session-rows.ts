@@ -95,7 +95,7 @@ export class SessionRows {
   }
 }
 
-/** The rows of the active sessions. For most offline sessions it holds only their `FilterSource`, until the next lookup. */
+/** The rows of each session, except staged ones. For most offline sessions it holds only their `FilterSource`, until the next lookup. */
 export class RowsByClient {
   readonly #held = new Map<ClientId, SessionRows | FilterSource>()
 

@@ -67,7 +67,7 @@ export class StoreSessionJournal implements SessionJournal {
   readonly #rows = new RowsByClient()
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
-  /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages of ended sessions. */
+  /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages. */
   readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
   #lastOrphanSet: OrphanSetId = 0
 

@@ -99,7 +99,7 @@ export function retireWorkers(
   return {
     stop: async () => {
       const stopped = retiring.map(processes => processes.stop())
-      // `stop` sent the first SIGTERM. A second one abandons the drain, which would delay the node's stop; the next start resumes it.
+      // `stop` sent the first SIGTERM. One more, if at least `SIGNAL_DEBOUNCE_MS` later, abandons the drain until the next start.
       for (const child of children) child.kill('SIGTERM')
       await Promise.all(stopped)
     },

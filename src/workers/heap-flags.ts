@@ -14,7 +14,7 @@ export function heapFlags(processes: number, given: readonly string[] = process.
   })
 }
 
-/** Returns the V8 flags for a child whose heap limit is this process's limit minus `usedBytes`, subject to a minimum. */
+/** Returns a child's V8 flags, with this process's `--max-old-space-size`, if any, reduced by `usedBytes` down to a minimum. */
 export function remainingHeapFlags(usedBytes: number, given: readonly string[] = process.execArgv): string[] {
   return heapFlags(1, given).map(flag => {
     const limit = Number(LIMIT.exec(flag)?.[1])

@@ -6,7 +6,7 @@ import { Acceptor, type AcceptedConnection, type AcceptorPorts } from './accepto
 import { canSharePorts, reservePort } from './reserve-port.ts'
 
 export interface Acceptors {
-  /** The configuration, with each port 0 replaced by the port that was chosen. */
+  /** The configuration, with each client listener's port 0 replaced by the port that was chosen. */
   readonly config: NodeConfig
   close(): void
 }

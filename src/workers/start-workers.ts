@@ -29,9 +29,9 @@ export interface WorkersNode {
   readonly failed: Promise<never>
   /** Makes every worker reload users, ACLs and certificates. */
   reload(): void
-  /** Sends SIGTERM to the workers. During `stop`, this second signal makes them abandon their drain. */
+  /** Sends SIGTERM to the workers. During `stop`, this second signal ends their drain, unless it is within `SIGNAL_DEBOUNCE_MS`. */
   abandonDrain(): void
-  /** Drains and stops the workers. Idempotent. */
+  /** Stops the workers, which first apply `sessions.onStop`. Idempotent. */
   stop(): Promise<void>
 }
 

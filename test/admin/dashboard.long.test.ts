@@ -89,7 +89,7 @@ describe('the dashboard in Chromium', function () {
 
   for (const [index, { width, colorScheme }] of views.entries()) {
     describe(`${width} pixels wide, ${colorScheme}${index === 0 ? ' @ci' : ''}`, () => {
-      /** CI runs every test in the first view. In the narrow view, it runs only the tests with this tag. */
+      /** CI runs every test in the first view. In the narrow light view, it runs only the tests with this tag. */
       const narrowCi = index === 2 ? ' @ci' : ''
       let page: Page
       /** Console messages, page errors and requests to other origins. Any entry fails the test. */

@@ -240,9 +240,9 @@ export class FakeControl implements NodeControl {
     return idle
   }
 
-  /** Records each `forgetNode('gone')`. "gone" is offline, "live" is a member, "moved" has failed over, "copied" has a replica. */
   readonly forgotten: string[] = []
 
+  /** Knows four nodes: "gone" is offline, "live" is a member, "moved" is retired, "copied" has an in-sync replica. Records only "gone". */
   forgetNode(
     nodeId: string,
     isForced = false,

@@ -33,7 +33,7 @@ export interface NodeComponents {
 
 /** The parts that a worker receives from its parent process. */
 interface WorkerParts {
-  /** Ids of all workers, including this one. The first worker has the node's id and serves its admin interface. */
+  /** Ids of all workers; the first has the node's id and serves its admin interface. A retiring worker gets only its own id. */
   readonly workers: readonly NodeId[]
   readonly sockets: HandedSockets
 }

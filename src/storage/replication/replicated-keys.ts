@@ -32,7 +32,7 @@ export async function deleteReplicated(store: Store): Promise<void> {
   await store.flush()
 }
 
-/** A 64-bit checksum of a value; different values collide with a probability of about 2^-64. */
+/** A 64-bit checksum of a value, by which a resync compares rows without sending them. */
 export function fingerprint(value: Uint8Array): bigint {
   return (BigInt(crc32(value)) << 32n) | BigInt(crc32c(value))
 }

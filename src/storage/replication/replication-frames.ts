@@ -31,7 +31,7 @@ export interface ReplicaOrigin {
 export type ReplicationFrame =
   /** From the owner when the link comes up: requests the replica's state. */
   | { readonly type: 'ask' }
-  /** `group`: a group of writes. `rows` (with number 0): the rows requested by `need`. */
+  /** `group`: a group of writes. `rows` (with number 0): resynced rows, which `need` requested or the owner's change log lists. */
   | {
       readonly type: 'group' | 'rows'
       readonly number: number
@@ -70,7 +70,7 @@ const FRAME_BYTES = 256 * 1024
 const HEAD_BYTES = 1 + 1 + 8
 const NO_VALUE = 0xffff_ffff
 
-/** Encodes a group or requested rows as one or more frames. */
+/** Encodes a write group or resynced rows as one or more frames. */
 export function encodeOperations(
   type: 'group' | 'rows',
   number: number,
