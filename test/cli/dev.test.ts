@@ -147,7 +147,7 @@ describe('grapevine dev', function () {
         assert.equal(dev.stdout.trimEnd().split('\n').length, 4, dev.stdout)
         assert.equal(new Set(nodes.map(({ pid }) => pid)).size, coordination === 'etcd' ? 3 : 1)
         for (const node of nodes) {
-          // V8 flags set by the launcher.
+          // The launcher sets these V8 flags, and its heap limit is divided among the node processes.
           const commandLine = await readFile(`/proc/${node.pid}/cmdline`, 'utf8')
           assert.match(commandLine, /--max-semi-space-size=8/)
           assert.match(commandLine, /--v8-pool-size=[1-4]/)

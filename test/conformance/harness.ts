@@ -85,7 +85,7 @@ export class BrokerUnderTest {
 export function useBroker(options: TestBrokerOptions = {}): BrokerUnderTest {
   const broker = new BrokerUnderTest(options)
   before(() => broker.start())
-  // Longer than RawClient's timeouts, whose errors say what was missing.
+  // The test timeout exceeds RawClient's, so that a stalled test fails with RawClient's error, which says what it waited for.
   beforeEach(function () {
     this.currentTest?.timeout(15_000)
   })

@@ -252,7 +252,7 @@ describe('PUBLISH at every QoS (sections 3.3 to 3.7, 4.3 and 4.6)', () => {
     })
   }
 
-  it('before MQTT 5, a padded Remaining Length is accepted and subscribers get the shortest encoding', async () => {
+  it('in MQTT 3.1.1, a padded Remaining Length is accepted and subscribers get the shortest encoding', async () => {
     const topic = broker.unique()
     const client = await broker.connect(4)
     await client.subscribe(topic)

@@ -51,7 +51,7 @@ const validLine = fc.oneof(
     .map(parts => parts.join(' ')),
 )
 
-/** Returns whether the text converts. Asserts that the result is a valid configuration or errors with line numbers. */
+/** Returns whether the text converts. Asserts errors with line numbers, or a configuration that is valid but may admit no client. */
 async function convertsOrExplains(text: string | Uint8Array): Promise<boolean> {
   try {
     const { values, notes } = await convertText(text)
