@@ -5,7 +5,7 @@ import type { NodeEventSource } from '../embedding/event-api.ts'
 import type { Messaging } from '../embedding/messaging-api.ts'
 
 export interface NodeDrainOptions {
-  /** Maximum duration of the drain. */
+  /** How long to wait for the drain, which continues after the timeout. */
   readonly timeoutMs: number
   /** Clients disconnected per second. Default: enough to disconnect all in half the timeout, and at least 100. */
   readonly ratePerSecond?: number | undefined

@@ -267,7 +267,7 @@ export class DeliveryQueue {
     return Math.max(position, this.#passed + 1, last + 1, (this.#stored?.lastBelow(end) ?? -1) + 1)
   }
 
-  /** Inserts a message at its position, for which `isOpen` must be true. */
+  /** Inserts a message at its position, for which `isOpen` must be true unless the message is being loaded from disk. */
   insert(message: QueuedMessage): void {
     const index = this.#indexOf(message.position)
     if (index === this.#waiting.length) this.#waiting.push(message)

@@ -108,7 +108,7 @@ export class HeldSessions implements SessionHolder {
     if (session !== undefined) this.markOffline(session)
   }
 
-  /** Marks the session offline. Its expiry and will delay count from the original disconnect time. */
+  /** Marks the session offline. Its expiry and will delay count from now, unless it already has a disconnect time. */
   markOffline(session: Session): void {
     session.disconnectedAtMs ??= this.#services.timeline.now()
     session.saveRecord()
@@ -121,7 +121,7 @@ export class HeldSessions implements SessionHolder {
     this.#dropClient(session, 'taken over by a later CONNECT with the same client id')
   }
 
-  /** Closes the session's current or pending connection (0x8E Session taken over) for a migration to another node. */
+  /** Closes the session's connection with 0x8E Session taken over, or aborts its pending CONNECT, for a migration to another node. */
   stopServing(session: Session): void {
     this.cancelConnect(session.clientId)
     this.#dropClient(session, 'the session was taken over on another node')

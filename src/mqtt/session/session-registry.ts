@@ -154,7 +154,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.connectionCountMax = Math.max(this.connectionCountMax, this.#connections.size)
   }
 
-  /** Restores a stored session, still unclaimed. Called before clients are accepted. */
+  /** Restores a stored session, still unclaimed. Called before the node serves clients. */
   restore(stored: StoredSession): void {
     if (stored.orphanSet !== undefined) {
       this.orphans.restore(stored.orphanSet, stored.queue)

@@ -80,7 +80,7 @@ export class SessionSubscriptions {
     return (this.#unpacked = byFilter)
   }
 
-  /** Monotonic time at which the last new subscription was added, rounded up; -1 if none was. */
+  /** Monotonic time at which the last new subscription was added to the routing index, rounded up; -1 if none was. */
   get addedAtMs(): number {
     return this.#addedAtMs
   }
@@ -243,7 +243,7 @@ export class SessionSubscriptions {
       noLocal,
       retainAsPublished,
       subscriber: this.#session,
-      // Treat 0 as no identifier: version 0.1.0 stored 0 for an identifier that was encoded in two bytes.
+      // Treat 0 as no identifier: version 0.1.0 accepted and stored the invalid value 0 if it was padded to several bytes.
       subscriptionIdentifiers: subscriptionIdentifier === 0 ? NO_IDENTIFIERS : [subscriptionIdentifier],
       fromPosition,
     }

@@ -279,7 +279,7 @@ export class Session implements LocalDelivery {
     else this.#deliverAtomically(publication, match, from, mayLack)
   }
 
-  /** If a crash kept a closed gap without the message that closed it, the message's retransmission would be dropped as a duplicate. */
+  /** One write stores the message and removes its id from `history.gaps`. If a crash kept only the removal, a resend would be dropped. */
   #deliverAtomically(publication: Publication, match: LocalMatch, from?: NodeId, mayLack?: boolean): void {
     this.#services.journal.atomically(() => this.#deliverIfNew(publication, match, from, mayLack))
   }

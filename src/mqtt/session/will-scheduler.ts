@@ -52,7 +52,7 @@ export class WillScheduler {
 
   /**
    * Publishes or schedules the will of a closed connection; it is due at min(will delay, session expiry)
-   * [MQTT-3.1.3-9]. `isReplaced` is true if a later connection has taken over and stored its own will.
+   * [MQTT-3.1.3-9]. If `isReplaced`, a later connection has taken over, so the will in the coordination store is left unchanged.
    */
   connectionLost(owner: WillOwner, will: Will, isReplaced = false): void {
     const { clientId, token, expiryIntervalSeconds } = owner

@@ -5,7 +5,7 @@ import { connectReturnCode, reason } from '../reason-codes.ts'
 import { asBuffer } from './utf8.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 
-// mqtt-packet's cache of all 65,536 two-byte numbers would use more memory than ten thousand idle clients.
+// mqtt-packet's cache of all 65,536 two-byte numbers would use several megabytes of memory.
 writeToStream.cacheNumbers = false
 
 /** The fault when a mandatory response exceeds the client's Maximum Packet Size. */

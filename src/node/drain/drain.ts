@@ -27,7 +27,7 @@ interface HeldSession {
 export interface DrainableClients {
   readonly connectionCount: number
   readonly sessionCount: number
-  /** True if pending CONNECTs may still bring sessions here. */
+  /** True if this node may still gain a session, because a claim is pending or a session is staged. */
   readonly expectsSessions: boolean
   /** Iterates over the sessions. The iterator can be resumed later, and skips sessions that have left. */
   held(): Iterator<HeldSession, unknown>

@@ -71,7 +71,7 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
       ok: isServing,
       detail: isServing ? 'serving clients' : `not serving clients: ${phase}`,
     },
-    // Always ok, even if acknowledgements wait for the replica: its host may be started only after this node is ready.
+    // Always ok, even if acknowledgements wait for the replica: an orchestrator might not start its host until this node is ready.
     ...(copy === undefined ? [] : [{ name: 'copy', ok: true, detail: replicaDetail(copy) } as const]),
   ]
 }

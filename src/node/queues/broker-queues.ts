@@ -209,7 +209,7 @@ export class BrokerQueues implements QueueControl {
     this.#declareMissing()
   }
 
-  /** True once publications can be routed to the right partitions. */
+  /** True once this node publishes to the new partitions of every resized ordered queue, or its wait at startup has timed out. */
   isReady(): boolean {
     return this.#resizer?.isReady() ?? false
   }

@@ -24,7 +24,7 @@ import type { BasePorts } from '../broker-ports.ts'
 
 /**
  * Builds the access policy from the files named under `auth`. Rejects with AUTH_FILE_INVALID, naming the file,
- * or with CONFIG_INVALID if no client could connect.
+ * or with CONFIG_INVALID if no client could connect to the node or to one of `mqtt.listeners`.
  */
 export async function loadAccess(
   config: NodeConfig,

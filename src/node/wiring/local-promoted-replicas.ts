@@ -67,7 +67,7 @@ export class LocalPromotedReplicas implements PromotedReplicas {
     await Promise.allSettled(promotions.map(({ ended }) => ended))
   }
 
-  /** Runs the promoted replica until its sessions have migrated, then deletes its store. Never rejects. */
+  /** Runs the promoted replica, and deletes its store once its sessions have migrated or the failover is given up. Never rejects. */
   async #supervise(
     replica: HostedReplica,
     store: Store,
