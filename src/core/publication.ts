@@ -13,8 +13,8 @@ export interface PlainPacket {
 }
 
 /**
- * Identifies a QoS ≥ 1 publication, or a will at any QoS, across resends, takeovers and outboxes (PROTOCOL 6): the
- * incarnation of the ingress node and a sequence number within that incarnation, starting at 1.
+ * Identifies a QoS ≥ 1 publication, or a will at any QoS, across resends, takeovers and outboxes (PROTOCOL 6): the incarnation of the
+ * ingress node and a sequence number within that incarnation, starting at 1. A message moved between queues has a synthetic id.
  */
 export interface MessageId {
   readonly incarnation: Incarnation

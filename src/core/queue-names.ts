@@ -28,7 +28,7 @@ export function isGroupName(text: string): boolean {
   return text.includes(GROUP_MARK)
 }
 
-/** Returns the id of the clientless session that stores the queue. */
+/** Returns the id of the session that stores the queue. */
 export function queueClientId(name: string): ClientId {
   return SESSION_PREFIX + name
 }

@@ -70,7 +70,7 @@ const ROUTE_MARK = '#'
 
 /**
  * Returns the shared-subscription group name under which a node announces a partition's filters, so that it is sent only that partition's
- * messages. Undefined for client sessions and never-partitioned queues, whose filters are announced normally.
+ * messages. Undefined for client sessions and a queue's original, unpartitioned session, whose filters are announced normally.
  */
 export function partitionRoute(declaration: QueueDeclaration | undefined): string | undefined {
   if (declaration?.part === undefined || declaration.name === declaration.part.of.name) return undefined

@@ -166,7 +166,7 @@ async function settleEpoch(
   return { epoch, isUnrelated: isStandalone || isBehind }
 }
 
-/** Moves the saved timeline to now. A node that sees a long downtime at start-up discards its retained messages (PROTOCOL 10.2). */
+/** Moves the saved timeline to now. A node with peers discards its retained messages after a long downtime (PROTOCOL 10.2). */
 async function preserveRetainedMessages(
   { clock, logger }: ImportContext,
   { store }: WorkerStore,

@@ -21,7 +21,7 @@ export interface MemberState {
   readonly member: NodeId
   /** True if a process or a promoted replica is registered under the id. */
   readonly isRunning: boolean
-  /** The member's last incarnation record; undefined if no node has ever joined under the id. */
+  /** The member's last incarnation record; undefined if the id has never been used. */
   readonly last: ReturnType<typeof decodeIncarnation>
   readonly replicas: ReplicaRecord | undefined
   /** The node that hosts a promoted replica of the member, or one eligible for failover; undefined if none, or if the member is retired. */

@@ -46,7 +46,7 @@ export function afterProxyHeader(
   }
 }
 
-/** Consumes only the PROXY header. `done` gets the header, an error message, or undefined if the peer sent nothing. */
+/** Consumes only the PROXY header. `done` gets the header, an error message, or undefined if the peer closed without sending. */
 function awaitHeader(socket: Socket, done: (found: ProxyHeader | string | undefined) => void): void {
   let bytes = Buffer.alloc(0)
   const finish = (found: ProxyHeader | string | undefined): void => {

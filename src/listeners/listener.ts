@@ -46,11 +46,11 @@ export interface Listener {
   /** The URL that clients use, such as `mqtt://HOST:PORT` or `wss://HOST:PORT/mqtt`. */
   readonly url: string
   /**
-   * Rereads the TLS files and returns a function that applies them to new connections; existing connections are
-   * unaffected. Rejects with TLS_FILES_UNUSABLE. Does nothing on a listener without TLS.
+   * Rereads the TLS files and returns a function that applies them to new connections, and the CRLs also to the `certificate` of
+   * existing ones. Rejects with TLS_FILES_UNUSABLE. Does nothing on a listener without TLS.
    */
   reload(): Promise<() => void>
-  /** Expiry of the current server certificate, in wall-clock ms. Only for TLS. */
+  /** Expiry of the current server certificate, in wall-clock ms. Absent or Infinity without TLS. */
   readonly certificateEndsMs?: number
   /** Stops accepting connections, including those still in a handshake. Established connections stay open. */
   close(): Promise<void>

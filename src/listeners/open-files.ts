@@ -2,8 +2,8 @@
  * Reserves file descriptors so that clients cannot exhaust them, which would make the local store fail and stop the
  * node.
  *
- * The system assigns the lowest free descriptor, so a new socket's descriptor shows how many files the process has
- * open.
+ * The system assigns the lowest free descriptor, so a new socket gets one of the reserved, highest descriptors only if all
+ * lower ones are in use.
  */
 import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'

@@ -29,7 +29,7 @@ export class SocketStream implements ByteStream {
   /** Number of writes so far, capped at two: the second write disables Nagle's algorithm. */
   #writes = 0
   #isPaused = false
-  /** Set once the connection is closing. From then on writes are refused and only `onClose` is reported. */
+  /** Set by `end`. From then on writes are refused and only `onClose` is reported. */
   deadline: NodeJS.Timeout | undefined
 
   constructor(socket: ClientSocket, buffers: ReadBuffers) {

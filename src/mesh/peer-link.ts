@@ -32,8 +32,8 @@ const HEARTBEAT_CHANNEL = 'session'
 
 /**
  * One link to a peer: a bidirectional stream per channel, all opened by the same end. The opener sends a hello on every
- * stream, and the other end replies once it has all of them. After the last reply the opener sends ready on every
- * stream and goes up; the other end goes up on the first ready.
+ * stream, and the other end replies once it has one for each of `peerChannels`. After the last reply the opener sends ready on
+ * every stream and goes up; the other end goes up on the first ready.
  *
  * Each end is therefore up before the other's first frame can arrive. If one stream closes, all are closed.
  */

@@ -17,7 +17,7 @@ export interface ClaimRequest {
   readonly expiryIntervalSeconds: number
   /** Stored in the claim's transaction so that it survives this node, if it fits the size limit and budget for wills. */
   readonly will: WillRecord | undefined
-  /** The node that offered the session. The claim is refused if a third node has taken the session since. */
+  /** The node that offered the session. The claim is refused if a live third node has taken the session since. */
   readonly offeredBy?: NodeId | undefined
 }
 
@@ -30,7 +30,7 @@ export type ClaimAnswer =
        * token may be resumed; otherwise the session starts empty or with the staged state.
        */
       readonly resumableToken: FencingToken | undefined
-      /** True if the old owner transferred the whole session through `ArrivingSessions.stage`. It is now active. */
+      /** True if the old owner transferred the session through `ArrivingSessions.stage`. The caller must activate the staged state. */
       readonly isTransferred: boolean
     }
   | {
@@ -47,7 +47,7 @@ export type ClaimAnswer =
 export type ClaimRefusal =
   'unavailable' | 'owner-unreachable' | 'owner-lost' | 'contended' | 'suspended' | 'quota'
 
-/** The complete state of a migrating session (PROTOCOL 5.2), as of the moment it was frozen. */
+/** The state of a frozen, migrating session (PROTOCOL 5.2), except the messages that follow as its migration tail. */
 export interface SessionSnapshot {
   /** `session.departure.nextPosition` is the queue position at which the snapshot ends and the migration tail starts. */
   readonly session: SessionRecord
@@ -95,7 +95,7 @@ export interface StoredWill {
  *
  * Migration on the old owner: `freeze` → snapshot → `tail` and `tailKept`, repeatedly → once the new owner's routes are
  * in effect, `leaveGroups` and `whenFlushed` → `withdraw` → the rest of the tail → `forget`; or `thaw` if the migration
- * failed. On the new owner: `begin` → `stage` … → either a claim answered with `isTransferred`, which activates the
+ * failed. On the new owner: `begin` → `stage` … → either a claim answered with `isTransferred` and activation of the
  * staged state, or `discard` → migration tails.
  */
 export interface SessionPorts {
@@ -123,7 +123,7 @@ export interface SessionHolder {
    * will.
    */
   willPublished(clientId: ClientId): void
-  /** Yields the stored sessions that this node has not claimed since it started or aborted their migration, except those migrating away. */
+  /** Yields the stored sessions that this node has not claimed since start-up or an aborted migration, except those migrating away. */
   unclaimed(): Iterable<{ readonly clientId: ClientId; readonly token: FencingToken }>
   /** True if `unclaimed` includes the session. */
   isUnclaimed(clientId: ClientId): boolean

@@ -43,7 +43,7 @@ export interface TraceRequest {
   readonly filter: string
   /** Duration of the trace; greater than 0. */
   readonly seconds: number
-  /** Maximum number of publications to trace per node, ≥ 1. */
+  /** Maximum number of publications to trace per ingress node, ≥ 1. */
   readonly count: number
 }
 

@@ -17,7 +17,7 @@ export interface DepartureMark {
   readonly restTo?: number
   /** Set once a new owner has reported activating the session. Until then the migration may be aborted. */
   readonly isGiven?: true
-  /** Set before the routes are withdrawn. Restoring them would leave a gap in the tail, which the new owner would deliver out of order. */
+  /** Set before the routes are withdrawn, so that a restart does not restore them: the gap in the tail would reorder messages. */
   readonly isWithdrawn?: true
 }
 
@@ -147,8 +147,8 @@ export interface WillRecord {
 export interface ReceivedRecord {
   readonly packetId: number
   /**
-   * The message id it was routed under, reused on retransmission for nodes that missed it. Undefined once all nodes
-   * have the message.
+   * The message id it was routed under, reused on retransmission for nodes that missed it. If undefined, a
+   * retransmission is not routed again.
    */
   readonly id: MessageId | undefined
   /**
