@@ -27,7 +27,7 @@ export function grantOf(
   }
 }
 
-/** Converts `client_attrs` to strings. Omits values that `claimText` rejects, so their placeholders stay unresolved. */
+/** Converts `client_attrs` to strings. Omits values that `claimText` cannot convert, so their placeholders stay unresolved. */
 function attributesOf(attributes: unknown): ClientAttributes {
   if (typeof attributes !== 'object') throw new Error('client_attrs is not an object')
   return Object.fromEntries(
@@ -38,7 +38,7 @@ function attributesOf(attributes: unknown): ClientAttributes {
   )
 }
 
-/** Returns a string, boolean or number as text. Rejects numbers beyond 2^53, because parsing may have rounded them. */
+/** Returns a string, boolean or number as text; undefined for other types, and for numbers from 2^53, which parsing may have rounded. */
 export function claimText(value: unknown): string | undefined {
   if (typeof value === 'number') return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? String(value) : undefined
   return typeof value === 'string' || typeof value === 'boolean' ? String(value) : undefined

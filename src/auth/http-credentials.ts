@@ -16,7 +16,7 @@ import { fillRequest, type RequestTemplate } from './http-request-template.ts'
 
 const FAILURES_MAX = 5
 const PAUSE_MS = 5_000
-/** Statuses that count towards opening the circuit breaker: the service is rate limiting, overloaded or down. */
+/** Statuses of a rate-limiting, overloaded or failed service. They count towards opening the circuit breaker, as request errors do. */
 const UNAVAILABLE: readonly number[] = [429, 502, 503, 504]
 
 interface HttpOptions extends RequestTemplate {

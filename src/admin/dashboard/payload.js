@@ -90,7 +90,7 @@ function isBinary({ payload, encoding }) {
 
 /** @param {PayloadView} message */
 function bytesOf({ payload, encoding }) {
-  // In either encoding, this many characters hold `SHOWN_BYTES_MAX` bytes. As a multiple of four, it is valid base64.
+  // Two characters per shown byte are enough in either encoding. The cut is at a multiple of four, so base64 stays valid.
   const start = (payload ?? '').slice(0, 2 * SHOWN_BYTES_MAX)
   const bytes =
     encoding === 'text' ? new TextEncoder().encode(start) : Uint8Array.from(atob(start), c => c.charCodeAt(0))

@@ -24,7 +24,7 @@ export function setListeners(values: Values, endpoints: readonly Endpoint[], rep
   const main = plain.find(({ source }) => source === 'passwordFile') ?? plain[0]
   const shared = main ?? NOBODY
   values.set('auth.anonymous', shared.anonymous)
-  // `auth.order` cannot be empty, so list `certificate`, which accepts no client on a port without mTLS.
+  // Only other listeners use the password file. `auth.order` cannot be empty, so list `certificate`, which has no effect without mTLS.
   if (shared.source === 'none' && values.has('auth.passwordFile')) values.set('auth.order', ['certificate'])
   if (isAllProxied) values.set('mqtt.proxyProtocol', [...ANY_ADDRESS])
   if (main === undefined) {
