@@ -17,7 +17,7 @@ export interface TakeoverTarget {
 }
 
 export interface TakeoverResult {
-  /** Time from CONNECT to a CONNACK with Session Present 1. */
+  /** Time from opening the socket to a CONNACK with Session Present 1. */
   latency: LatencySummary
   /** Queued messages received when the sessions are drained at the end of the run. */
   delivered: number

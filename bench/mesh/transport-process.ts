@@ -23,7 +23,7 @@ import { SystemRandom } from '../../src/system/system-random.ts'
 import { ownCpuSeconds } from '../load/cpu-meter.ts'
 import type { TransportResponse, TransportCodec, TransportRequest } from './transport-protocol.ts'
 
-/** Publications sent per event loop turn: about one read from a busy publisher's socket. The `lone` codec sends only one. */
+/** Publications sent per event loop turn: about one read from a busy publisher's socket. `lone` and `echo` send one at a time. */
 const framesPerTurn = 256
 
 const [nodeId = '', directory] = process.argv.slice(2)

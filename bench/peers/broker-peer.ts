@@ -5,7 +5,7 @@ export type StorageSync = 'always' | 'batch' | 'never'
 export interface StartOptions {
   /** The core to pin the broker to; null leaves it unpinned. */
   core: number | null
-  /** An empty directory for the broker. The caller removes it after `stop`. */
+  /** A temporary directory for the broker's files. The caller removes it after `stop`. */
   directory: string
   /** Aborting the signal stops the broker. */
   signal: AbortSignal

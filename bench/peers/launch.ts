@@ -6,7 +6,7 @@ import { BrokerStartError, type RunningBroker } from './broker-peer.ts'
 const startTimeoutMs = 60_000
 const pollMs = 25
 
-/** How much of a broker's output is kept to explain a failed start. */
+/** How much of a broker's output is kept to explain a failed start or run. */
 const outputTailChars = 2000
 
 export interface LaunchOptions {

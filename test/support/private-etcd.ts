@@ -11,7 +11,7 @@ export interface PrivateEtcd {
   readonly url: string
   /** Kills the server as `kill -9` does and waits until it is gone. */
   kill(): Promise<void>
-  /** Restarts the server with the same ports and data, and waits until it is healthy. */
+  /** Starts the server again after `kill`, with the same ports and data, and waits until it is healthy. */
   restart(): Promise<void>
   /** Pauses the process and resolves once it has stopped. */
   pause(): Promise<void>

@@ -2,6 +2,7 @@
  * Builds and reads raw MQTT bytes, for packets that an encoder refuses to produce and details that a decoder hides.
  * Nothing is validated.
  */
+
 export type MqttVersion = 4 | 5
 
 /** Encodes a UTF-8 string or binary data with its two-byte length prefix. */

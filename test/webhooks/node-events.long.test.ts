@@ -38,7 +38,7 @@ describe('node events of three processes with etcd and default replication', fun
     const events = ['node.joined', 'node.left']
     const config = {
       ...{ node: { id, dataDir: join(directory, id) }, mqtt: local, mesh: local, admin: local },
-      // A paused node is not failed over for one lease TTL. A long TTL lets the test resume it in time, even on a slow machine.
+      // With replication, `leaseTtlMs` is the time that a paused node has to return before failover. It must suffice on a slow machine.
       coordination: { store: 'etcd', etcd: { endpoints: [etcd.url] }, leaseTtlMs: 30_000 },
       auth: { anonymous: true },
       webhooks: [{ name: 'ops', url: receiver.url, secret: 'a secret for this test', events }],
