@@ -149,9 +149,9 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
         fromMs: atMs,
         toMs: atMs + durationMs * (kind === 'clogged-link' ? 1 + CLOG_BACKLOG_FACTOR : 1) + RECOVERY_MS,
       })),
-      // Also count the observed congestion as a fault period, because a burst of traffic follows a partition.
+      // Also count observed congestion: the traffic burst after a partition can keep a clogged link busy for longer than estimated above.
       ...world.conditions.congestionPeriods.map(({ fromMs, toMs }) => ({ fromMs, toMs: toMs + RECOVERY_MS })),
-      // A slow network alone can make a peer lag, so that other nodes skip its shared-subscription members.
+      // Count a lagging peer as a fault: a slow network alone can cause it, and other nodes then skip its shared-subscription members.
       ...world.peerLagTimesMs.map(atMs => ({ fromMs: atMs, toMs: atMs + RECOVERY_MS })),
     ],
     pauses: world.pauses,

@@ -26,7 +26,7 @@ export class ConnectorWorkload {
   readonly #destinations: ReadonlyMap<string, SimDestination>
   #isOver = false
 
-  /** `routedMs` maps a queue name to when messages were first routed to it; `watchQueues` fills it during the run. */
+  /** `routedMs` maps a queue name to when all nodes first routed messages to it; `watchQueues` fills it during the run. */
   constructor(world: World, routedMs: ReadonlyMap<string, number>, isRoaming: boolean) {
     const { clock, trace } = world
     this.#world = world

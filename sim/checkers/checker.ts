@@ -34,13 +34,13 @@ export interface Outcome {
   readonly storeReplacedMs: readonly number[]
   /** Every start of a process or promoted replica, in order; see `World.starts`. */
   readonly starts: readonly ProcessStart[]
-  /** Times at which a node lost its disk or power, or was failed over. The checkers treat its later processes as a different node. */
+  /** Times at which a node lost its disk or power, or was failed over. `sessionsOf` treats its later processes as a different node. */
   readonly permanentEnds: readonly ProcessStart[]
   /** Largest single jump of a node's wall clock, in either direction. Overlapping jumps are not added up. */
   readonly clockAheadMs: number
   /** Largest error a node may have made in measuring its downtime. */
   readonly downtimeErrorMs: number
-  /** By client id: when a new owner first stopped waiting for the last messages from the session's previous owner. */
+  /** By client id: when a node first logged that the migrated session may receive messages out of order. */
   readonly tailsLate: ReadonlyMap<string, number>
   /** Times at which a node began to resynchronize a peer's interest. */
   readonly repairsMs: readonly number[]

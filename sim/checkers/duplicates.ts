@@ -47,7 +47,7 @@ export const noNeedlessDuplicates: Checker = ({ history, starts, ownerships }) =
 }
 
 /**
- * Returns the nodes that have owned the session since `sinceMs`, without the numeric suffix that a node gets after
+ * Returns the nodes that have owned the session since `sinceMs`, without the numeric suffix that a node may get after
  * a failover: process starts are recorded by machine name.
  */
 function ownersOf(changes: readonly OwnershipChange[] = [], sinceMs: number): readonly string[] {

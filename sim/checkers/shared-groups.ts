@@ -15,9 +15,9 @@ import {
 } from './checker.ts'
 
 /**
- * Invariant 12: an acknowledged message reaches some member of a group that had a member from before the send until the
- * end. Two members receive it only after a failure: a fault, a member's disconnect or a publisher's resend. While a
- * member is connected, no message waits for an offline member or, at QoS 0, is lost with one.
+ * Invariant 12: an acknowledged, unexpired message reaches some member of a group that had a member from before the send until
+ * the end. Two members receive it only after a failure: a fault, a member's disconnect or a publisher's resend. While a member
+ * is connected and no fault interferes, no message waits for an offline member or, at QoS 0, is lost with one.
  */
 export const sharedGroupsServe: Checker = outcome => {
   const { history } = outcome

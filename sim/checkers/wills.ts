@@ -19,7 +19,8 @@ const LATEST_MS = 600_000
 /**
  * Invariant 11: a will is published in time after its connection is lost, and not before its delay ends. It is never
  * published if the broker read a DISCONNECT or the client resumed its session within the delay. `exactlyOnce` checks
- * that it is published once. Simulated sessions outlast every will delay.
+ * that it is published once. Simulated sessions outlast every will delay. Exempt: wills from a restored backup, and a
+ * DISCONNECT that a fault may have kept from reaching the coordination store.
  *
  * A delay starts no earlier than the broker's last write to the connection. If a fault made other nodes consider the
  * broker dead, the delay starts then, although pings may still be answered (PROTOCOL 3). A will that changes nodes is

@@ -2,7 +2,7 @@
  * A disk that survives a process crash and guarantees only what was committed.
  *
  * Appended batches are volatile until they commit. A crash keeps all committed batches and a random prefix of the rest;
- * a torn batch fails its checksum and is dropped. The disk can be slow, a committed bit can flip, and the disk can be
+ * a batch is kept whole or not at all. The disk can be slow, a committed bit can flip, and the disk can be
  * full, which fails the store permanently, as with a real store.
  */
 import { GrapevineError } from '../../src/core/errors.ts'

@@ -47,7 +47,7 @@ export class MeshNetwork {
     this.#context = context
   }
 
-  /** Creates the transport for a new process on the node's machine, with a new peer id. */
+  /** Creates the transport for a new broker on the node's machine, with a new peer id. */
   transport(nodeId: NodeId, clock: ProcessClock): MeshTransport {
     const transport = new MeshTransport(`peer-${++this.#made}`, nodeId, clock, this, this.#context)
     this.#transports.set(transport.self.peerId, transport)

@@ -41,7 +41,7 @@ export class NetworkConditions {
   readonly #random: Random
   readonly #directions = new Map<Site, Map<Site, Direction>>()
   readonly #listeners = new Set<() => void>()
-  /** Past congestion periods, each lasting until the last message sent under the bandwidth limit had arrived. */
+  /** Past congestion periods, each lasting until the last message queued under the bandwidth limit has been transmitted. */
   readonly congestionPeriods: { readonly fromMs: number; readonly toMs: number }[] = []
 
   readonly #now: () => number

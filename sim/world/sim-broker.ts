@@ -108,7 +108,7 @@ export class SimBroker {
     this.#gossip = gossip
   }
 
-  /** Disconnects the broker because its process has ended. */
+  /** Disconnects the broker from peers, gossip and the coordination store, as the end of its process would. */
   crash(): void {
     this.transport.crash()
     this.storeClient.crash()
