@@ -18,6 +18,7 @@ import { workerConfig, workerIndices, WORKERS_DIR } from './worker-plan.ts'
  * resumes it.
  */
 const DRAIN_TIMEOUT_MS = 3_600_000
+const SIGNAL_INTERVAL_MS = 250
 
 export interface WorkersPorts {
   readonly clock: Clock
@@ -47,7 +48,7 @@ export function retireWorkers(
 ): { stop(): Promise<void> } {
   const children = new Set<ChildProcess>()
   const retiring = indices.map(index => {
-    const own = workerConfig(withoutListeners(config), index, socketDir)
+    const own = workerConfig(retiringConfig(config), index, socketDir)
     const { id, dataDir } = own.node
     let isEmpty = false
     const processes = startNodeProcesses({
@@ -99,14 +100,15 @@ export function retireWorkers(
   return {
     stop: async () => {
       const stopped = retiring.map(processes => processes.stop())
-      // `stop` sent the first SIGTERM. One more, if at least `SIGNAL_DEBOUNCE_MS` later, abandons the drain until the next start.
-      for (const child of children) child.kill('SIGTERM')
-      await Promise.all(stopped)
+      // A second SIGTERM abandons the drain until the next start. It is repeated, since a worker ignores it for a second after the first.
+      const timer = clock.repeat(SIGNAL_INTERVAL_MS, () => children.forEach(child => child.kill('SIGTERM')))
+      await Promise.all(stopped).finally(() => timer.cancel())
     },
   }
 }
 
-function withoutListeners(config: NodeConfig): NodeConfig {
+/** Removes the client listeners, and makes a stop drain for as long as necessary. */
+function retiringConfig(config: NodeConfig): NodeConfig {
   const { mqtt, admin, sessions } = config
   return {
     ...config,
@@ -118,6 +120,6 @@ function withoutListeners(config: NodeConfig): NodeConfig {
       wss: { ...mqtt.wss, port: undefined },
     },
     admin: { ...admin, host: '127.0.0.1', port: 0 },
-    sessions: { ...sessions, drainTimeoutMs: DRAIN_TIMEOUT_MS },
+    sessions: { ...sessions, onStop: 'drain', drainTimeoutMs: DRAIN_TIMEOUT_MS },
   }
 }

@@ -9,6 +9,7 @@ interface Boot {
   readonly zone?: string
   readonly copiesMin?: number
   readonly standInAfterMs?: number
+  readonly onStop?: 'drain' | 'keep'
   readonly heapMib?: number
   readonly workers?: number
   readonly leaseTtlMs?: number

@@ -74,3 +74,27 @@ describe('A node with workers that is replaced during its failover', function ()
     await assertSessions()
   })
 })
+
+describe('A replicated node with sessions.onStop: keep that restarts with fewer workers', function () {
+  this.timeout(120_000)
+  const { brokers, boot, connect } = nodeLossCluster()
+
+  it('drains and removes the surplus worker, and keeps every session', async () => {
+    await Promise.all([boot('b', LEASE), boot('a', { ...LEASE, workers: 2, onStop: 'keep' })])
+    const clientIds = Array.from({ length: 8 }, (_, i) => `sensor-${i}`)
+    const resume = async (clientId: string): Promise<boolean> => {
+      const client = connect('a', { clientId, clean: false })
+      const { sessionPresent } = await connected(client)
+      await client.endAsync()
+      return sessionPresent
+    }
+    for (const clientId of clientIds) await resume(clientId)
+    await brokers.get('a')?.stop()
+    await boot('a', { ...LEASE, workers: 1, onStop: 'keep' })
+    const outcome = (): string | undefined =>
+      /"worker\.retire[\w-]+"/.exec(brokers.get('a')?.output ?? '')?.[0]
+    while (outcome() === undefined) await pause(200)
+    assert.equal(outcome(), '"worker.retired"')
+    for (const clientId of clientIds) assert.equal(await resume(clientId), true, clientId)
+  })
+})
