@@ -4,6 +4,7 @@ import { mkdtemp, mkdir, readFile, readdir, rm, writeFile } from 'node:fs/promis
 import { createServer } from 'node:net'
 import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
+import { readMarker, writeMarker } from '../../src/node/data-dir.ts'
 import { freePorts, isFree } from '../support/private-etcd.ts'
 import { DevProcess, listens, processTree, untilGone, type AnnouncedNode } from './dev-process.ts'
 import { runCli } from './run-cli.ts'
@@ -230,6 +231,16 @@ describe('grapevine dev', function () {
     assert.equal(await fresh.exited, 1)
     assert.match(fresh.stderr, /DATA_DIR_FOREIGN/)
     assert.deepEqual(await readdir(foreign), ['holiday.jpg'])
+  })
+
+  it('does not delete the data directory of a single node with --fresh', async () => {
+    const dataDir = join(directory, 'node')
+    await mkdir(dataDir)
+    await writeMarker(dataDir, { cluster: 'grapevine', node: 'a', coordination: 'etcd' })
+    const fresh = start('--nodes', '1', '--data-dir', dataDir, '--fresh')
+    assert.equal(await fresh.exited, 1)
+    assert.match(fresh.stderr, /holds the data of a single node/)
+    assert.equal((await readMarker(dataDir))?.['node'], 'a')
   })
 
   it("names the port, the node and the flag when the second node's port is in use", async () => {

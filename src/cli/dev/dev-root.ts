@@ -41,15 +41,16 @@ export async function openDevRoot(dir: string, coordination: 'embedded' | 'etcd'
 }
 
 async function claim(path: string, coordination: string, fresh: boolean): Promise<void> {
-  if (fresh) await removeMarkedDir(path)
   const marker = await readMarker(path)
-  if (marker === undefined) {
+  if (marker !== undefined && marker['kind'] !== 'dev')
+    throw foreign(`${path} holds the data of a single node, not of grapevine dev`)
+  if (fresh) await removeMarkedDir(path)
+  if (fresh || marker === undefined) {
     const entries = await readdir(path).catch(() => [])
     if (entries.length > 0) throw foreign(`${path} is not empty and was not created by grapevine dev`)
     await writeMarker(path, { kind: 'dev', coordination })
     return
   }
-  if (marker['kind'] !== 'dev') throw foreign(`${path} holds the data of a single node, not of grapevine dev`)
   if (marker['coordination'] !== coordination) {
     throw foreign(
       `${path} holds a mesh with coordination ${String(marker['coordination'])}, not ${coordination}`,
