@@ -78,12 +78,12 @@ describe('loadConfig', () => {
       env: {
         GRAPEVINE_COORDINATION__ETCD__ENDPOINTS: 'http://a:2379, http://b:2379',
         GRAPEVINE_MQTT__KEEP_ALIVE_MAX: '60',
-        GRAPEVINE_AUTH__ANONYMOUS: 'true',
+        GRAPEVINE_MQTT__RETAIN_AVAILABLE: 'false',
       },
     })
     assert.deepEqual(config.coordination.etcd.endpoints, ['http://a:2379', 'http://b:2379'])
     assert.equal(config.mqtt.keepAliveMax, 60)
-    assert.equal(config.auth.anonymous, true)
+    assert.equal(config.mqtt.retainAvailable, false)
   })
 
   it('accepts byte order marks, Windows line endings and Unicode spaces', async () => {
