@@ -24,7 +24,7 @@ function takeover(queued: number, sessions: number): Scenario {
     title: `Takeover with ${messages} queued`,
     description:
       `${sessions} sessions with ${messages} of ${payloadBytes} B each migrate back and forth between two nodes, ` +
-      'one at a time, while their client is still connected; from CONNECT to CONNACK with Session Present 1',
+      'one at a time, while their client is still connected; from the TCP connect to CONNACK with Session Present 1',
     metrics: [
       { key: 'p99Ms', title: 'p99', unit: 'ms', better: 'lower' },
       { key: 'p50Ms', title: 'p50', unit: 'ms', better: 'lower' },
