@@ -53,7 +53,7 @@ export class LocalRouter {
   readonly #tickets: SharedTickets
   readonly #seenJournal: SeenJournal
   readonly #seen = new SeenMessages()
-  /** The `sharedKey` of each recent delivery to a group member, for deduplication. The oldest are evicted. */
+  /** The `sharedKey` of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
   readonly given: SharedDispatchLog

@@ -304,7 +304,7 @@ export class MeshRouter implements PublishRouter {
     acceptance: Acceptance | undefined,
   ): void {
     const known = this.#shared.choose(group, publication)
-    // If no connected member is available, try a node whose subscriptions are not known yet: it may have one.
+    // At QoS ≥ 1, if no connected member is available, try a node whose subscriptions are not known yet: it may have one.
     const unknown =
       publication.qos === 0
         ? undefined
@@ -341,11 +341,11 @@ export class MeshRouter implements PublishRouter {
         : this.#local.deliverToGroup(publication, target, undefined)
     const isStored = storeSequence !== undefined && storeSequence > 0
     if (isStored) acceptance?.requireCommitted(storeSequence)
-    // An in-memory member does not survive a restart, so the dispatch record need not be persisted.
+    // A delivery that wrote nothing to the journal does not survive a restart, so its dispatch record need not be persisted.
     if (storeSequence !== undefined) this.#noteGiven(publication, target, nodeId, isReceived && isStored)
   }
 
-  /** Records which node got a QoS 2 shared-subscription message. `isKept` persists that, as the client may resend after a restart. */
+  /** Records which node got a QoS 2 shared-subscription message, except a will. `isKept` persists that, for resends after a restart. */
   #noteGiven({ id, qos }: Publication, target: SharedTarget, nodeId: NodeId, isKept: boolean): void {
     if (qos === 2 && id !== undefined && !isReserved(id)) this.#local.given.note(id, target, nodeId, isKept)
   }

@@ -1,7 +1,7 @@
 /**
  * Locates the programs that check `deploy/`: the system's, or else a copy in the user's cache, fetched from Debian
- * packages, Go modules or PyPI. Nothing is installed system-wide. A lookup returns undefined if the tool that fetches
- * its program is missing, and throws if fetching fails. `kubernetes-validate` always comes from the cache.
+ * packages, Go modules or PyPI. Nothing is installed system-wide. A lookup that has to fetch returns undefined if
+ * the fetching tool is missing, and throws if fetching fails. `kubernetes-validate` always comes from the cache.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'

@@ -25,7 +25,10 @@ const POM = `<project>
 </project>
 `
 
-/** Returns the folder with the JAR files, or undefined without Java or Maven. Throws if the download fails. */
+/**
+ * Returns the folder with the JAR files. Returns undefined if Java is missing, or if the files are not cached and Maven is missing. Throws
+ * if the download fails.
+ */
 export function fetchKafka(): string | undefined {
   const name = `kafka-${VERSION}`
   if (spawnSync('java', ['-version']).status !== 0) return undefined

@@ -317,7 +317,7 @@ export class SharedGroups {
   }
 }
 
-/** Scales a ticket in [0, 2^32) to `total`. Unlike modulo, this moves few tickets to another node when `total` changes by one. */
+/** Scales a ticket in [0, 2^32) to `total`. This moves fewer tickets to another node than modulo would when `total` changes by one. */
 function placeOf(ticket: number, total: number): number {
   return Math.floor((ticket / 2 ** 32) * total)
 }

@@ -144,7 +144,7 @@ export class RetainedPlacement implements RetainedPayloads {
     })
   }
 
-  /** Handles a payload frame of the "retained" channel. Returns false if it is invalid. */
+  /** Handles a FETCH, PAYLOAD, OFFER or HELD frame of the "retained" channel. Returns false if it is invalid. */
   handle(from: NodeId, frame: PayloadFrame): boolean {
     switch (frame.type) {
       case 'fetch':

@@ -64,7 +64,7 @@ export class RetainedSync {
     passes: 0,
     /** Newer entries and missing payloads stored through anti-entropy. */
     repaired: 0,
-    /** Malformed frames. */
+    /** Malformed or unexpected frames. */
     rejected: 0,
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,

@@ -25,7 +25,7 @@ export const frameKind = {
   /** QoS 0 publications as verbatim MQTT 3.1.1 packets. */
   packets: 11,
   packets5: 12,
-  /** Pauses the publisher of a forwarded publication until a `go` frame resumes it. */
+  /** Asks the sender of a forwarded publication to pause its publisher. A `go` frame withdraws the request. */
   hold: 13,
   go: 14,
   /** The client id of the publications that follow on the link. */

@@ -61,7 +61,7 @@ export interface RemoteResult {
   readonly strays: number
   /** Number of nodes that the index falsely matched, summed over the `strays` topics. */
   readonly wasted: number
-  /** Number of test topics that one node subscribes to. */
+  /** Number of test topics with a subscriber. Each has it on exactly one remote node. */
   readonly hits: number
   /** Number of nodes that the index matched, summed over the `hits` topics. */
   readonly named: number

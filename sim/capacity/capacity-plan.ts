@@ -130,7 +130,7 @@ export interface CapacityPlan {
 
 export const defaultSizes = '20000000,50000000,100000000'
 
-/** Parses the flag values in `given`. Throws CONFIG_INVALID listing every error. */
+/** Parses the flag values in `given`. Throws CONFIG_INVALID listing the invalid values, or else the conflicts between values. */
 export function capacityPlan(given: ReadonlyMap<string, string>): CapacityPlan {
   const faults: string[] = []
   const workload = withFittedDefaults(readParameters(workloadParameters, given, faults), given)

@@ -45,7 +45,7 @@ describe('the Helm chart', function () {
   const zoneSource = ({ containers }: PodSpec): string | undefined =>
     containers[0].env.find(({ name }) => name === 'GRAPEVINE_NODE__ZONE')?.valueFrom?.fieldRef?.fieldPath
 
-  it('mounts a writable /tmp, which workers need', async () => {
+  it('mounts a writable /tmp, where workers create their sockets', async () => {
     const { containers, volumes } = await podWith('config.node.workers=2')
     const mount = containers[0].volumeMounts.find(({ mountPath }) => mountPath === '/tmp')
     assert.ok(volumes.find(({ name }) => name === mount?.name)?.emptyDir)

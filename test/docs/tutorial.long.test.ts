@@ -37,7 +37,7 @@ describe('docs/TUTORIAL.md', function () {
   let output = ''
 
   before(async () => {
-    // The page's wait loops would never end without these programs.
+    // Fails early if a program is missing, because the page's wait loops could otherwise run until the timeout.
     assert.ifError(spawnSync('etcd', ['--version']).error)
     assert.ifError(spawnSync('mosquitto_pub', ['--help']).error)
     assert.ifError(spawnSync('mosquitto_sub', ['--help']).error)

@@ -50,7 +50,7 @@ describe('ReadBuffers', () => {
     assert.ok(isFreed())
   })
 
-  it('frees an unreferenced chunk immediately, unless it is a slice of a larger buffer', () => {
+  it('frees a large unreferenced chunk immediately, unless it is a slice of a larger buffer', () => {
     const buffers = new ReadBuffers()
     const chunk = Buffer.allocUnsafeSlow(64 * 1024)
     buffers.read(chunk, true)

@@ -62,7 +62,7 @@ describe('A full outage of a simulated cluster of 80 members', function () {
     await clock.advance(200)
     publisher.publish('t/1', 1)
     await until('the message is acknowledged', () => history.publishes[0]?.acknowledgedMs !== undefined)
-    // The second restart makes it load all 79 outboxes from disk.
+    // The second restart makes `first` load all 79 outboxes from disk.
     await kill([first])
     await start([first])
     assert.equal(first.broker?.forwarder.peers.awayNodes.length, others.length)

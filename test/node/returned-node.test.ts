@@ -5,7 +5,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { World } from '../../sim/world/world.ts'
 
-/** Time for the others to notice a stopped node: its remaining lease plus a margin. */
+/** Time for the others to notice a paused node: its remaining lease plus a margin. */
 const AWAY_MS = 15_000
 
 describe('A node that rejoins and has no link yet to an existing member', function () {

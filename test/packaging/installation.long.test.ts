@@ -9,7 +9,7 @@ import { DevProcess } from '../cli/dev-process.ts'
 const root = join(import.meta.dirname, '..', '..')
 const run = promisify(execFile)
 
-/** The environment of a user's shell, without the variables of the npm that runs the tests. */
+/** The environment of a user's shell: without `GRAPEVINE_` settings and the variables of the npm that runs the tests. */
 const environment = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD$|GRAPEVINE_)/i.test(name)),
 )

@@ -121,7 +121,7 @@ describe('a durable queue with partitions', function () {
       for (let count = 0; count < 30; count++) {
         held.push((await consumer.take('publish')).messageId)
         if (count % 10 === 9) assert((await statusOf(name)).underWay <= inflightMax)
-        // Each of the two other partitions may reserve one of the consumer's in-flight slots while it is idle.
+        // Two idle partitions may reserve one in-flight slot each, so waiting for `inflightMax` messages before acknowledging could hang.
         if (held.length === Math.max(1, inflightMax - 2)) done(consumer, held.shift())
       }
       for (const messageId of held) done(consumer, messageId)

@@ -216,7 +216,7 @@ export class Region {
 export class Client {
   readonly mqtt: RemoteClient
   readonly messages: Publication[] = []
-  /** Own messages that the broker has acknowledged, as `topic=payload`. */
+  /** Own messages that the broker has acknowledged (at QoS 0: that were sent), as `topic=payload`. */
   readonly acknowledged: string[] = []
 
   constructor(

@@ -132,7 +132,7 @@ describe('A node with an offline session (replicated, unless stated otherwise)',
       assert.equal(holders().length, 1)
     })
 
-    it('drains instead if its replica host has stopped', async () => {
+    it('drains instead if its replica host has crashed', async () => {
       world.node('node-1').shouldRestart = false
       world.node('node-1').crash('killed by the test')
       await world.clock.advance(500)

@@ -322,7 +322,7 @@ describe('RoutingInspector', () => {
     assert.ok(Math.abs(measured - wrong / asked) < 0.3 * measured, `${measured} against ${wrong / asked}`)
   })
 
-  it('lists the nodes that subscribe to a filter: with certainty for wildcards and groups, probabilistically for exact filters', () => {
+  it('lists the nodes that subscribe to a filter, and marks only a match in a Bloom filter as uncertain', () => {
     const node = new Inspected()
     node.subscribe('one', 'a')
     const n1 = node.remote('n1', 'a')

@@ -5,7 +5,7 @@ describe('Explaining a topic whose per-device wildcard is summarized in a Bloom 
   this.timeout(60_000)
 
   it('names the node of that device, and no other node with the same summary', async () => {
-    // Simulated nodes summarize every wildcard filter, however few there are.
+    // Simulated nodes summarize wildcard filters however few there are, so two devices per node are enough.
     const world = await ClusterWorld.start(1)
     for (const id of [1, 2]) await world.subscribe(`device-${id}`, 'node-1', `devices/${id}/#`)
     for (const id of [3, 4]) await world.subscribe(`device-${id}`, 'node-2', `devices/${id}/#`)

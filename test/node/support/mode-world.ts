@@ -352,7 +352,7 @@ export class ModeWorld {
       for (const filter of subscriber.promised) {
         const topic = filter.replace('/#', '')
         for (const node of this.live) {
-          // A node that joined after the barrier has confirmed nothing, and matches everything until it is synchronized.
+          // Skips a node that does not have the subscriber's interest yet, such as one that joined after the barrier.
           if (node === subscriber || !node.knows(subscriber)) continue
           this.checks++
           assert.ok(
