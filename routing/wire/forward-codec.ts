@@ -130,10 +130,13 @@ export function encodePublish(
 const KEY_MARK = '\0'
 /** Precedes the target's `Eligibility`: which members may receive the message. Older versions ignore this mark and the text after it. */
 const AMONG_MARK = '~'
+/** A longer group name leaves no room for a full hash and both marks under the two-byte length, so all its publishers share the hash 0. */
+const HASHED_GROUP_BYTES_MAX = 0xffff - 11
 
 function encodeTarget(target: SharedTarget, publisherKey: number | undefined): Uint8Array {
   const { group, filter, among } = target
-  const key = publisherKey?.toString(16)
+  const isTooLong = publisherKey !== undefined && Buffer.byteLength(group) > HASHED_GROUP_BYTES_MAX
+  const key = isTooLong ? '0' : publisherKey?.toString(16)
   const rest = among === undefined ? key : `${key ?? 0}${AMONG_MARK}${among}`
   const name = rest === undefined ? group : group + KEY_MARK + rest
   const texts = [encoder.encode(name), encoder.encode(filter)]

@@ -48,8 +48,6 @@ export const limits = {
   /** Topics in each of a client's authorization caches; a full one is cleared. Topics above `aclCacheTopicLengthMax` are never cached. */
   aclCacheEntriesMax: 128,
   aclCacheTopicLengthMax: 512,
-  /** A longer shared-subscription group name gets 0x8F. A forwarded PUBLISH appends up to 11 bytes to it, under a two-byte length. */
-  sharedGroupBytesMax: 0xffff - 11,
   /** Filters per SUBSCRIBE, equal to the default limit per session; each excess filter is refused (0x97 Quota exceeded in v5). */
   filtersPerSubscribeMax: 10_000,
   /** Output buffered for one client; beyond it QoS 0 is dropped (counted) and QoS ≥ 1 stays in the session. */

@@ -40,13 +40,6 @@ describe('per-session subscription limits', () => {
     assert.deepEqual(await granted(other, 'd'), [1], 'each session has its own')
   })
 
-  it('refuse a shared subscription whose group name exceeds 65,524 bytes with 0x8F Topic filter invalid', async () => {
-    limitedTo({})
-    const longest = 'é'.repeat(32_762)
-    const client = await harness.connect('c')
-    assert.deepEqual(await granted(client, `$share/${longest}/t`, `$share/${longest}g/t`), [1, 0x8f])
-  })
-
   it('allow thousands of filters in one SUBSCRIBE', async () => {
     limitedTo({})
     const filters = Array.from({ length: 3000 }, (_, index) => `meter/${index}`)

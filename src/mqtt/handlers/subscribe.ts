@@ -177,8 +177,6 @@ function refusalOf(connection: ClientConnection, session: Session, text: string)
   if (isQueueFilter(filter)) return reason.topicFilterInvalid
   if (topicFilterFault(filter, options.topicLevelsMax) !== undefined) return reason.topicFilterInvalid
   if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported
-  if (group !== undefined && Buffer.byteLength(group) > limits.sharedGroupBytesMax)
-    return reason.topicFilterInvalid
   if (hasWildcard(filter) && !options.wildcardAvailable) return reason.wildcardSubscriptionsNotSupported
   if (!session.rights.maySubscribe(filter)) return reason.notAuthorized
   if (!session.rights.mayReadSome(filter)) {
