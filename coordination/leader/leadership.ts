@@ -113,7 +113,7 @@ export class Leadership {
   resign(): void {
     this.#hasResigned = true
     this.#retry?.cancel()
-    if (this.#isLeading) this.#stepDown()
+    if (this.#isLeading || this.#current?.term === this.#resignedTerm) this.#stepDown()
   }
 
   /** Campaigns again after `resign`. */

@@ -70,6 +70,18 @@ describe('Leadership', () => {
     assert.equal(b.leadership.isLeading, true)
   })
 
+  it('keeps retrying its resignation when it stands and resigns again', async () => {
+    const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
+    const transact = a.store.transact.bind(a.store)
+    a.store.transact = () => Promise.resolve({ outcome: 'unavailable', reason: 'no leader' })
+    a.leadership.resign()
+    a.leadership.stand()
+    a.leadership.resign()
+    a.store.transact = transact
+    await cluster.clock.advance(3000)
+    assert.equal(b.leadership.isLeading, true)
+  })
+
   it('steps down if it resigns during a campaign and that campaign then succeeds', async () => {
     const [a, b] = (await cluster.start('a', 'b')) as [SimLeader, SimLeader]
     const transact = b.store.transact.bind(b.store)
