@@ -11,6 +11,7 @@ import type {
 } from '../../src/core/ports/coordination-store.ts'
 import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff } from '../../src/core/backoff.ts'
+import { StoreRefusal } from './store-refusal.ts'
 
 /** True if the error means that the coordination store is unavailable, so the operation should be retried later. */
 export function isTransient(error: unknown): boolean {
@@ -42,10 +43,10 @@ export async function withRetries<T>(
 /** Returns the result of a `done` outcome, else throws COORDINATION_UNAVAILABLE. Use only where a retry is safe. */
 export function resultOf(outcome: CoordinationOutcome): CoordinationTransactionResult {
   if (outcome.outcome === 'done') return outcome.result
-  throw new GrapevineError(
-    'COORDINATION_UNAVAILABLE',
-    `a coordination store request failed: ${outcome.reason}`,
-  )
+  const message = `a coordination store request failed: ${outcome.reason}`
+  throw outcome.isStanding === true
+    ? new StoreRefusal(message, true)
+    : new GrapevineError('COORDINATION_UNAVAILABLE', message)
 }
 
 /** Returns a transaction that reads the keys at one revision. Its results are in the order of `keys`. */

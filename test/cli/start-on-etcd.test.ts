@@ -150,13 +150,25 @@ describe('grapevine start on etcd', function () {
       const { client } = new EtcdEndpoint(etcd.url, {})
       await client.auth.userAdd({ name: 'root', password: 'secret' })
       await client.auth.userGrantRole({ user: 'root', role: 'root' })
+      await client.auth.userAdd({ name: 'reader', password: 'secret' })
+      await client.auth.roleAdd({ name: 'reader' })
+      const perm = { permType: 'Read' as const, key: Buffer.from([0]), range_end: Buffer.from([0]) }
+      await client.auth.roleGrantPermission({ name: 'reader', perm })
+      await client.auth.userGrantRole({ user: 'reader', role: 'reader' })
       await client.auth.authEnable()
       client.close()
       await writeFile(join(directory, 'wrong'), 'guess\n')
+      await writeFile(join(directory, 'right'), 'secret\n')
     })
 
     it('exits with 1 without credentials, naming the keys to set', async () => {
       assertFault(await start('a', 'a'), /coordination\.etcd\.username and passwordFile/)
+    })
+
+    it('exits with 1 if its role may read but not write', async () => {
+      const file = join(directory, 'right')
+      const login = ['--coordination.etcd.username', 'reader', '--coordination.etcd.passwordFile', file]
+      assertFault(await start('reader', 'reader', login), /permission/)
     })
 
     it('exits with 1 on a wrong password, naming the passwordFile key', async () => {
