@@ -6,7 +6,6 @@
  * - A retained message goes to every cluster member.
  * - A partitioned queue gets the message only on the node that owns the message's partition.
  * - At QoS ≥ 1, a shared subscription with no available connected member may be tried first on a node whose subscriptions are unknown.
- * - A shared subscription's local client is predicted without checking its ACL or queue space.
  */
 import type { HashedRemoteIndex, RemoteMatch } from '../../../routing/index/remote-index.ts'
 import type { RemoteNode } from '../../../routing/index/remote-node.ts'
@@ -248,8 +247,8 @@ export class RoutingInspector implements RoutingControl {
       const foresight = sharedGroups.predict(group, publication)
       const { members } = foresight
       const chosenNode = isComplete ? foresight.node : undefined
-      const next =
-        foresight.strategy === 'random' ? undefined : local?.peek(sharedGroups.tickets.predict(publication))
+      const ticket = sharedGroups.tickets.predict(publication)
+      const next = foresight.strategy === 'random' ? undefined : local?.peek(ticket, undefined, publication)
       const clientHere = next?.subscriber.clientId
       const chosenClient = chosenNode === this.#node.nodeId ? clientHere : undefined
       const { group: name, filter } = (local ?? remote) as SharedGroup | RemoteGroup

@@ -207,6 +207,14 @@ describe('RoutingInspector', () => {
     }
   })
 
+  it('skips a member of a shared subscription that may not read the topic', () => {
+    const node = new Inspected()
+    node.subscribe('b', 'a/+', { group: 'g' }).subscriber.mayRead = topic => topic === 'a/b'
+    node.subscribe('c', 'a/+', { group: 'g' }).subscriber.mayRead = topic => topic === 'a/c'
+    const clients = ['a/b', 'a/c'].map(topic => node.explain(topic).groups.items[0]?.clientHere)
+    assert.deepEqual(clients, ['b', 'c'])
+  })
+
   it('predicts the member of a shared subscription under the strategies sticky and hash-topic', () => {
     for (const strategy of ['sticky', 'hash-topic'] as const) {
       const node = new Inspected(strategy)
