@@ -35,7 +35,7 @@ export class ForwardPeer {
   discardedCount = 0
   /** Forwards for which the peer reported a slow subscriber (HOLD). Each pauses its publisher or the outbox. Created on first use. */
   held: HeldForwards | undefined
-  /** Calls `ForwardPeersListener.onRefilled`. It is created once, so that calls of `queue.refill` need no new closure. */
+  /** Calls `ForwardPeersListener.onRefilled`. */
   readonly onRefilled: () => void
   readonly #onRoom: () => void
   /** Detects that the peer is lagging; see `watchLag`. */

@@ -25,7 +25,7 @@ interface PeersComponents extends Omit<PeerQueueComponents, 'limits'> {
 
 /** Callbacks to the forwarder, which sends the queued publications. All but `onRefilled` are called synchronously. */
 export interface ForwardPeersListener {
-  /** Called when more of a peer's outbox has been read (some of it may have expired), and when the peer's HOLDs time out. */
+  /** Called when more of a peer's outbox has been read (some of it may have expired), a handover has freed space, or HOLDs time out. */
   onRefilled(peer: ForwardPeer): void
   /** Called when a queue stops being full. */
   onRoom(): void
@@ -138,7 +138,7 @@ export class ForwardPeers {
     this.#components.stats.abandoned += count
     peer.discardedCount += count
     peer.updateFull()
-    queue.refill(peer.onRefilled)
+    queue.refill()
     if (queue.count > 0 || peer.discardedCount === 0) return
     this.#components.logger.warn('discarded the undelivered messages of a forgotten node', {
       event: 'outbox.discarded',
@@ -176,13 +176,9 @@ export class ForwardPeers {
   }
 
   #add(nodeId: NodeId, incarnation: Incarnation, outbox = this.#newOutbox(nodeId)): ForwardPeer {
-    const peer = new ForwardPeer(
-      nodeId,
-      incarnation,
-      new PeerQueue({ ...this.#components, limits: this.#limits }, outbox),
-      () => this.#listener.onRefilled(peer),
-      () => this.#listener.onRoom(),
-    )
+    const onRefilled = (): void => this.#listener.onRefilled(peer)
+    const queue = new PeerQueue({ ...this.#components, limits: this.#limits }, outbox, onRefilled)
+    const peer = new ForwardPeer(nodeId, incarnation, queue, onRefilled, () => this.#listener.onRoom())
     this.#byId.set(nodeId, peer)
     return peer
   }

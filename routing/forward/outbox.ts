@@ -97,12 +97,11 @@ export class Outbox {
   async *readOf(publisher: ClientId): AsyncIterable<OutboxRecord> {
     const positions = this.publishers.positionsOf(publisher)
     const [first] = positions
-    let left = positions.size
-    if (first === undefined) return
+    const last = [...positions].at(-1)
+    if (first === undefined || last === undefined) return
     for await (const record of this.#journal.read(this.#nodeId, first)) {
-      if (record.publisher !== publisher) continue
-      if (positions.has(record.position)) yield record // Skip a record that the peer accepted during the read.
-      if (--left === 0) return
+      if (positions.has(record.position)) yield record // The peer may have accepted a record during the read.
+      if (record.position >= last) return
     }
   }
 }

@@ -331,7 +331,7 @@ export class PeerForwarder implements Forwarder {
       if (next.frame[0] === frameKind.tracedPublish) this.#point.tracer?.sent(next.frame)
       queue.advance()
     }
-    if (queue.isDurable) queue.refill(peer.onRefilled)
+    if (queue.isDurable) queue.refill()
   }
 
   /**

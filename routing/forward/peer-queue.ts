@@ -53,6 +53,7 @@ type Held = Omit<Undelivered, 'attempt'>
 export class PeerQueue {
   readonly #components: PeerQueueComponents
   readonly #outbox: Outbox
+  readonly #onRefilled: () => void
   readonly #outgoing = new OutgoingForwards(entry => this.#onAccepted(entry))
   /** Publications that wait, in order, for space in a live peer's outbox. They are neither stored nor acknowledged yet. */
   #held: Held[] = []
@@ -69,9 +70,11 @@ export class PeerQueue {
    */
   #added = 0
 
-  constructor(components: PeerQueueComponents, outbox: Outbox) {
+  /** `onRefilled` is called after an outbox read or a handover, which may have made entries ready to send or freed space. */
+  constructor(components: PeerQueueComponents, outbox: Outbox, onRefilled: () => void) {
     this.#components = components
     this.#outbox = outbox
+    this.#onRefilled = onRefilled
     this.#isDurable = outbox.count > 0
   }
 
@@ -274,13 +277,13 @@ export class PeerQueue {
    * Reads committed, unread outbox records while the in-memory window has space, then calls `onRefilled`. Does nothing if there are no such
    * records or no space, during another read, after a failed read, or after `stop`.
    */
-  refill(onRefilled: () => void): void {
+  refill(): void {
     if (this.#isReading || this.#isStopped || !this.#outbox.hasReadable || !this.#hasRoom()) return
     this.#isReading = true
-    void this.#read(onRefilled)
+    void this.#read()
   }
 
-  async #read(onRefilled: () => void): Promise<void> {
+  async #read(): Promise<void> {
     try {
       for await (const record of this.#outbox.read()) {
         if (this.#isStopped || !this.#outbox.hasReadable || !this.#hasRoom()) break
@@ -295,10 +298,13 @@ export class PeerQueue {
       return // leave `#isReading` set, so that the failing read is not retried
     }
     this.#isReading = false
-    // The read may have deleted expired records, which frees outbox space for waiting publications.
+    this.#useFreedSpace() // the read may have deleted expired records
+  }
+
+  #useFreedSpace(): void {
     if (this.#isDurable && !this.#isStopped) this.#storeWaiting()
     this.#updateFull()
-    onRefilled()
+    this.#onRefilled()
   }
 
   #take({ position, expiresAtMs, publisher, frame }: OutboxRecord): void {
@@ -371,6 +377,8 @@ export class PeerQueue {
     if (handover !== undefined) {
       handover.whenSettled(() => {
         this.#outbox.remove(position, frame.length, publisher)
+        // No further ACCEPT may come to release the publishers. The call is deferred, because the handover can end during `accept`.
+        if (this.#isFull) this.#components.clock.schedule(0, () => this.#isStopped || this.#useFreedSpace())
         this.#leaveDurable()
         this.#updateFull()
       })

@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { encodePublish } from '../../routing/wire/forward-codec.ts'
+import type { Acceptance } from '../../src/core/ports/routing.ts'
 import { limits } from '../../src/core/limits.ts'
 import { StoreOutboxJournal } from '../../src/storage/store-outbox-journal.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
@@ -46,6 +48,37 @@ describe('the outbox of a peer', () => {
   beforeEach(() => {
     clock = new VirtualClock()
     network = new SimPeerNetwork(clock)
+  })
+
+  it('releases waiting publishers when it was full of refused messages and their redispatch completes', async () => {
+    await meet({ outboxMessagesMax: 1 })
+    const handovers: (Acceptance | undefined)[] = []
+    a.forwarder.onUndelivered((_node, _message, _target, handover) => {
+      handover?.expect()
+      handovers.push(handover)
+    })
+    a.forwarder.peers.byId.get('b')?.queue.makeDurable()
+    const acceptance = new CountedAcceptance()
+    a.forwarder.forwardToGroup('b', publication('refused', 1), { group: 'g', filter: 't' }, undefined, 0)
+    publish(a, ['waiting'], acceptance)
+    await clock.advance(100)
+    assert.deepEqual([handovers.length, acceptance.outstanding, isFull(a)], [1, 1, true])
+    handovers[0]?.settle()
+    await clock.advance(100)
+    assert.deepEqual([b.received, acceptance.outstanding, isFull(a)], [['waiting'], 0, false])
+  })
+
+  it('reads all pending messages of a publisher while the deletion of one is not committed', async () => {
+    await meet()
+    const outbox = new Outbox('c', new StoreOutboxJournal(a.writer))
+    const frame = encodePublish(publication('m', 1))
+    for (let count = 0; count < 3; count++) outbox.add(frame, undefined, 'p')
+    await clock.advance(10)
+    a.isHeld = true
+    outbox.remove(2, frame.length, 'p')
+    const positions: number[] = []
+    for await (const { position } of outbox.readOf('p')) positions.push(position)
+    assert.deepEqual(positions, [1, 3])
   })
 
   it('stores what a lagging peer has not accepted, so that publishers wait only for the disk', async () => {
@@ -304,7 +337,8 @@ describe('the outbox of a peer', () => {
     a.router.publish(publication('expires', 1, clock.wallNow() + 10), undefined)
     await clock.advance(100)
     queue.accept(limits.outboxWindowMessagesMax)
-    await new Promise<void>(resolve => queue.refill(resolve))
+    queue.refill()
+    await clock.advance(1)
     assert.deepEqual([a.forwarder.stats.outboxExpired, queue.count], [1, 1])
     assert.equal(queue.hasPassed(end), false)
   })
