@@ -4,6 +4,7 @@
  * Invariant: a returned journal sequence covers everything that the recipients must have on disk, even if the delivery
  * happened earlier.
  */
+import { hash } from 'node:crypto'
 import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../src/core/ids.ts'
 import { evictOldest } from '../src/core/collections/evict-oldest.ts'
 import { limits } from '../src/core/limits.ts'
@@ -53,7 +54,7 @@ export class LocalRouter {
   readonly #tickets: SharedTickets
   readonly #seenJournal: SeenJournal
   readonly #seen = new SeenMessages()
-  /** The `sharedKey` of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
+  /** The `shortened` key of each recent delivery to a member by `deliverToGroup`, for deduplication. The oldest are evicted. */
   readonly #seenShared = new Set<string>()
   /** The nodes, including this one, to which QoS 2 shared-subscription messages other than wills were dispatched. */
   readonly given: SharedDispatchLog
@@ -75,7 +76,7 @@ export class LocalRouter {
   async restore(): Promise<readonly Incarnation[]> {
     const { ids, shared, incarnations } = await this.#seenJournal.load()
     for (const id of ids) this.#seen.add(id, id.isRelayed)
-    for (const key of shared) if (!this.given.restore(key)) this.#seenShared.add(key)
+    for (const key of shared) if (!this.given.restore(key)) this.#seenShared.add(shortened(key))
     return incarnations
   }
 
@@ -303,7 +304,7 @@ export class LocalRouter {
   }
 
   #hasShared(id: MessageId, qos: number, key: string, sender: Sender | undefined): boolean {
-    if ((qos < 2 && !isRelayed(id, sender)) || !this.#seenShared.has(key)) return false
+    if ((qos < 2 && !isRelayed(id, sender)) || !this.#seenShared.has(shortened(key))) return false
     this.stats.duplicateIds++
     return true
   }
@@ -343,13 +344,18 @@ export class LocalRouter {
   }
 
   #rememberShared(key: string): void {
-    this.#seenShared.add(key)
+    this.#seenShared.add(shortened(key))
     evictOldest(this.#seenShared, limits.seenNumbersMax)
   }
 }
 
 function sharedKey({ incarnation, number }: MessageId, { group, filter }: SharedTarget): string {
   return `${incarnation}/${number}/${group}/${filter}`
+}
+
+/** Replaces a long `sharedKey` with its digest. A client chooses the group name and filter, and could otherwise fill the heap. */
+function shortened(key: string): string {
+  return key.length <= 256 ? key : hash('sha256', key, 'base64')
 }
 
 function isRelayed(id: MessageId, sender: Sender | undefined): boolean {

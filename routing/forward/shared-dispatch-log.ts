@@ -19,11 +19,14 @@ export interface SharedDispatch {
 
 /** A separator that neither a group nor a filter can contain [MQTT-1.5.4-2]. */
 const SEPARATOR = '\0'
+const INTERNED_MAX = 256
 
 export class SharedDispatchLog {
   readonly #journal: Pick<SeenJournal, 'rememberShared'>
   /** The dispatch records of each publication, keyed by its message id (see `nameOf`). A single record has no array, to save memory. */
   readonly #shares = new Map<string, SharedDispatch | SharedDispatch[]>()
+  /** Recent records by content. Publications that went to the same group and node share one record, to save memory. */
+  readonly #interned = new Map<string, SharedDispatch>()
 
   constructor(journal: Pick<SeenJournal, 'rememberShared'>) {
     this.#journal = journal
@@ -34,14 +37,14 @@ export class SharedDispatchLog {
     const [name, group, filter, nodeId] = key.split(SEPARATOR)
     if (name === undefined || group === undefined || filter === undefined || nodeId === undefined)
       return false
-    this.#put(name, { target: { group, filter }, nodeId })
+    this.#put(name, this.#intern(group, filter, nodeId))
     return true
   }
 
   /** Records that the publication was dispatched to `nodeId` for this group. With `isKept`, the entry survives a restart. */
   note(id: MessageId, { group, filter }: SharedTarget, nodeId: NodeId, isKept: boolean): void {
     const name = nameOf(id)
-    this.#put(name, { target: { group, filter }, nodeId })
+    this.#put(name, this.#intern(group, filter, nodeId))
     if (isKept) this.#journal.rememberShared([name, group, filter, nodeId].join(SEPARATOR))
   }
 
@@ -52,6 +55,13 @@ export class SharedDispatchLog {
   #get(name: string): SharedDispatch[] {
     const shares = this.#shares.get(name) ?? []
     return Array.isArray(shares) ? shares : [shares]
+  }
+
+  #intern(group: string, filter: string, nodeId: NodeId): SharedDispatch {
+    const key = [group, filter, nodeId].join(SEPARATOR)
+    const share = this.#interned.get(key) ?? { target: { group, filter }, nodeId }
+    evictOldest(this.#interned.set(key, share), INTERNED_MAX)
+    return share
   }
 
   #put(name: string, share: SharedDispatch): void {
@@ -66,5 +76,5 @@ export function isSame(one: SharedTarget, other: SharedTarget): boolean {
 }
 
 function nameOf({ incarnation, number }: MessageId): string {
-  return `${incarnation}/${number}`
+  return [incarnation, number].join('/') // one flat string; a template would also keep its parts
 }
