@@ -15,7 +15,6 @@ import type { Session } from '../session/session.ts'
 import { SessionArrival, type IdBudget } from './arrival-state.ts'
 import {
   awaitsPendingForwards,
-  positionAfterTail,
   directFrom,
   withoutWaits,
   heldAt,
@@ -163,16 +162,6 @@ export class ArrivalWaits {
     this.late(session.clientId)
     this.change(session, mark => (isSelected(mark) ? withoutWaits(mark) : mark))
   }
-}
-
-/**
- * Closes the queue positions reserved for migration tails, stopping at the first tail that is still awaited, so that late
- * messages of the closed tails are not inserted ahead of newer ones.
- */
-export function closeFinishedTails(session: Session, tails: readonly TailMark[]): void {
-  const awaited = tails.findIndex(mark => mark.isPassed !== true)
-  const last = (awaited < 0 ? tails : tails.slice(0, awaited)).at(-1)
-  if (last !== undefined) session.queue.pass(positionAfterTail(last))
 }
 
 /** Sends the held messages that no longer have to wait for a migration tail. */

@@ -20,10 +20,11 @@ import type { HeldSessions } from '../session/held-sessions.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
-import { closeFinishedTails, type ArrivalWaits } from './arrival-waits.ts'
+import type { ArrivalWaits } from './arrival-waits.ts'
 import { ForwardSettlement } from './forward-settlement.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import { StagedSession } from './staged-session.ts'
+import { closeFinishedTails } from './tail-marks.ts'
 import { TailMerger } from './tail-merger.ts'
 
 interface ArrivalComponents {
@@ -122,7 +123,7 @@ export class SessionArrivals implements ArrivingSessions {
       if (own.isPassed !== true || own.owing !== undefined) waits.late(clientId)
     }
     this.#openGaps(session, staged, own !== undefined && replaced?.departure?.isWithdrawn !== true)
-    closeFinishedTails(session, marks)
+    closeFinishedTails(session.queue, marks)
     const arrival = waits.remember(session, known)
     journal.atomically(() => {
       // The replaced session's queue is not merged into the arriving one, so its shared-subscription messages are redistributed.
@@ -169,7 +170,7 @@ export class SessionArrivals implements ArrivingSessions {
   restored(session: Session, { known: noted, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
     const known = noted.length === 0 ? noted : [...noted, ...(rest?.ids ?? []).map(id => ({ id }))]
     const { waits } = this.#components
-    closeFinishedTails(session, session.tails)
+    closeFinishedTails(session.queue, session.tails)
     if (session.tails.length > 0) waits.hold(session, waits.remember(session, known))
     else if (known.length > 0) {
       waits.remember(session, known)

@@ -8,14 +8,14 @@
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { LocalMatch } from '../../core/ports/routing.ts'
-import type { SessionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
+import type { DepartureMark, SessionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId, Publication } from '../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionArrival } from './arrival-state.ts'
-import { endOfGap, heldFrom } from './tail-marks.ts'
+import { closeFinishedTails, endOfGap, heldFrom } from './tail-marks.ts'
 
 export type HistoryRecord = Pick<SessionRecord, 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills'>
 
@@ -23,6 +23,7 @@ interface HistoryOwner {
   readonly clientId: ClientId
   readonly isJournaled: boolean
   readonly queue: DeliveryQueue
+  readonly departure: DepartureMark | undefined
   saveRecord(): void
 }
 
@@ -134,15 +135,23 @@ export class SessionHistory {
    * the session, new messages are held until those arrive or the wait times out.
    */
   awaitPendingForwards(nodeId: NodeId): void {
-    if (this.arrival === undefined) return
-    const { queue } = this.#session
+    const { queue, departure } = this.#session
+    // A gap in a departing session would move its tail out of the positions that the new owner has reserved for it.
+    if (this.arrival === undefined || departure !== undefined) return
     this.arrival.senders.add(nodeId)
-    const isAwaited = ({ isPassed, owing, heldAt }: TailMark): boolean =>
-      isPassed === true && heldAt === undefined && owing?.includes(nodeId) === true
-    if (!this.tails.some(isAwaited)) return
-    const at = queue.nextPosition
-    queue.skipTo(endOfGap(at))
-    this.tails = this.tails.map(mark => (isAwaited(mark) ? { ...mark, heldAt: at } : mark))
+    const isOwed = ({ owing, heldAt }: TailMark): boolean =>
+      heldAt === undefined && owing?.includes(nodeId) === true
+    const first = this.tails.findIndex(mark => mark.isPassed === true && isOwed(mark))
+    if (first < 0) return
+    const awaited = this.tails.slice(first).filter(isOwed)
+    this.tails = this.tails.map(mark => {
+      if (!awaited.includes(mark)) return mark
+      const heldAt = queue.nextPosition
+      queue.skipTo(endOfGap(heldAt))
+      return { ...mark, heldAt }
+    })
+    // A later owner may get only some of the forwards. They must wait in its gap, since at their own positions they would be sent first.
+    if (awaited.length > 1) closeFinishedTails(queue, this.tails)
     queue.holdFrom = Math.min(queue.holdFrom, heldFrom(this.tails))
     this.#session.saveRecord()
     this.arrival.onHeld()

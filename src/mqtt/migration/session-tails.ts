@@ -53,7 +53,7 @@ export class SessionTails implements ArrivingTails {
     const back = members.filter(nodeId => !before.has(nodeId))
     if (back.length === 0) return
     for (const session of this.#components.held.byId.values()) {
-      if (session.tails.length === 0 || session.departure !== undefined) continue
+      if (session.tails.length === 0) continue
       for (const nodeId of back) session.history.awaitPendingForwards(nodeId)
     }
   }

@@ -1,14 +1,15 @@
 /**
- * Pure functions for the position layout of a migrated session. For each previous owner, in order: the messages queued
+ * The position layout of a migrated session. For each previous owner, in order: the messages queued
  * when the session left, a gap, those that reached that owner later, a gap, and those routed directly to the next owner. When a
  * node with pending forwards for a previous owner returns, another gap is reserved for those forwards, ahead of all later
- * messages.
+ * messages. If it has some for several owners, each gets a gap, in their order.
  *
  * Invariant: the positions of one owner's messages precede those of the messages routed directly to the next. A message that arrives after
  * delivery has passed its position gets a later one (`Session.addTail`).
  */
 import { compareTokens } from '../../core/ids.ts'
 import type { StagedOrigin, TailMark } from '../../core/ports/storage/session-journal.ts'
+import type { DeliveryQueue } from '../session/delivery-queue.ts'
 
 type Tails = readonly TailMark[]
 
@@ -28,7 +29,7 @@ export function directFrom(mark: TailMark): number {
  * Returns a queue position after a migration tail and before the messages routed directly to the next owner. Half of `GAP` is left as a
  * margin, because for a `TailMark` without `restTo` (from an early build) the result grows as the tail arrives.
  */
-export function positionAfterTail(mark: TailMark): number {
+function positionAfterTail(mark: TailMark): number {
   return tailFrom(mark) + GAP / 2
 }
 
@@ -49,6 +50,21 @@ export function awaitsPendingForwards({ isPassed, owing, heldAt: gap }: TailMark
 /** Returns the first queue position reserved for the pending forwards of a returning node, or Infinity. */
 export function heldAt(tails: Tails): number {
   return Math.min(...tails.map(mark => mark.heldAt ?? Infinity))
+}
+
+/** Returns the start of the first reserved range that may take late messages of this tail, or Infinity. Earlier owners' ranges may not. */
+export function gapFor(tails: Tails, mark: TailMark | undefined): number {
+  return heldAt(tails.slice(mark === undefined ? 0 : Math.max(0, tails.indexOf(mark))))
+}
+
+/**
+ * Closes the queue positions reserved for migration tails, stopping at the first tail that is still awaited there, so that late
+ * messages of the closed tails are not inserted ahead of newer ones.
+ */
+export function closeFinishedTails(queue: DeliveryQueue, tails: Tails): void {
+  const awaited = tails.findIndex(mark => mark.isPassed !== true && mark.heldAt === undefined)
+  const last = (awaited < 0 ? tails : tails.slice(0, awaited)).at(-1)
+  if (last !== undefined) queue.pass(positionAfterTail(last))
 }
 
 /** Returns the end of the reserved range of queue positions that starts at `position`. */

@@ -11,6 +11,7 @@
 import type { QueuedRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { Session } from '../session/session.ts'
+import { gapFor } from './tail-marks.ts'
 
 export class TailMerger {
   /** Messages from shared subscriptions that the session has since left; they go to other group members. */
@@ -18,6 +19,7 @@ export class TailMerger {
   readonly #session: Session
   readonly #from: number
   readonly #restTo: number
+  readonly #gap: number
   /** Waiting messages from position `#from` on, by id. Built when the first duplicate arrives. */
   #waiting: Map<string, QueuedRecord> | undefined
 
@@ -29,6 +31,7 @@ export class TailMerger {
     this.#session = session
     this.#from = mark?.position ?? Infinity
     this.#restTo = mark?.restTo ?? 0
+    this.#gap = gapFor(session.tails, mark)
   }
 
   /**
@@ -47,7 +50,7 @@ export class TailMerger {
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
-      if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry)
+      if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry, this.#gap)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
       const key = idKey(publication.id)
@@ -55,7 +58,7 @@ export class TailMerger {
       if (copy === undefined) return
       // Move a message only once: a restarted owner may have it twice in its tail.
       waiting.delete(key)
-      session.advance(copy, position)
+      session.advance(copy, position, this.#gap)
     }
   }
 

@@ -212,10 +212,10 @@ export class QueueSession extends Session {
     return entries.filter(entry => 'publication' in entry)
   }
 
-  override addTail(record: QueuedRecord): void {
+  override addTail(record: QueuedRecord, gap?: number): void {
     const { stats } = this.#queueServices
     const droppedBefore = stats.droppedQueueFull
-    super.addTail(record)
+    super.addTail(record, gap)
     this.droppedCount += stats.droppedQueueFull - droppedBefore
   }
 

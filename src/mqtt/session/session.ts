@@ -26,7 +26,7 @@ import type { QueueDeliveries, SessionClient } from './session-client.ts'
 import { SessionHistory } from '../migration/session-history.ts'
 import { SessionRights } from './session-rights.ts'
 import { SessionSubscriptions } from './session-subscriptions.ts'
-import { endOfGap, heldAt, heldFrom } from '../migration/tail-marks.ts'
+import { endOfGap, heldFrom } from '../migration/tail-marks.ts'
 import { willRecord, type Will } from './will.ts'
 
 /** A shared-subscription message whose session has ended or unsubscribed, to be delivered to another member of the group. */
@@ -476,18 +476,18 @@ export class Session implements LocalDelivery {
 
   /**
    * Adds a message forwarded by the previous owner, subject to the queue's limits and drop policy. If its position is taken or
-   * delivery has passed it, it gets a later one.
+   * delivery has passed it, it gets a later one. `gap` is the start of the range reserved for this tail (`gapFor`).
    */
-  addTail(record: QueuedRecord): void {
+  addTail(record: QueuedRecord, gap = Infinity): void {
     const queue = this.#messages()
     if (!this.#makeRoom(queue, queuedBytes(record.publication))) return
-    const place = this.#placeFor(record.position) ?? queue.nextPosition
+    const place = this.#placeFor(record.position, gap) ?? queue.nextPosition
     this.insert(place === record.position ? record : { ...record, position: place })
   }
 
   /** Moves a waiting message forward to the position it has in a migration tail, if it can still be inserted earlier than it is. */
-  advance(waiting: QueuedRecord, position: number): void {
-    const place = this.#placeFor(position)
+  advance(waiting: QueuedRecord, position: number, gap: number): void {
+    const place = this.#placeFor(position, gap)
     if (place === undefined || place >= waiting.position) return
     this.#messages().take(waiting.position)
     if (this.isJournaled) this.#services.journal.dequeue(this.clientId, waiting.position)
@@ -495,13 +495,12 @@ export class Session implements LocalDelivery {
   }
 
   /**
-   * Returns `position` if a message can still be inserted there. Otherwise returns an open position in the range reserved for a returning
-   * node's pending forwards (or after it, if it is used up), or undefined if no range is reserved.
+   * Returns `position` if a message can still be inserted there. Otherwise returns an open position in the reserved range that starts at
+   * `gap` (or after it, if it is used up), or undefined if `gap` is Infinity.
    */
-  #placeFor(position: number): number | undefined {
+  #placeFor(position: number, gap: number): number | undefined {
     const queue = this.#messages()
     if (queue.isOpen(position)) return position
-    const gap = heldAt(this.tails)
     return gap === Infinity ? undefined : queue.openFrom(gap, endOfGap(gap))
   }
 

@@ -778,6 +778,28 @@ describe('Migration and node failure: a session', function () {
       assert.deepEqual([textsOf(again), isGoneFrom(a)], [['now', 'late'], true])
     })
 
+    it('keeps the order of messages that a node spooled for two old owners when that node returns', async () => {
+      let [d] = (await cluster.start(['d'])) as [MigrationNode]
+      await subscriberAway()
+      d.gate.hold('a')
+      await publishedLate(d, 'for the first owner')
+      acknowledging(b.dial('x'))
+      await cluster.advance(3000)
+      d.gate.hold('b')
+      await publishedLate(d, 'for both')
+      await cluster.kill(d)
+      await cluster.advance(10_000)
+      const again = acknowledging(c.dial('x'))
+      await cluster.advance(500)
+      d = await cluster.boot('d', d.disk)
+      d.gate.hold('a')
+      await cluster.advance(600)
+      d.gate.release('a')
+      await cluster.advance(3000)
+      assert.deepEqual(textsOf(again), ['for the first owner', 'for both'])
+      assert.deepEqual([isGoneFrom(a), isGoneFrom(b), c.broker.stats.tailsLate], [true, true, 0])
+    })
+
     for (const atMs of [1, 2, 3, 4]) {
       it(`keeps the message order when it returns to an old owner whose migration tail timed out, and a message is published there ${atMs} ms after the CONNECT`, async () => {
         await subscriberAway()

@@ -53,7 +53,7 @@ export interface TailMark {
   readonly owing?: readonly NodeId[]
   /**
    * Set if an `owing` node returns after `isPassed` was set: the first queue position reserved for that node's older messages. New messages
-   * wait behind those.
+   * wait behind those. Each later tail that the node also owes gets a range too, whether or not `isPassed` is set.
    */
   readonly heldAt?: number
 }
