@@ -4,8 +4,8 @@
  * Invariant: a returned journal sequence covers everything that the recipients must have on disk, even if the delivery
  * happened earlier.
  */
-import { hash } from 'node:crypto'
 import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../src/core/ids.ts'
+import { TopicHasher } from '../src/core/interest-hash.ts'
 import { evictOldest } from '../src/core/collections/evict-oldest.ts'
 import { limits } from '../src/core/limits.ts'
 import type {
@@ -353,9 +353,13 @@ function sharedKey({ incarnation, number }: MessageId, { group, filter }: Shared
   return `${incarnation}/${number}/${group}/${filter}`
 }
 
-/** Replaces a long `sharedKey` with its digest. A client chooses the group name and filter, and could otherwise fill the heap. */
+const hasher = new TopicHasher('shared keys')
+
+/** Cuts a long `sharedKey` to its message id and a hash. A client chooses the group name and filter, and could otherwise fill the heap. */
 function shortened(key: string): string {
-  return key.length <= 256 ? key : hash('sha256', key, 'base64')
+  if (key.length <= 256) return key
+  hasher.hash(key)
+  return [...key.split('/', 2), hasher.high, hasher.low].join(':') // `join` copies, so the result does not keep `key` alive
 }
 
 function isRelayed(id: MessageId, sender: Sender | undefined): boolean {
