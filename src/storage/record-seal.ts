@@ -88,9 +88,13 @@ export function hasValidChecksum(key: string, record: Uint8Array): boolean {
   return stored === checksumOf(key, record, end)
 }
 
-/** Up to this length of key and record, a loop is faster than two native calls and a view. */
+/** Up to this length of key and record, a loop is faster than two native calls. */
 const SHORT_BYTES = 128
 const CRC_TABLE = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Array.of(byte), 0xffff_ffff))
+/** The index of each `CRC_TABLE` entry by its top byte, which is unique. */
+const CRC_INDEXES = Uint8Array.from({ length: 256 }, (_, top) =>
+  CRC_TABLE.findIndex(crc => crc >>> 24 === top),
+)
 
 /** CRC-32 of the key's UTF-8 followed by the bytes before `end`. */
 function checksumOf(key: string, bytes: Uint8Array, end: number): number {
@@ -107,7 +111,13 @@ function checksumOf(key: string, bytes: Uint8Array, end: number): number {
     const isAscii = units < 0x80
     if (isAscii) return ~crc >>> 0
   }
-  return crc32(bytes.subarray(0, end), crc32(key))
+  // Including the bytes from `end` on and then undoing them is cheaper than allocating a view without them.
+  let crc = ~crc32(bytes, crc32(key))
+  for (let i = bytes.length - 1; i >= end; i--) {
+    const index = CRC_INDEXES[crc >>> 24] as number
+    crc = ((crc ^ (CRC_TABLE[index] as number)) << 8) | (index ^ (bytes[i] as number))
+  }
+  return ~crc >>> 0
 }
 
 /** True if the record's kind byte matches. The checksum is not verified. */
