@@ -1,3 +1,4 @@
+import { decimal } from '../core/decimal.ts'
 import type { ClientId } from '../core/ids.ts'
 import type { MessageId } from '../core/publication.ts'
 import { corrupt } from './record-seal.ts'
@@ -62,7 +63,7 @@ export function filterOfKey(prefix: string, key: string): string | undefined {
 }
 
 export function queuedKey(prefix: string, position: number): string {
-  const digits = String(position)
+  const digits = decimal(position)
   return prefix + (QUEUED_INFIXES[digits.length] as string) + digits
 }
 

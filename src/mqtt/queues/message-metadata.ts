@@ -8,6 +8,7 @@
  * Format: NUL, which no client id contains [MQTT-1.5.4-2], then comma-separated decimal fields in the order of `MessageMetadata`. Missing
  * fields are 0. In a connector's queue, a space and `origin` follow.
  */
+import { decimal } from '../../core/decimal.ts'
 import type { Publication } from '../../core/publication.ts'
 
 const MARK = '\u0000'
@@ -25,7 +26,7 @@ export interface MessageMetadata {
 
 export function encodeMetadata({ enqueuedUs, deliveries, isRedriven, origin }: MessageMetadata): string {
   const rest = origin === undefined ? '' : ` ${origin}`
-  if (deliveries === 0 && !isRedriven) return `${MARK}${enqueuedUs}${rest}`
+  if (deliveries === 0 && !isRedriven) return `${MARK}${decimal(enqueuedUs)}${rest}`
   return `${MARK}${enqueuedUs},${deliveries},${Number(isRedriven)}${rest}`
 }
 
