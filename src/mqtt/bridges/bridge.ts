@@ -137,9 +137,15 @@ export class Bridge implements ConnectorDriver {
     }
     if ('outcome' in route) return route
     const isPlain = message.properties === undefined || protocolVersion !== '5'
+    const retain = forwardRetain && message.retain
+    if (isPlain && !retain) return route
     const { topic, qos } = route
-    const properties = isPlain ? route.properties : markCrossed('bridge', message, topic)
-    return { topic, qos, retain: message.retain && forwardRetain, properties }
+    return {
+      topic,
+      qos,
+      retain,
+      properties: isPlain ? route.properties : markCrossed('bridge', message, topic),
+    }
   }
 
   /** Returns the remote topic and QoS for a local topic, or a rejection. `#translate` adds per-message fields. */

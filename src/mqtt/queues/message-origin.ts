@@ -5,30 +5,38 @@
  * The record is `MessageMetadata.origin`: comma-separated fields in the order of `encodeOrigin`. A message that leaves the partition, as a
  * dead letter or after a resize, carries it in a user property until it returns.
  */
+import { decimal } from '../../core/decimal.ts'
 import type { ConnectorMessage } from '../../core/ports/connectors.ts'
 import type { Delivery } from '../../core/ports/queues.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
+import { isTransferred } from './dead-letter.ts'
 import { metadataOf } from './message-metadata.ts'
 
 /** A longer client id is left out of the record, because the stored `publisher` field has a 16-bit length. */
 const PUBLISHER_LENGTH_MAX = 8192
 /** Extracts the record's fields from encoded metadata in one pass, without parsing the other metadata. */
 const RECORD = /^\0[^ ]* ([^,]*),([^,]*),(.),(.),([^,]*),([^,]*),(.*)$/s
-const RECORD_WITHOUT_RETAIN = /^\0[^ ]* [^,]*,[^,]*,.,0,/
 
 type Origin = Pick<ConnectorMessage, 'id' | 'enqueuedUs' | 'qos' | 'retain' | 'stamp' | 'publisher'>
 
 export function encodeOrigin(id: string, enqueuedUs: number, publication: Publication): string {
   const { qos, retain, stamp, publisher } = publication
   const clientId = publisher.length > PUBLISHER_LENGTH_MAX ? '' : publisher
-  if (qos === 1 && !retain && stamp === undefined) return `${id},${enqueuedUs},1,0,,,${clientId}` // fewer strings to allocate
+  if (qos === 1 && !retain && stamp === undefined) return `${id},${decimal(enqueuedUs)},1,0,,,${clientId}` // fewer strings to allocate
   return `${id},${enqueuedUs},${qos},${Number(retain)},${stamp?.time ?? ''},${stamp?.origin ?? ''},${clientId}`
 }
 
+/** The start of the latest `stableId`. Consecutive messages usually share it. */
+let lastPrefix = { queueId: '', incarnation: -1, text: '' }
+
 /** Returns the message id given to a connector's destination; undefined if the publication has no id, as is usual at QoS 0. */
 export function stableId(queueId: string, { id }: Publication): string | undefined {
-  return id && `${queueId}-${id.incarnation.toString(36)}-${id.number.toString(36)}`
+  if (id === undefined) return undefined
+  const { incarnation } = id
+  if (lastPrefix.incarnation !== incarnation || lastPrefix.queueId !== queueId)
+    lastPrefix = { queueId, incarnation, text: [queueId, incarnation.toString(36), ''].join('-') }
+  return lastPrefix.text + id.number.toString(36)
 }
 
 /** A queued message as a driver sees it. The record is decoded on first use, because a bridge needs only the retain flag. */
@@ -53,7 +61,9 @@ export class QueuedConnectorMessage implements ConnectorMessage {
   }
 
   get retain(): boolean {
-    return !RECORD_WITHOUT_RETAIN.test(this.#delivery.publication.publisher) && this.#origin.retain
+    const { publication } = this.#delivery
+    // Only a transfer between queues clears the publication's own flag.
+    return isTransferred(publication) ? this.#origin.retain : publication.retain
   }
 
   get id(): Origin['id'] {

@@ -330,27 +330,33 @@ export class QueueSession extends Session {
       this.droppedCount++
       return
     }
-    const maxAgeMs = (this.#declaration() ?? this.declaredAs)?.maxAgeMs ?? Infinity
-    const expiresAtMs = Math.min(publication.expiresAtMs ?? Infinity, timeline.now() + maxAgeMs)
+    const current = this.#declaration()
+    const declaration = current ?? this.declaredAs
     const kept = publication.qos === 0 ? copyOf(publication) : publication
     const droppedBefore = stats.droppedQueueFull
     const bytes = queuedBytes(kept)
-    const { maxBytes = Infinity } = this.#declaration() ?? {}
+    const maxBytes = current?.maxBytes ?? Infinity
     while (bytes <= maxBytes && this.queue.byteCount + bytes > maxBytes && this.dropOldest())
       stats.droppedQueueFull++
     if (this.#mark !== undefined && this.queue.nextPosition >= this.#mark.positionsTo)
       this.open(this.#mark.declaration)
     const { nextPosition } = this.queue
+    const { topic, payload, qos, retain } = kept
+    let { properties, expiresAtMs } = kept
+    if (declaration?.maxAgeMs !== undefined)
+      expiresAtMs = Math.min(expiresAtMs ?? Infinity, timeline.now() + declaration.maxAgeMs)
     const enqueuedUs = this.times.next()
-    const { origin, properties } = this.#originOf(publication, enqueuedUs, kept.properties)
+    let origin: string | undefined
+    if (declaration?.connector !== undefined) {
+      const { id: queueId } = declaration.part?.of ?? declaration
+      const returning = parseConnectorOrigin(publication, queueId)
+      if (returning === undefined) origin = this.#originOf(publication, queueId, enqueuedUs)
+      else ({ origin, properties } = returning)
+    }
+    const publisher = encodeMetadata({ enqueuedUs, deliveries: 0, isRedriven, origin })
     super.deliver(
-      {
-        ...kept,
-        expiresAtMs: expiresAtMs === Infinity ? undefined : expiresAtMs,
-        properties,
-        publisher: encodeMetadata({ enqueuedUs, deliveries: 0, isRedriven, origin }),
-      },
-      { ...match, qos: 1, retainAsPublished: false },
+      { topic, payload, qos, retain, properties, expiresAtMs, publisher, id: kept.id },
+      match.qos === 1 && !match.retainAsPublished ? match : { ...match, qos: 1, retainAsPublished: false },
       from,
       mayLack,
     )
@@ -359,22 +365,13 @@ export class QueueSession extends Session {
     if (this.#wasResized || id.incarnation >= DEAD_LETTERS_FROM) this.#recentIds.add(id)
   }
 
-  /** Returns `MessageMetadata.origin` if this is a connector's queue, and the properties to store. */
-  #originOf(
-    publication: Publication,
-    enqueuedUs: number,
-    properties: Uint8Array | undefined,
-  ): { readonly origin?: string; readonly properties: Uint8Array | undefined } {
-    const declaration = this.#declaration() ?? this.declaredAs
-    if (declaration?.connector === undefined) return { properties }
-    const { id: queueId } = declaration.part?.of ?? declaration
-    const returning = parseConnectorOrigin(publication, queueId)
-    if (returning !== undefined) return returning
+  /** Returns `MessageMetadata.origin` for a message that enters a connector's queue for the first time. */
+  #originOf(publication: Publication, queueId: string, enqueuedUs: number): string {
     // `times.next` never repeats a time in this session object; the random part separates partitions, owners and restarts.
     const id =
       stableId(queueId, publication) ??
       `${queueId}-t${enqueuedUs.toString(36)}.${this.#queueServices.random.uint32().toString(36)}`
-    return { origin: encodeOrigin(id, enqueuedUs, publication), properties }
+    return encodeOrigin(id, enqueuedUs, publication)
   }
 }
 
