@@ -40,6 +40,8 @@ function openNursery(): Nursery {
     }
   }).observe({ entryTypes: ['gc'] })
   tuneHeapGrowth()
+  // V8 would collect a nursery that is 80 % full between two event-loop turns. See "CPU and memory" in docs/DECISIONS.md.
+  setFlagsFromString('--no-minor-gc-task')
   setFlagsFromString('--expose-gc') // Node has no other way to expose gc() at run time
   const collect = runInNewContext('gc') as (options: { readonly type: 'minor' }) => void
   return {
