@@ -27,6 +27,11 @@ const PACKET_ID_MAX = 0xffff
 const CHECK_INTERVAL_MS = 500
 /** Publishing pauses while the socket has at least this many unsent bytes. */
 const UNSENT_BYTES_MAX = 1024 * 1024
+/**
+ * A backlog waits until this share of the in-flight window is free. Refilling after every PUBACK would degrade into many small writes, which
+ * cost both sides CPU time (silly window syndrome).
+ */
+const REFILL_SHARE = 1 / 16
 const REASON_LENGTH_MAX = 300
 
 export interface RemoteOptions {
@@ -245,6 +250,11 @@ export class RemoteClient {
     if (limits === undefined || this.#error !== undefined) return
     const { version } = this.#options
     const nowMs = this.#clock.now()
+    const slotsNeeded = Math.min(
+      this.#queue.length - this.#queueStart,
+      Math.floor(limits.inflightMax * REFILL_SHARE),
+    )
+    if (limits.inflightMax - this.#inflight.size < slotsNeeded) return this.#write()
     while (this.#inflight.size < limits.inflightMax && this.#stream.pendingBytes < UNSENT_BYTES_MAX) {
       const message = this.#queue[this.#queueStart]
       if (message === undefined) break

@@ -79,6 +79,17 @@ describe('the MQTT client of bridges and links', () => {
     assert.deepEqual(script.results, [0x87])
   })
 
+  it('refills a full window in batches, but does not delay the end of a backlog', async () => {
+    const script = await Script.connected({ receiveMaximum: 64 })
+    await script.publish(...Array.from({ length: 70 }, (_, number) => String(number)))
+    const counts = []
+    for (const { messageId = 0 } of script.published.slice(0, 6)) {
+      await script.reply({ cmd: 'puback', messageId })
+      counts.push(script.published.length)
+    }
+    assert.deepEqual(counts, [64, 64, 64, 68, 68, 70])
+  })
+
   it('honours Maximum Packet Size, Maximum QoS and Retain Available', async () => {
     const script = await Script.connected({ maximumPacketSize: 20, maximumQoS: 0, retainAvailable: false })
     await script.publish('x'.repeat(20), 'small')
