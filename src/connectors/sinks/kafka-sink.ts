@@ -1,8 +1,9 @@
 /** Produces one record per message with an idempotent producer and `acks=all`. The key is the MQTT topic. */
-import { compatibilityPartitioner, findErrorBy, type MessageToProduce } from '@platformatic/kafka'
+import { findErrorBy, type MessageToProduce } from '@platformatic/kafka'
 import type { ConnectorMessage, Destination, DriverContext } from '../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { readTls } from '../read-tls.ts'
+import { partitionHash } from './kafka-partitioner.ts'
 import { KafkaProducer } from './kafka-producer.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
 import type { KafkaSink } from './sink-types.ts'
@@ -45,8 +46,7 @@ export async function open(sink: KafkaSink, context: DriverContext): Promise<Des
     ...(tls !== undefined && { tls: await readTls(tls, context) }),
     ...(username !== undefined && password !== undefined && { sasl: { mechanism, username, password } }),
     idempotent: true,
-    // Assigns keys to partitions as the Java client does.
-    partitioner: compatibilityPartitioner,
+    partitioner: (_, key) => partitionHash(key as Buffer),
     compression,
     retries: RETRIES,
     retryDelay: RETRY_DELAY_MS,
