@@ -73,11 +73,12 @@ export async function rewriteRows(
 }
 
 function detached(key: string, value: Uint8Array): StoreOperation | undefined {
-  switch (parseKey(key).type) {
+  const parsed = parseKey(key)
+  switch (parsed.type) {
     case 'session':
       return { type: 'put', key, value: detachedSession(key, value) }
     case 'queued': {
-      const entry = decodeQueueEntry(key, value)
+      const entry = decodeQueueEntry(key, value, parsed.position)
       if ('isReleased' in entry || entry.publication.id === undefined) return undefined
       const publication = { ...entry.publication, id: undefined }
       return { type: 'put', key, value: encodeQueued(key, { ...entry, publication }) }

@@ -78,7 +78,7 @@ export class SessionLoader {
       case 'queued': {
         const { staged, session } = stored
         const isMoving = isOver || (staged ?? session.departure ?? session.tails) !== undefined
-        const entry = { position: parsed.position, ...decodeQueueEntry(key, value) }
+        const entry = decodeQueueEntry(key, value, parsed.position)
         addQueued(stored, entry, isMoving ? Infinity : this.#queuedMax)
         rows.addPosition(parsed.position)
         break

@@ -39,7 +39,6 @@ import { allocate, bit, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from '.
  */
 
 type Loose<T> = { readonly [K in keyof T]?: T[K] | undefined }
-type WithoutPosition<T> = T extends unknown ? Omit<T, 'position'> : never
 
 const SESSION_BYTES = 29
 const NO_MARKS = Buffer.alloc(0)
@@ -152,11 +151,11 @@ export function encodeReleased(key: string): Uint8Array {
   return seal(key, allocate('released message', 0))
 }
 
-/** Decodes a record written by `encodeQueued` or `encodeReleased`. */
-export function decodeQueueEntry(key: string, record: Uint8Array): WithoutPosition<StoredQueueEntry> {
+/** Decodes a record written by `encodeQueued` or `encodeReleased`. Its position is in the key. */
+export function decodeQueueEntry(key: string, record: Uint8Array, position: number): StoredQueueEntry {
   if (isKind(record, 'released message')) {
     unseal(key, record, 'released message', 0)
-    return { isReleased: true }
+    return { position, isReleased: true }
   }
   const bytes = unseal(key, record, 'queued message', 5 + PUBLICATION_BYTES_MIN)
   const flags = bytes.readUInt8(2)
@@ -168,12 +167,12 @@ export function decodeQueueEntry(key: string, record: Uint8Array): WithoutPositi
   const retain = hasBit(flags, 2)
   if (!hasBit(flags, 3)) {
     const publication = readPublication(key, bytes, identifiersEnd)
-    return { qos, retain, subscriptionIdentifiers, publication }
+    return { position, qos, retain, subscriptionIdentifiers, publication }
   }
   const [group, filterStart] = readText(key, bytes, identifiersEnd)
   const [filter, publicationStart] = readText(key, bytes, filterStart)
   const publication = readPublication(key, bytes, publicationStart)
-  return { qos, retain, subscriptionIdentifiers, publication, target: { group, filter } }
+  return { position, qos, retain, subscriptionIdentifiers, publication, target: { group, filter } }
 }
 
 export function encodeReceived(

@@ -214,10 +214,10 @@ export class StoreSessionJournal implements SessionJournal {
       // Many offline sessions have a single message, and a lookup costs far less than an iterator.
       const key = queuedKey(prefix, position)
       const value = await this.#writer.get(key)
-      if (value !== undefined) return [{ position, ...decodeQueueEntry(key, value) }]
+      if (value !== undefined) return [decodeQueueEntry(key, value, position)]
     }
     const page = await this.#writer.page(queuedKey(prefix, position), queueEnd(prefix), max)
-    return page.map(([key, value]) => ({ position: queuedPosition(key), ...decodeQueueEntry(key, value) }))
+    return page.map(([key, value]) => decodeQueueEntry(key, value, queuedPosition(key)))
   }
 
   release(clientId: ClientId, position: number): number {

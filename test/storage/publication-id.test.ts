@@ -4,8 +4,9 @@ import type { QueuedRecord } from '../../src/core/ports/storage/session-journal.
 import type { MessageId } from '../../src/core/publication.ts'
 import { decodeQueueEntry, encodeQueued } from '../../src/storage/session-record-codec.ts'
 
-function message(id: MessageId | undefined): Omit<QueuedRecord, 'position'> {
+function message(id: MessageId | undefined): QueuedRecord {
   return {
+    position: 1,
     qos: 1,
     retain: false,
     subscriptionIdentifiers: [],
@@ -25,7 +26,7 @@ function message(id: MessageId | undefined): Omit<QueuedRecord, 'position'> {
 describe('the id of a stored publication', () => {
   it('survives a round trip', () => {
     const sent = message({ incarnation: 2 ** 41 + 3, number: 2 ** 48 + 9 })
-    assert.deepEqual(decodeQueueEntry('key', encodeQueued('key', sent)), sent)
+    assert.deepEqual(decodeQueueEntry('key', encodeQueued('key', sent), 1), sent)
   })
 
   it('is absent in records of version 2, which are still read', () => {
@@ -33,6 +34,6 @@ describe('the id of a stored publication', () => {
     record[0] = 2
     const end = record.length - 4
     record.writeUInt32BE(crc32(record.subarray(0, end), crc32('key')), end)
-    assert.deepEqual(decodeQueueEntry('key', record), message(undefined))
+    assert.deepEqual(decodeQueueEntry('key', record, 1), message(undefined))
   })
 })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
 import { GrapevineError } from '../../src/core/errors.ts'
-import type { QueuedRecord } from '../../src/core/ports/storage/session-journal.ts'
+import type { QueuedRecord, StoredQueueEntry } from '../../src/core/ports/storage/session-journal.ts'
 import type { QoS } from '../../src/core/qos.ts'
 import {
   decodeQueueEntry,
@@ -110,7 +110,7 @@ describe('session record codec', () => {
   })
 
   it('decodes the marker of a released QoS 2 message as released', () => {
-    assert.deepEqual(decodeQueueEntry('key', encodeReleased('key')), { isReleased: true })
+    assert.deepEqual(decodeQueueEntry('key', encodeReleased('key'), 7), { position: 7, isReleased: true })
   })
 
   it('round-trips a topic of 65,535 bytes', () => {
@@ -126,8 +126,8 @@ describe('session record codec', () => {
         encodeSubscription('key', subscription('a')),
         (key: string, record: Uint8Array) => decodeSubscription(key, 'a', record),
       ],
-      [encodeQueued('key', message(1)), decodeQueueEntry],
-      [encodeReleased('key'), decodeQueueEntry],
+      [encodeQueued('key', message(1)), decodeEntry],
+      [encodeReleased('key'), decodeEntry],
       [encodeReceived('key', { id: undefined }), decodeReceived],
       [encodeReceived('key', { id: { incarnation: 2 ** 40, number: 7 } }), decodeReceived],
       [encodeReceived('key', { id: { incarnation: 2, number: 7 }, isFromElsewhere: true }), decodeReceived],
@@ -145,17 +145,17 @@ describe('session record codec', () => {
   it('detects truncation at any length', () => {
     const record = encodeQueued('key', message(1))
     for (let length = 0; length < record.length; length++) {
-      assert.throws(() => decodeQueueEntry('key', record.subarray(0, length)), isCorrupt(/"key"/))
+      assert.throws(() => decodeEntry('key', record.subarray(0, length)), isCorrupt(/"key"/))
     }
   })
 
   it('detects a record stored under the wrong key', () => {
-    assert.throws(() => decodeQueueEntry('other', encodeQueued('key', message(1))), isCorrupt(/"other"/))
+    assert.throws(() => decodeEntry('other', encodeQueued('key', message(1))), isCorrupt(/"other"/))
   })
 
   it('refuses to decode an intact session record as a queue entry', () => {
     assert.throws(
-      () => decodeQueueEntry('key', encodeSession('key', session('c'))),
+      () => decodeEntry('key', encodeSession('key', session('c'))),
       isCorrupt(/not the record of a queued message/),
     )
   })
@@ -181,14 +181,20 @@ describe('session record codec', () => {
       record[at] = value
       const end = record.length - 4
       record.writeUInt32BE(crc32(record.subarray(0, end), crc32('key')), end)
-      assert.throws(() => decodeQueueEntry('key', record), isCorrupt(reason))
+      assert.throws(() => decodeEntry('key', record), isCorrupt(reason))
     }
   })
 })
 
+function decodeEntry(key: string, record: Uint8Array): StoredQueueEntry {
+  return decodeQueueEntry(key, record, 1)
+}
+
 function decodedMessage(key: string, record: Uint8Array): Omit<QueuedRecord, 'position'> {
-  const entry = decodeQueueEntry(key, record)
-  return 'isReleased' in entry ? assert.fail('it was released') : entry
+  const entry = decodeEntry(key, record)
+  if ('isReleased' in entry) assert.fail('it was released')
+  const { position: _, ...rest } = entry
+  return rest
 }
 
 function isCorrupt(reason: RegExp): (error: unknown) => boolean {

@@ -30,15 +30,20 @@ export class PartitionMonitor {
 
   status(): Omit<QueueStatus, 'name' | 'partition' | 'nodeId' | 'isRouted' | 'revision'> {
     const { queue, droppedCount } = this.#session
-    const items = [...this.#state.items.values()]
+    let [underWay, again, parked] = [0, 0, 0]
+    for (const { holder, isDue, isParked } of this.#state.items.values()) {
+      if (holder !== undefined) underWay++
+      if (isDue) again++
+      if (isParked) parked++
+    }
     return {
       oldestMs: queue.size === 0 ? undefined : this.#oldestMs(),
       paused: this.#state.pause(),
       messages: queue.size,
       bytes: queue.byteCount,
-      underWay: items.filter(({ holder }) => holder !== undefined).length,
-      again: items.filter(({ isDue }) => isDue).length,
-      parked: items.filter(({ isParked }) => isParked).length,
+      underWay,
+      again,
+      parked,
       consumers: [
         ...this.#state.consumers.all.map(({ consumer: { clientId, nodeId }, held, isSilent }) => {
           return { clientId, nodeId, underWay: held.size, isSilent, isReader: false }
