@@ -13,6 +13,7 @@ import type { PostgresSink } from './sink-types.ts'
 
 const limits = { batchMessagesMax: 4096, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 4096 }
 const BYTEA_OID = 17
+const TEXT_OID = 25
 
 /** Hints for the operator that are appended to error messages, by SQLSTATE code. */
 const advice: Readonly<Record<string, string>> = {
@@ -31,8 +32,8 @@ export async function open(
   const name = `PostgreSQL at ${new URL(sink.url).host}`
   const table = sink.table.split('.').map(pg.escapeIdentifier).join('.')
   const statement = `INSERT INTO ${table} (id, time, topic, payload, qos, retain, client_id, properties)
-    SELECT id, timestamptz 'epoch' + us * interval '1 microsecond', topic, payload, qos, retain, client_id, properties
-    FROM unnest($1::text[], $2::int8[], $3::text[], $4::bytea[], $5::int2[], $6::bool[], $7::text[], $8::jsonb[])
+    SELECT id, timestamptz 'epoch' + us * interval '1 microsecond', topic, payload, qos, retain, client_id, properties::jsonb
+    FROM unnest($1::text[], $2::int8[], $3::text[], $4::bytea[], $5::int2[], $6::bool[], $7::text[], $8::text[])
       AS batch (id, us, topic, payload, qos, retain, client_id, properties)
     ON CONFLICT DO NOTHING`
   // `end` destroys the socket if a query is in progress, so closing does not wait for a pending insert.
@@ -92,28 +93,39 @@ async function clientConfig(sink: PostgresSink, context: DriverContext): Promise
 }
 
 function columnsOf(batch: readonly ConnectorMessage[]): unknown[] {
+  const ids = batch.map(({ id }) => id)
+  const topics = batch.map(({ topic }) => topic)
+  const payloads = batch.map(({ payload }) => payload)
+  const properties = batch.map(message => (message.properties ? JSON.stringify(propertiesOf(message)) : null))
   return [
-    batch.map(({ id }) => id),
+    binaryArray(TEXT_OID, ids),
     `{${batch.map(({ enqueuedUs }) => enqueuedUs).join()}}`,
-    batch.map(({ topic }) => topic),
-    byteaArray(batch.map(({ payload }) => payload)),
+    binaryArray(TEXT_OID, topics),
+    binaryArray(BYTEA_OID, payloads),
     `{${batch.map(({ qos }) => qos).join()}}`,
     `{${batch.map(({ retain }) => retain).join()}}`,
-    batch.map(clientIdOf),
-    batch.map(message => message.properties && JSON.stringify(propertiesOf(message))),
+    binaryArray(TEXT_OID, batch.map(clientIdOf)),
+    binaryArray(TEXT_OID, properties),
   ]
 }
 
-/** Encodes a bytea[] in PostgreSQL's binary format, which is about half the size of the text format. `pg` sends a Buffer as binary. */
-function byteaArray(values: readonly Uint8Array[]): Buffer {
+/** Encodes an array in PostgreSQL's binary format, which needs no escaping and no hex digits. `pg` sends a Buffer as binary. */
+function binaryArray(elementOid: number, values: readonly (Uint8Array | string | null)[]): Buffer {
   // Dimensions, whether there are nulls, element type, length, lower bound.
-  const header = [1, 0, BYTEA_OID, values.length, 1]
-  const bytes = Buffer.allocUnsafe(values.reduce((sum, { length }) => sum + 4 + length, 4 * header.length))
+  const header = [1, Number(values.includes(null)), elementOid, values.length, 1]
+  let size = 4 * header.length
+  for (const value of values) size += 4 + (value === null ? 0 : Buffer.byteLength(value))
+  const bytes = Buffer.allocUnsafe(size)
   let at = header.reduce((offset, field) => bytes.writeInt32BE(field, offset), 0)
   for (const value of values) {
-    at = bytes.writeInt32BE(value.length, at)
-    bytes.set(value, at)
-    at += value.length
+    if (value === null) at = bytes.writeInt32BE(-1, at)
+    else if (typeof value === 'string') {
+      const length = bytes.write(value, at + 4)
+      at = bytes.writeInt32BE(length, at) + length
+    } else {
+      bytes.set(value, at + 4)
+      at = bytes.writeInt32BE(value.length, at) + value.length
+    }
   }
   return bytes
 }
