@@ -196,7 +196,19 @@ export class DeliveryQueue {
     if (this.#stored?.delete(entry.position) !== true)
       throw new Error('the message to load is not on disk only')
     this.#countStored(-1, Math.min(queuedBytes(entry.publication), this.#storedBytes))
-    this.insert({ ...entry, duplicate: entry.position < this.#sentBelow, storeSequence: 0 })
+    // A spread would allocate a larger object, of another shape than the messages that never left memory.
+    const { position, qos, retain, subscriptionIdentifiers, publication, target } = entry
+    const duplicate = position < this.#sentBelow
+    this.insert({
+      position,
+      qos,
+      retain,
+      subscriptionIdentifiers,
+      publication,
+      target,
+      duplicate,
+      storeSequence: 0,
+    })
   }
 
   /**
