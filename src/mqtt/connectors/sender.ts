@@ -186,8 +186,6 @@ export class Sender {
     }
     if (this.#connection !== connection) return
     cancelTimeout()
-    // Scheduled before the work that settling defers, so that the destination processes the next batch meanwhile.
-    this.#schedule()
     this.#window.finish(batch, result, this.#settle)
     const verdicts = isPerMessage(result) ? result : [result]
     const failures = verdicts.filter((verdict): verdict is SendFailure => verdict !== 'accepted')
@@ -197,6 +195,7 @@ export class Sender {
     if (suspect !== undefined) return this.#disconnect(connection, suspect.error)
     if (retry !== undefined && !this.#isRewinding) this.#fail(retry.error)
     else if (!this.#isRewinding) this.#setHealthy()
+    this.#schedule()
   }
 
   readonly #settle = (delivery: Delivery, verdict: SendVerdict): void => {
