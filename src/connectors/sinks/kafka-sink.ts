@@ -9,7 +9,7 @@ import { clientIdOf, propertiesOf } from './message-fields.ts'
 import type { KafkaSink } from './sink-types.ts'
 
 /** Batch limits, chosen so that a typical batch with its headers fits Kafka's default `message.max.bytes`. */
-const limits = { batchMessagesMax: 2000, batchBytesMax: 640 * 1024, batchesMax: 1, inflightMax: 2000 }
+const limits = { batchMessagesMax: 1000, batchBytesMax: 640 * 1024, batchesMax: 1, inflightMax: 1000 }
 /** Kafka errors that are caused by a record, so a retry would fail too. */
 const REJECTED = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD']
 /** Retries inside the Kafka producer. They keep their sequence numbers, so Kafka can discard duplicates, as after a leader change. */

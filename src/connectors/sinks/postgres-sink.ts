@@ -11,7 +11,7 @@ import { readTls } from '../read-tls.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
 import type { PostgresSink } from './sink-types.ts'
 
-const limits = { batchMessagesMax: 4096, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 4096 }
+const limits = { batchMessagesMax: 1000, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 1000 }
 const BYTEA_OID = 17
 const TEXT_OID = 25
 
@@ -31,9 +31,11 @@ export async function open(
   const client = new pg.Client(await clientConfig(sink, context))
   const name = `PostgreSQL at ${new URL(sink.url).host}`
   const table = sink.table.split('.').map(pg.escapeIdentifier).join('.')
+  // In the select list, `unnest` streams its rows. In FROM, PostgreSQL would first copy each array into a temporary store.
   const statement = `INSERT INTO ${table} (id, time, topic, payload, qos, retain, client_id, properties)
     SELECT id, timestamptz 'epoch' + us * interval '1 microsecond', topic, payload, qos, retain, client_id, properties::jsonb
-    FROM unnest($1::text[], $2::int8[], $3::text[], $4::bytea[], $5::int2[], $6::bool[], $7::text[], $8::text[])
+    FROM (SELECT unnest($1::text[]), unnest($2::int8[]), unnest($3::text[]), unnest($4::bytea[]),
+                 unnest($5::int2[]), unnest($6::bool[]), unnest($7::text[]), unnest($8::text[]))
       AS batch (id, us, topic, payload, qos, retain, client_id, properties)
     ON CONFLICT DO NOTHING`
   // `end` destroys the socket if a query is in progress, so closing does not wait for a pending insert.

@@ -11,6 +11,8 @@ import { queuedBytes } from '../../core/publication.ts'
 import { keyOf } from '../queues/key-order.ts'
 
 const BYTES_MAX = 16 * 1024 * 1024
+/** Messages that the window takes without a connection, or for a destination with a lower in-flight limit. */
+const CAPACITY_MIN = 1000
 const INFLIGHT_MAX = SENDER_MESSAGES_MAX / 2
 /** A message must get this many `suspect` results, sent alone, before another is sent ahead of it to probe the destination. */
 const DISCONNECTS_BEFORE_PROBE = 3
@@ -51,8 +53,13 @@ export class SendWindow {
     return this.#inFlightCount
   }
 
-  get hasRoom(): boolean {
-    return this.#bytes < BYTES_MAX
+  /**
+   * True if the window should take another message, for a destination that allows `inflightMax` in flight. Messages beyond that would only
+   * wait here until the garbage collector promotes them. While one message is being isolated, they are taken as candidates for a probe.
+   */
+  hasRoom(inflightMax = 0): boolean {
+    if (this.#bytes >= BYTES_MAX) return false
+    return this.size < Math.max(CAPACITY_MIN, inflightMax) || this.#limit === 1
   }
 
   add(delivery: Delivery): void {

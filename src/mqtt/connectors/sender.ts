@@ -103,7 +103,7 @@ export class Sender {
   }
 
   get hasRoom(): boolean {
-    return this.#window.hasRoom
+    return this.#window.hasRoom(this.#connection?.destination?.limits.inflightMax)
   }
 
   add(delivery: Delivery): void {

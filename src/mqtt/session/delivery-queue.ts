@@ -9,6 +9,7 @@
  * flight is never reused [MQTT-2.2.1-4].
  */
 import { PositionSet } from '../../core/collections/position-set.ts'
+import { limits } from '../../core/limits.ts'
 import type { SharedTarget } from '../../core/ports/routing.ts'
 import type { StoredQueueEntry, UnloadedMessages } from '../../core/ports/storage/session-journal.ts'
 import { queuedBytes, type Publication } from '../../core/publication.ts'
@@ -72,9 +73,8 @@ export class DeliveryQueue {
   #largestStoredBytes = 0
   #inflightBytes = 0
   /**
-   * How many messages, and how many KiB, of a journaled session wait in memory before later ones stay on disk only. Also the read batch
-   * size. Messages from shared subscriptions stay in memory regardless. So may those awaiting retransmission (see `unload`), and others
-   * during a migration.
+   * How many messages, and how many KiB, of a journaled session wait in memory before later ones stay on disk only. Messages from shared
+   * subscriptions stay in memory regardless. So may those awaiting retransmission (see `unload`), and others during a migration.
    */
   readonly window: number
   /** Messages below this position must be in memory, whatever the window. */
@@ -174,20 +174,28 @@ export class DeliveryQueue {
     this.nextPosition = Math.max(this.nextPosition, position + 1)
   }
 
+  /**
+   * How many messages, and how many KiB, are read from disk in advance. It does not grow with a connector's larger `window`, because
+   * messages that wait long in memory are expensive to garbage-collect.
+   */
+  get readAhead(): number {
+    return Math.min(this.window, limits.queueWindow)
+  }
+
   /** True if more messages should be read from disk. */
   get wantsMore(): boolean {
     const { firstStored } = this
     if (firstStored === Infinity || this.isOver) return false
     if (firstStored < this.pinnedBelow) return true
     const isEmpty = this.#indexOf(firstStored) === this.#head
-    const isShort = this.#indexOf(firstStored) - this.#head < this.window
-    return isEmpty || (isShort && this.#waitingBytes < this.window * 1024)
+    const isShort = this.#indexOf(firstStored) - this.#head < this.readAhead
+    return isEmpty || (isShort && this.#waitingBytes < this.readAhead * 1024)
   }
 
-  /** True if `wantsMore` holds and at most half a window of messages waits ahead of the first disk-only one. */
+  /** True if `wantsMore` holds and at most half of `readAhead` waits ahead of the first disk-only one. */
   get isLow(): boolean {
     if (this.#stored === undefined || this.#stored.size === 0) return false
-    return (this.#indexOf(this.#stored.first) - this.#head) * 2 <= this.window && this.wantsMore
+    return (this.#indexOf(this.#stored.first) - this.#head) * 2 <= this.readAhead && this.wantsMore
   }
 
   /** Takes the first disk-only message into memory. */

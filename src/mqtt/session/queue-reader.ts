@@ -43,7 +43,7 @@ export class QueueReader {
     this.#commits = new CommitWaiters(components.journal, components.clock)
   }
 
-  /** Reads until the queue's in-memory window is full. */
+  /** Reads until the queue's `readAhead` is in memory. */
   read(owner: Owner): void {
     const { queue } = owner
     if (queue.isReading || this.#isStopped) return
@@ -93,7 +93,7 @@ export class QueueReader {
     this.#isStopped = true
   }
 
-  /** Fills the window. `missing` is a position that the previous attempt did not find; a second miss is an error. */
+  /** Reads while the queue wants more. `missing` is a position that the previous attempt did not find; a second miss is an error. */
   async #read(owner: Owner, queue: DeliveryQueue, missing?: number): Promise<void> {
     try {
       for (let isRetry = true; queue.wantsMore; isRetry = false) {
@@ -150,7 +150,7 @@ export class QueueReader {
   /** Loads one batch from disk. Returns true only if the number of disk-only messages has fallen. */
   async #readPart(clientId: ClientId, queue: DeliveryQueue): Promise<boolean> {
     const before = queue.storedCount
-    const count = Math.min(before, queue.window)
+    const count = Math.min(before, queue.readAhead)
     const entries = await this.#components.journal.readQueue(clientId, queue.firstStored, count)
     // The session may have ended, or messages may have been dropped, during the read.
     if (this.#isStopped || !queue.wantsMore) return false
