@@ -48,6 +48,9 @@ const SYNC_KEY = '\0sync'
 /** About a millisecond of work for the reader of a snapshot. */
 const SNAPSHOT_PAGE_ROWS = 500
 
+/** A write whose values are larger than this on average does not use a chained batch. */
+const CHAINED_ROW_BYTES_MAX = 2048
+
 const READ_AHEAD_BYTES = 256 * 1024
 /** A `page` request for at least this many rows counts as part of a scan, and may use the page thread. */
 const SCAN_PAGE_ROWS = 2000
@@ -155,7 +158,10 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isWriting = false
   }
 
-  async #write(operations: readonly StoreOperation[], sync: boolean): Promise<void> {
+  async #write(operations: StoreOperation[], sync: boolean): Promise<void> {
+    // A chained batch costs less per row, but keeps a native copy of its rows until a major garbage collection.
+    if (valueBytesOf(operations) > operations.length * CHAINED_ROW_BYTES_MAX)
+      return this.#database.batch(operations, { sync })
     const batch = this.#database.batch()
     for (const operation of operations) {
       if (operation.type === 'put') batch.put(operation.key, operation.value)
@@ -302,4 +308,10 @@ export class LevelStore extends SequencedStore implements Store {
     await this.#pageThread.close()
     await this.#database.close()
   }
+}
+
+function valueBytesOf(operations: readonly StoreOperation[]): number {
+  let bytes = 0
+  for (const operation of operations) if (operation.type === 'put') bytes += operation.value.length
+  return bytes
 }

@@ -35,6 +35,21 @@ export function storeContract(name: string, makeHarness: () => Promise<StoreHarn
       assert.equal(store.committed, 3)
     })
 
+    it('applies puts of large values and deletes in order, and keeps them when reopened', async () => {
+      const large = (key: string, byte: number): StoreOperation => ({
+        type: 'put',
+        key,
+        value: new Uint8Array(50_000).fill(byte),
+      })
+      store.append([large('a', 1), large('b', 2)])
+      await committed()
+      store.append([del('a'), del('b'), large('b', 3)])
+      await committed()
+      store = await harness.reopen()
+      const [a, b] = await store.getMany(['a', 'b'])
+      assert.deepEqual([a, b?.length, b?.at(-1)], [undefined, 50_000, 3])
+    })
+
     it('rejects an empty batch without consuming a sequence number', () => {
       assert.throws(() => store.append([]))
       assert.equal(store.append([put('a')]), 1)
