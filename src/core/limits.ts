@@ -135,7 +135,9 @@ export const limits = {
   replicaBacklogBytesMax: 64 * 1024 * 1024,
   /** Operations that the local store accepts between two commits. The rest of a burst waits, but a batch is never split. */
   writeOperationsMax: 8192,
-  writeBytesMax: 8 * 1024 * 1024,
+  writeBytesMax: 2 * 1024 * 1024,
+  /** Unacknowledged payload of one connection at which the node stops reading from it, while writes exceed the two limits above. */
+  unacknowledgedBytesMax: 512 * 1024,
   /**
    * Once an atomic write, such as the fan-out of a QoS 2 message, exceeds this, further copies for offline persistent sessions are dropped
    * (counted). Sessions with a current or recent migration are exempt.

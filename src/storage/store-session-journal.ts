@@ -95,6 +95,10 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.atomicBytes
   }
 
+  get isBacklogged(): boolean {
+    return this.#writer.isBacklogged
+  }
+
   putSession(record: SessionRecord): number {
     const key = sessionKey(this.#add(record.clientId).prefix)
     return this.#writer.put(key, encodeSession(key, record))

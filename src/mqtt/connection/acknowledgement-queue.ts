@@ -24,6 +24,8 @@ export class AcknowledgementSlot implements Acceptance {
   readonly packetId: number
   bytes: Uint8Array | undefined
   reasonCode = 0
+  /** Payload size of the PUBLISH that this slot acknowledges. */
+  payloadBytes = 0
   /** Journal sequence that must be committed before the response is sent. */
   storeSequence = 0
   /** Journal sequence that must be committed before this publication is sent to a peer; 0 means no wait. */
@@ -50,6 +52,11 @@ export class AcknowledgementSlot implements Acceptance {
     this.packetId = packetId
     this.bytes = bytes
     this.#queue = queue
+  }
+
+  countPayload(byteCount: number): void {
+    this.payloadBytes += byteCount
+    this.#queue.payloadBytes += byteCount
   }
 
   expect(): void {
@@ -93,6 +100,8 @@ export class AcknowledgementQueue {
   #last: AcknowledgementSlot | undefined
   length = 0
   pubackCount = 0
+  /** Sum of `payloadBytes` over all slots. */
+  payloadBytes = 0
   /** Number of slots that wait for a destination to accept their message, or for a SUBACK barrier. */
   unsettledCount = 0
   /** Sum of `heldCount` over all slots. */
@@ -140,6 +149,7 @@ export class AcknowledgementQueue {
     const slot = this.#first
     if (slot === undefined) throw new Error('no acknowledgement is waiting')
     if (slot.packetType === PUBACK) this.pubackCount--
+    this.payloadBytes -= slot.payloadBytes
     this.#first = slot.next
     slot.next = undefined // a QoS 2 receipt retains this slot, and must not keep later slots in memory
     if (--this.length === 0) this.#last = undefined

@@ -146,9 +146,12 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return (this.#mayAcknowledge ??= this.services.ownership.mayAcknowledge())
   }
 
-  /** True if a slow subscriber is applying back-pressure to this publisher. */
+  /** True if a slow subscriber or a backlogged store is applying back-pressure to this publisher. */
   get isHeld(): boolean {
-    return (this.#acknowledgements?.heldCount ?? 0) > 0
+    const queue = this.#acknowledgements
+    if (queue === undefined) return false
+    if (queue.heldCount > 0) return true
+    return queue.payloadBytes >= limits.unacknowledgedBytesMax && this.services.journal.isBacklogged
   }
 
   /** False while the broker has paused processing, during which the keep-alive timeout does not apply. */
@@ -271,7 +274,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.services.scheduler.awaitWake(this)
   }
 
-  /** Resumes reading once under half of `receiveMax` is in use and no publish waits for a slow subscriber. */
+  /** Resumes reading once fewer than half of `receiveMax` acknowledgements are pending and `isHeld` is false. */
   awaitAcknowledgements(): void {
     this.#awaitsAcknowledgements = true
   }
@@ -500,7 +503,8 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     }
     if (queue.isFinished) this.#acknowledgements = undefined
     else if (queue.isHeadWaitingForStore(committed)) scheduler.awaitStore(this)
-    const isFree = !this.isHeld && this.unacknowledgedCount * 2 < this.services.options.receiveMax
+    // Not `unacknowledgedCount`: it includes QoS 2 messages whose PUBREL cannot be read until reading resumes.
+    const isFree = !this.isHeld && queue.length * 2 < this.services.options.receiveMax
     if (this.#awaitsAcknowledgements && isFree) {
       this.#awaitsAcknowledgements = false
       this.services.clock.defer(() => this.continueReading())

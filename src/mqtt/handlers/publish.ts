@@ -164,6 +164,7 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
   const { decoder, journal, slow } = services
   const { packetId, qos, properties } = decoder
   const slot = connection.openSlot(qos === 1 ? packetType.puback : packetType.pubrec, packetId)
+  slot.countPayload(decoder.payloadEnd - decoder.payloadStart)
   if (topic.charCodeAt(0) === DOLLAR) services.queues?.allowRefusal(connection, topic, slot)
   if (refusal !== 0 || isRetainRefused(connection, topic)) {
     slot.reasonCode = refusal || reason.quotaExceeded

@@ -57,6 +57,30 @@ describe('a subscriber with a full queue', () => {
       assert.equal(harness.broker.stats.droppedQueueFull, 0)
     })
 
+  it('lets a publisher resume whose Receive Maximum is mostly used by unreleased QoS 2 messages', async () => {
+    harness = new MqttHarness({ inflightMax: 2, queueMessagesMax: 8, receiveMax: 12 })
+    slow = await harness.connect('slow', kept)
+    await harness.subscribe(slow, 'a')
+    publisher = await harness.connect('p')
+    for (let messageId = 1; messageId <= 12; messageId++)
+      publisher.send({
+        cmd: 'publish',
+        topic: 'a',
+        payload: '',
+        qos: 2,
+        dup: false,
+        retain: false,
+        messageId,
+      })
+    await harness.settle()
+    assert.equal(publisher.of('pubrec').length, 8)
+    for (let round = 0, seen = 0; round < 12; round++) {
+      seen = acknowledge(slow, seen)
+      await harness.settle()
+    }
+    assert.deepEqual([publisher.of('pubrec').length, slow.of('publish').length], [12, 12])
+  })
+
   it('blocks publishers only until the backpressure timeout; its messages are then dropped and counted, with one warning', async () => {
     await meet(kept)
     publish(publisher, 1, 15)

@@ -300,6 +300,8 @@ export interface SessionJournal {
   atomically(change: () => void): void
   /** Approximate size of the batch that `atomically` is collecting; 0 outside it. */
   readonly atomicBytes: number
+  /** True if changes arrive faster than the store commits them, so that a new one would wait in memory. */
+  readonly isBacklogged: boolean
   /** Sequence of the last change made, 0 before the first. */
   readonly appended: number
   /** Sequence up to which changes are committed. */
