@@ -50,6 +50,22 @@ describe('A connector on one simulated node', function () {
     )
   })
 
+  it("passes on the publisher's expiry, not its own maxAgeMs, also after a restart", async () => {
+    await start(SINK_LIMITS, { maxAgeMs: 3_600_000 })
+    stage.destination.isDown = true
+    const publisher = await stage.publisher()
+    for (const options of [{}, { expirySeconds: 600 }, { expirySeconds: 7200 }])
+      publisher.publish('t/a', 1, options)
+    await stage.pass(1)
+    stage.ownerOf('out').crash('test')
+    stage.destination.isDown = false
+    await stage.pass(20)
+    const minutes = stage.destination.stored.map(
+      ({ expiresInMs }) => expiresInMs && Math.round(expiresInMs / 60_000),
+    )
+    assert.deepEqual(minutes, [undefined, 10, 120])
+  })
+
   it('fills its in-flight window with messages of a single topic', async () => {
     await start(PIPELINED_LIMITS)
     stage.destination.roundTripMs = 1000

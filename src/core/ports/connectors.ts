@@ -45,7 +45,7 @@ export interface ConnectorMessage {
   readonly enqueuedUs: number
   /** Encoded as in `Publication.properties`. */
   readonly properties: Uint8Array | undefined
-  /** Remaining lifetime when `send` is called; undefined if the message never expires. */
+  /** The rest of the publisher's Message Expiry Interval when `send` is called; undefined if it set none. */
   readonly expiresInMs: number | undefined
   /** The publisher's client id, if it is known. */
   readonly publisher: string | undefined

@@ -12,6 +12,7 @@ import { publishedTopic } from '../../core/queue-names.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { hasCrossed } from '../bridges/loop-marker.ts'
 import { isInPartition } from '../queues/key-order.ts'
+import { publishedExpiryOf } from '../queues/message-metadata.ts'
 import { QueuedConnectorMessage } from '../queues/message-origin.ts'
 import type { QueueDispatcher } from '../queues/queue-dispatcher.ts'
 import { DriverLoader } from './driver-loader.ts'
@@ -116,7 +117,8 @@ export class RunningConnector {
   }
 
   #messageOf(delivery: Delivery): ConnectorMessage {
-    const { topic, expiresAtMs } = delivery.publication
+    const { topic } = delivery.publication
+    const expiresAtMs = publishedExpiryOf(delivery.publication)
     const expiresInMs = expiresAtMs === undefined ? undefined : expiresAtMs - this.#ports.timeline.now()
     return new QueuedConnectorMessage(delivery, publishedTopic(topic, this.definition.name), expiresInMs)
   }

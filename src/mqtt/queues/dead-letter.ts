@@ -6,7 +6,7 @@ import type { MessageId, Publication } from '../../core/publication.ts'
 import { isGroupName, publishedTopic, queuePrefix } from '../../core/queue-names.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, walkProperties } from '../wire/properties.ts'
-import { metadataOf } from './message-metadata.ts'
+import { metadataOf, publishedExpiryOf } from './message-metadata.ts'
 
 const SOURCE_PROPERTY = 'dead-letter-source'
 const REASON_PROPERTY = 'dead-letter-reason'
@@ -55,7 +55,11 @@ export function lateMessageOf(message: Message, from: SourceQueue): Publication 
   const topic = queuePrefix(from.name) + publishedTopic(message.publication.topic, from.name)
   const target = encodeUserProperty(REDRIVE_PROPERTY, from.name + LATE)
   const properties = Buffer.concat([transferredProperties(message.publication) ?? NONE, target])
-  return { ...transferOf(message, from.id, topic), properties }
+  return {
+    ...transferOf(message, from.id, topic),
+    properties,
+    expiresAtMs: publishedExpiryOf(message.publication),
+  }
 }
 
 /** Adds a connector's origin, and removes dead-letter properties that a client set, because they are trusted after the transfer. */

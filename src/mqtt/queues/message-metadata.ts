@@ -20,23 +20,41 @@ export interface MessageMetadata {
   readonly deliveries: number
   /** True if the message was redriven from a dead-letter queue. */
   readonly isRedriven: boolean
+  /**
+   * How much a connector's `maxAgeMs` has shortened the message's lifetime; Infinity if the publisher set no expiry. Absent if it has not.
+   */
+  readonly shortenedByMs?: number | undefined
   /** How the message was published; set only in a connector's queue. See message-origin.ts. */
   readonly origin?: string | undefined
 }
 
-export function encodeMetadata({ enqueuedUs, deliveries, isRedriven, origin }: MessageMetadata): string {
+export function encodeMetadata({
+  enqueuedUs,
+  deliveries,
+  isRedriven,
+  shortenedByMs,
+  origin,
+}: MessageMetadata): string {
   const rest = origin === undefined ? '' : ` ${origin}`
-  if (deliveries === 0 && !isRedriven) return `${MARK}${decimal(enqueuedUs)}${rest}`
-  return `${MARK}${enqueuedUs},${deliveries},${Number(isRedriven)}${rest}`
+  if (deliveries === 0 && !isRedriven && !shortenedByMs) return `${MARK}${decimal(enqueuedUs)}${rest}`
+  const shortened = shortenedByMs ? `,${shortenedByMs}` : ''
+  return `${MARK}${decimal(enqueuedUs)},${deliveries},${Number(isRedriven)}${shortened}${rest}`
 }
 
 export function metadataOf({ publisher }: Pick<Publication, 'publisher'>): MessageMetadata {
   if (!publisher.startsWith(MARK)) return { enqueuedUs: 0, deliveries: 0, isRedriven: false }
   const end = publisher.indexOf(' ')
   const fields = publisher.slice(MARK.length, end === -1 ? undefined : end).split(',')
-  const [enqueuedUs = 0, deliveries = 0, redriven = 0] = fields.map(Number)
+  const [enqueuedUs = 0, deliveries = 0, redriven = 0, shortenedByMs] = fields.map(Number)
   const metadata = { enqueuedUs, deliveries, isRedriven: redriven === 1 }
-  return end === -1 ? metadata : { ...metadata, origin: publisher.slice(end + 1) }
+  return end === -1 ? metadata : { ...metadata, shortenedByMs, origin: publisher.slice(end + 1) }
+}
+
+/** Returns the expiry of a message in a connector's queue without the connector's `maxAgeMs`, which limits only the wait in the backlog. */
+export function publishedExpiryOf(publication: Publication): number | undefined {
+  if (publication.expiresAtMs === undefined) return undefined
+  const { shortenedByMs = 0 } = metadataOf(publication)
+  return shortenedByMs === Infinity ? undefined : publication.expiresAtMs + shortenedByMs
 }
 
 export function withMetadata(publication: Publication, change: Partial<MessageMetadata>): Publication {

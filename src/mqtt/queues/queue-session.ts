@@ -347,13 +347,15 @@ export class QueueSession extends Session {
       expiresAtMs = Math.min(expiresAtMs ?? Infinity, timeline.now() + declaration.maxAgeMs)
     const enqueuedUs = this.times.next()
     let origin: string | undefined
+    let shortenedByMs: number | undefined
     if (declaration?.connector !== undefined) {
       const { id: queueId } = declaration.part?.of ?? declaration
       const returning = parseConnectorOrigin(publication, queueId)
       if (returning === undefined) origin = this.#originOf(publication, queueId, enqueuedUs)
       else ({ origin, properties } = returning)
+      if (expiresAtMs !== undefined) shortenedByMs = Math.floor((kept.expiresAtMs ?? Infinity) - expiresAtMs)
     }
-    const publisher = encodeMetadata({ enqueuedUs, deliveries: 0, isRedriven, origin })
+    const publisher = encodeMetadata({ enqueuedUs, deliveries: 0, isRedriven, shortenedByMs, origin })
     super.deliver(
       { topic, payload, qos, retain, properties, expiresAtMs, publisher, id: kept.id },
       match.qos === 1 && !match.retainAsPublished ? match : { ...match, qos: 1, retainAsPublished: false },
