@@ -51,8 +51,6 @@ describe('a durable queue whose machine is permanently lost with its disk, repea
       sessions: { copies: 2 },
       queues: { declared },
     })
-    for (const { name } of declared)
-      await lab.until(`every node routes to ${name}`, async () => (await statusOf(name))?.isRouted === true)
   })
 
   after(async function () {

@@ -23,8 +23,8 @@ export interface ConnectionServices extends MqttServices {
 }
 
 export interface SessionsForConnections {
-  /** False until the node has joined and synchronized with its peers. CONNECTs wait until then. */
-  readonly isServing: boolean
+  /** False until the node has joined, synchronized with its peers and found its configured queues. CONNECTs wait until then. */
+  readonly takesConnects: boolean
   /** True while the node drains, and so refuses every CONNECT. */
   readonly isDraining: boolean
   readonly establisher: {

@@ -32,7 +32,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
   connection.clientId = packet.clientId
   connection.claimedUsername = loggableUsername(packet.username)
   const { services } = connection
-  if (!services.sessions.isServing) {
+  if (!services.sessions.takesConnects) {
     connection.awaitWake()
     return 'retry'
   }

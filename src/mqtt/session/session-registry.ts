@@ -54,6 +54,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   isDraining = false
   connectionCountMax = 0
   #isStopped = false
+  #areConnectsDelayed = false
 
   constructor(shared: Omit<ConnectionServices, 'sessions'>) {
     const services = { ...shared, sessions: this }
@@ -123,12 +124,24 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     return this.#connections
   }
 
-  /** False until the node has joined and synchronized with its peers. CONNECTs wait until then. */
+  /** False until the node has joined and synchronized with its peers. */
   get isServing(): boolean {
     return this.held.isServing
   }
 
-  /** Starts processing waiting and future CONNECTs. */
+  get takesConnects(): boolean {
+    return this.isServing && !this.#areConnectsDelayed
+  }
+
+  /** Makes CONNECTs wait for `ready` as well as for `serve`. */
+  async delayConnects(ready: Promise<void>): Promise<void> {
+    this.#areConnectsDelayed = true
+    await ready
+    this.#areConnectsDelayed = false
+    this.#services.scheduler.wake()
+  }
+
+  /** Starts processing waiting and future CONNECTs, unless `delayConnects` holds them. */
   serve(): void {
     this.held.serve()
     this.orphans.serve()

@@ -96,7 +96,7 @@ export async function openBroker(
     options,
   )
   closers.add(() => broker.stop())
-  const ready = whenQueuesExist(broker, options.declared ?? [], clock)
+  const ready = broker.mqtt.sessions.delayConnects(whenQueuesExist(broker, options.declared ?? [], clock))
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready }, options.mqtt)
   closers.add(() => messaging.close())
   return { broker, mesh, replication, events, messaging, listeners }

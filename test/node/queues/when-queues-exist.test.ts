@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import type { QueueDeclaration } from '../../../src/core/ports/queues.ts'
+import { queueClientId } from '../../../src/core/queue-names.ts'
 import { partitionRoute, partsOf } from '../../../src/core/queue-partitions.ts'
 import { whenQueuesExist } from '../../../src/node/wiring/when-queues-exist.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
@@ -13,9 +14,13 @@ describe('whenQueuesExist', () => {
     const queue = { name: 'q', id: 'id', maxBytes: 3000, partitions: 3 } as QueueDeclaration
     const routes = partsOf(queue).map(part => ({ group: partitionRoute(part) }))
     let remote = routes.slice(1, 2)
+    const localId = queueClientId(partsOf(queue)[0]?.name ?? '')
     const broker = {
       whenServing: (listener: () => void) => listener(),
-      queues: { records: new Map([['q', queue]]), here: () => [{ name: 'q', partition: '0' }] },
+      queues: { records: new Map([['q', queue]]) },
+      mqtt: {
+        sessions: { sessions: new Map([[localId, { subscriptions: new Map([['$queue/q/#', {}]]) }]]) },
+      },
       remoteIndex: { match: () => [], matchParts: () => remote, unknownNodes: [] },
     }
     let isResolved = false
