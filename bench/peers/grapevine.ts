@@ -37,6 +37,8 @@ export interface NodeStart extends Pick<StartOptions, 'core' | 'directory' | 'si
   id: string
   /** Configuration sections; each replaces the bench's default section of the same name. */
   configuration: object
+  /** Keys that are added to the bench's `mqtt` section. */
+  mqtt?: object
 }
 
 /** A running Grapevine node in its own process, listening on loopback. */
@@ -52,7 +54,12 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
   const file = join(directory, `${id}.yaml`)
   const configuration = {
     node: { id, cluster: 'bench', dataDir: join(directory, id) },
-    mqtt: { host: '127.0.0.1', port, ...(certificate && { tls: { port: tlsPort, ...certificate } }) },
+    mqtt: {
+      host: '127.0.0.1',
+      port,
+      ...(certificate && { tls: { port: tlsPort, ...certificate } }),
+      ...options.mqtt,
+    },
     mesh: { host: '127.0.0.1', port: meshPort },
     admin: { host: '127.0.0.1', port: adminPort },
     auth: { anonymous: true },

@@ -15,11 +15,11 @@ const ROUND_TRIP_MS = 100
 const LINK_WINDOW = 1024
 const LINK_LIMIT = (LINK_WINDOW * 1000) / ROUND_TRIP_MS
 
-const bridgeScenario: Scenario = {
-  ...{ id: 'bridge', title: 'An outbound bridge at QoS 1', group: 'bridges', against: 'own' },
+const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Scenario => ({
+  ...{ id, title: `An outbound bridge to ${remoteName} at QoS 1`, group: 'bridges', against: 'own' },
   description:
-    `${spec.publishers} publishers on the bridging broker, each to a subscriber on a remote Mosquitto; ` +
-    `${spec.payloadBytes} B, MQTT 5 and 1000 in flight on the bridge. Grapevine writes its backlog to disk, Mosquitto does not`,
+    `${spec.publishers} publishers on the bridging broker, each to a subscriber on a remote ${remoteName}; ` +
+    `${spec.payloadBytes} B, MQTT 5 on the bridge. Grapevine writes its backlog to disk, Mosquitto does not`,
   contestant: 'grapevine',
   beside: mosquitto,
   metrics: [
@@ -27,16 +27,18 @@ const bridgeScenario: Scenario = {
     { key: 'deliveredPerSecond', title: 'delivered', unit: '/s', better: 'higher' },
     { key: 'mosquittoPerSecond', title: 'Mosquitto', unit: '/s' },
     { key: 'brokerCores', title: 'broker', unit: 'cores' },
+    { key: 'mosquittoCores', title: 'Mosquitto', unit: 'cores' },
+    { key: 'remoteCores', title: 'remote and load', unit: 'cores' },
     { key: 'lost', title: 'lost', unit: '' },
   ],
   budgets: [{ kind: 'at-least', value: 100 }],
   async measure(context) {
-    const own = await measureBridge(context, (place, port) => {
+    const own = await measureBridge(context, remote, (place, port) => {
       const topics = [{ filter: 'bench/#' }]
       const connectors = [{ name: 'remote', type: 'mqtt', urls: [`mqtt://127.0.0.1:${port}`], topics }]
-      return startNode({ ...place, id: 'bench', configuration: { connectors } })
+      return startNode({ ...place, id: 'source', configuration: { connectors } })
     })
-    const peer = await measureBridge(context, (place, port) =>
+    const peer = await measureBridge(context, remote, (place, port) =>
       startMosquitto({ ...place, tuneFor: 'throughput' }, [
         ...['connection remote', `address 127.0.0.1:${port}`, 'bridge_protocol_version mqttv50'],
         'topic bench/# out 1',
@@ -50,11 +52,13 @@ const bridgeScenario: Scenario = {
       deliveredPerSecond,
       mosquittoPerSecond: peer.deliveredPerSecond,
       brokerCores,
+      mosquittoCores: peer.brokerCores,
+      remoteCores: (own.subscriberBrokerCores ?? 0) + own.loadCores,
       lost,
     }
     return { metrics, ...(fault !== undefined && { fault }) }
   },
-}
+})
 
 const linkScenario: Scenario = {
   ...{
@@ -117,20 +121,17 @@ const linkScenario: Scenario = {
 }
 
 type Place = { directory: string; core: number | null; signal: AbortSignal }
+type StartRemote = (place: Place) => Promise<RunningBroker>
 
-/** Runs the flow over a bridge. The source broker has its own core; the remote Mosquitto shares the load's. */
+/** Runs the flow over a bridge. The source broker has its own core; the remote broker shares the load's. */
 function measureBridge(
   context: RunContext,
+  startRemote: StartRemote,
   startSource: (place: Place, remotePort: number) => Promise<RunningBroker>,
 ): Promise<FlowResult> {
   const { cores, signal } = context
   return withCleanup(async (directory, defer) => {
-    const remote = await mosquitto.start({
-      directory,
-      signal,
-      core: cores?.load ?? null,
-      tuneFor: 'throughput',
-    })
+    const remote = await startRemote({ directory, signal, core: cores?.load ?? null })
     defer(() => remote.stop())
     const source = await startSource({ directory, signal, core: cores?.broker ?? null }, remote.port)
     defer(() => source.stop())
@@ -161,4 +162,17 @@ async function withCleanup<T>(
   }
 }
 
-export const bridgeScenarios: readonly Scenario[] = [bridgeScenario, linkScenario]
+export const bridgeScenarios: readonly Scenario[] = [
+  bridgeScenario('bridge', 'Mosquitto', place => startMosquitto({ ...place, tuneFor: 'throughput' })),
+  // A remote Mosquitto can saturate its core before either bridge does. A faster remote broker shows the limits of the bridges themselves.
+  bridgeScenario('bridge-grapevine', 'Grapevine', place =>
+    // Mosquitto 2.0.11's bridge overshoots Receive Maximum and would be disconnected, so the limit is set beyond the load's window.
+    startNode({
+      ...place,
+      id: 'remote',
+      mqtt: { receiveMax: 65_535 },
+      configuration: { sessions: { inflightMax: 1000 } },
+    }),
+  ),
+  linkScenario,
+]
