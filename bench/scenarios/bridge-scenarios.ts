@@ -29,6 +29,7 @@ const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Sc
     { key: 'brokerCores', title: 'broker', unit: 'cores' },
     { key: 'mosquittoCores', title: 'Mosquitto', unit: 'cores' },
     { key: 'remoteCores', title: 'remote and load', unit: 'cores' },
+    { key: 'mosquittoRemoteCores', title: 'with Mosquitto', unit: 'cores' },
     { key: 'lost', title: 'lost', unit: '' },
   ],
   budgets: [{ kind: 'at-least', value: 100 }],
@@ -54,6 +55,7 @@ const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Sc
       brokerCores,
       mosquittoCores: peer.brokerCores,
       remoteCores: (own.subscriberBrokerCores ?? 0) + own.loadCores,
+      mosquittoRemoteCores: (peer.subscriberBrokerCores ?? 0) + peer.loadCores,
       lost,
     }
     return { metrics, ...(fault !== undefined && { fault }) }
