@@ -9,6 +9,7 @@ import type {
 } from '../../src/admin/routes/queue-routes.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/mqtt/queues/dead-letter.ts'
+import { withMetadata } from '../../src/mqtt/queues/message-metadata.ts'
 import { encodeUserProperty } from '../../src/mqtt/wire/properties.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
@@ -203,6 +204,14 @@ describe('a message that is moved out of a partition replaced by a resize', () =
   it('is not mistaken for a dead letter or a redriven message if its publisher forged the dead-letter properties', () => {
     const moved = lateMessageOf({ position: 0, publication }, queue)
     assert.deepEqual([originOf(moved), parseTarget(moved)?.isRedriven], [undefined, false])
+  })
+
+  it("regains its publisher's expiry if a connector's maxAgeMs had shortened it", () => {
+    const expiries = [undefined, 500, Infinity].map(shortenedByMs => {
+      const queued = withMetadata({ ...publication, expiresAtMs: 1000 }, { shortenedByMs, origin: 'id-1' })
+      return lateMessageOf({ position: 0, publication: queued }, queue).expiresAtMs
+    })
+    assert.deepEqual(expiries, [1000, 1500, undefined])
   })
 
   it('keeps its source queue and reason if it is a dead letter', () => {
