@@ -9,6 +9,7 @@ import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
+import { endRefusedExchange } from './refused-exchange.ts'
 
 const DOLLAR = 0x24
 
@@ -184,7 +185,6 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
       journal.atomically(() => {
         route(connection, publication, slot)
         if (slot.reasonCode === 0) session?.publications.receive(packetId, publication.id, slot)
-        else connection.openReceives?.delete(packetId)
       })
       if (session?.isJournaled === true) slot.sendAfter = journal.appended
     } else if (receipt.id !== undefined && receipt.acceptance.outstanding > 0) {
@@ -198,6 +198,7 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
     }
     slot.requireCommitted(session?.isJournaled === true ? journal.appended : 0)
   }
+  if (slot.reasonCode !== 0) endRefusedExchange(connection, slot)
   if (slow.isDue) slow.hold(slot, session)
   connection.slotReady()
   return slot.isFull

@@ -7,6 +7,7 @@ import type { Publication } from '../../core/publication.ts'
 import { isQueueFilter, topicAckOf, queueBase, queueOfTopic } from '../../core/queue-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
+import { endRefusedExchange } from '../handlers/refused-exchange.ts'
 import { reason } from '../reason-codes.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed } from '../wire/properties.ts'
@@ -57,15 +58,11 @@ export function handleTopicAck(
 
 /** Lets a queue refuse the PUBLISH. Not in MQTT 3, which has no reason codes, nor with RETAIN, since the message is retained anyway. */
 export function allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void {
-  const { version, services, session } = connection
+  const { version, services } = connection
   if (version < 5 || services.decoder.retain || !isQueueFilter(topic)) return
-  const { packetId } = slot
   slot.refuse = why => {
     slot.reasonCode = why === 'full' ? reason.quotaExceeded : reason.topicNameInvalid
     services.stats.publishesUnqueued++
-    if (slot.packetType !== packetType.pubrec) return
-    // A PUBREC with an error code ends the exchange [MQTT-4.3.3-9].
-    session?.publications.releaseReceived(packetId)
-    connection.openReceives?.delete(packetId)
+    endRefusedExchange(connection, slot)
   }
 }
