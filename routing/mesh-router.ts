@@ -227,7 +227,7 @@ export class MeshRouter implements PublishRouter {
     wasRefused: boolean,
   ): void {
     if (isForQueue(target)) {
-      this.#offers.returned(nodeId, publication, acceptance, wasRefused)
+      this.#offers.refused(nodeId, publication, acceptance)
       return
     }
     const nodeCount = this.#forwarder.members.length + 1

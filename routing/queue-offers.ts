@@ -2,13 +2,14 @@
  * Routes a publication addressed to a durable queue (`$queue/<name>/…`), if the publisher can be notified that the queue
  * is full.
  *
- * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. If that node is unreachable, or refuses
- * after the publisher can no longer be notified, the publication is forwarded as an ordinary message, which can displace older ones.
+ * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. Once it is in the outbox, the publisher is
+ * acknowledged and can no longer be notified, so `PeerQueue` turns it into an ordinary forward, which can displace older messages.
  */
 import type { NodeId } from '../src/core/ids.ts'
 import type { Acceptance, Forwarder, SharedTarget } from '../src/core/ports/routing.ts'
 import type { Publication } from '../src/core/publication.ts'
 import type { LocalRouter } from './local-router.ts'
+import { targetGroupOf } from './wire/forward-codec.ts'
 
 /** Group name of the forwarding target for queues. It cannot collide with a client's group, whose name has no slash. */
 const QUEUES = '$queue/'
@@ -16,6 +17,11 @@ const target: SharedTarget = { group: QUEUES, filter: '' }
 
 export function isForQueue({ group }: SharedTarget): boolean {
   return group === QUEUES
+}
+
+/** True for a PUBLISH frame that the queue's node may refuse. */
+export function isQueueOffer(frame: Uint8Array): boolean {
+  return targetGroupOf(frame)?.startsWith(QUEUES) === true
 }
 
 export class QueueOffers {
@@ -50,14 +56,9 @@ export class QueueOffers {
     }
   }
 
-  /** Called when the queue's node refused the publication, or is offline or unreachable. */
-  returned(
-    nodeId: NodeId,
-    publication: Publication,
-    acceptance: Acceptance | undefined,
-    wasRefused: boolean,
-  ): void {
-    if (wasRefused && acceptance?.refuse !== undefined) acceptance.refuse('full')
+  /** Called when the queue's node refused the publication. An offer from the outbox of an older release has no publisher to notify. */
+  refused(nodeId: NodeId, publication: Publication, acceptance: Acceptance | undefined): void {
+    if (acceptance?.refuse !== undefined) acceptance.refuse('full')
     else this.#forwarder.forward(nodeId, publication, acceptance)
   }
 }

@@ -10,8 +10,8 @@ import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { OutboxJournal } from '../../src/core/ports/storage/outbox-journal.ts'
 import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import { isForQueue } from '../queue-offers.ts'
-import { decodePublish, isForGroup, qosOf, stampPublish } from '../wire/forward-codec.ts'
+import { isQueueOffer } from '../queue-offers.ts'
+import { isForGroup, qosOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats, ForwardQueueStatus } from './forwarder-stats.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
@@ -29,7 +29,7 @@ export interface ForwardPeersListener {
   onRefilled(peer: ForwardPeer): void
   /** Called when a queue stops being full. */
   onRoom(): void
-  /** Called with a shared-subscription message or queue offer (`QueueOffers`) whose node is offline or unreachable, to redispatch it. */
+  /** Called with a shared-subscription message whose node is offline or unreachable, to redispatch it. */
   onTakenBack(nodeId: NodeId, undelivered: Undelivered): void
   /** Called when a node has been forgotten. */
   onForgotten(): void
@@ -221,15 +221,16 @@ export class ForwardPeers {
 }
 
 function isForSharedSubscription({ frame }: OutgoingForward): boolean {
-  if (!isForGroup(frame)) return false
-  stampPublish(frame, 1, 0) // decoding needs a valid sequence, which an unsent frame lacks
-  const target = decodePublish(frame, 0)?.target
-  return target !== undefined && !isForQueue(target)
+  return isForGroup(frame) && !isQueueOffer(frame)
 }
 
-/** True for a shared-subscription message or queue offer that is only in memory and may be redispatched. */
+/**
+ * True for a shared-subscription message that is only in memory and may be redispatched. A queue offer keeps its place, so that it stays
+ * ahead of its publisher's later messages, unless it was refused and has nothing left to deliver.
+ */
 function canRedispatch(entry: OutgoingForward): boolean {
-  return entry.position === 0 && isForGroup(entry.frame) && !mayBeDelivered(entry)
+  if (entry.position > 0) return false
+  return isQueueOffer(entry.frame) ? entry.isRefused : isForGroup(entry.frame) && !mayBeDelivered(entry)
 }
 
 /** True for a QoS 2 message that this process has sent. Redispatching it could deliver it to two members [MQTT-4.8.2-5]. */

@@ -9,8 +9,9 @@ import type { Acceptance } from '../../src/core/ports/routing.ts'
 import type { Handover } from './handover.ts'
 
 export interface OutgoingForward {
-  readonly sequence: number
-  readonly frame: Uint8Array
+  /** Changes only when a queue offer is resent (`isResendDue`). */
+  sequence: number
+  frame: Uint8Array
   /** Expiry time on the node's timeline; undefined if the publication never expires. */
   readonly expiresAtMs: number | undefined
   /** Monotonic time at which the entry was added to this in-memory list. */
@@ -25,6 +26,8 @@ export interface OutgoingForward {
   isSent: boolean
   /** True if the peer sent REFUSE (its ACCEPT still follows), or if `PeerQueue.abandon` redispatched the entry. */
   isRefused: boolean
+  /** True for a queue offer that the peer refused after it had become an ordinary forward. Its ACCEPT does not release it. */
+  isResendDue?: boolean
   /** For a refused entry in the outbox: the redispatch that must complete before its outbox record is deleted. */
   handover?: Handover
   /** Number of earlier dispatch attempts; always 0 for an entry from `addStored`. */
@@ -39,7 +42,7 @@ export class OutgoingForwards {
   #head = 0
   /** Index of the next entry to send on the current link. */
   #cursor = 0
-  /** Index of the first memory-only entry. The unaccepted entries before it are in the outbox, and no later one is. */
+  /** Index of the first memory-only entry. The unaccepted entries before it are in the outbox; a later one only if it is resent. */
   #unstored = 0
   #lastSequence = 0
   byteCount = 0
@@ -111,7 +114,13 @@ export class OutgoingForwards {
 
   /** The oldest memory-only entry, if any. */
   get firstUnstored(): OutgoingForward | undefined {
+    while ((this.#entries[this.#unstored]?.position ?? 0) > 0) this.#unstored++
     return this.#entries[this.#unstored]
+  }
+
+  replaceFrame(entry: OutgoingForward, frame: Uint8Array): void {
+    this.byteCount += frame.length - entry.frame.length
+    entry.frame = frame
   }
 
   /** Marks `firstUnstored` as written to the outbox. */
@@ -127,18 +136,20 @@ export class OutgoingForwards {
     this.#cursor = this.#head
   }
 
-  /** Releases all entries up to `sequence`. Returns false if that sequence is above the last one assigned. */
+  /** Releases all entries up to `sequence`, except those to resend. Returns false if that sequence is above the last one assigned. */
   accept(sequence: number): boolean {
     if (sequence > this.#lastSequence) return false
+    let resent: OutgoingForward[] | undefined
     for (;;) {
       const entry = this.#entries[this.#head]
       if (entry === undefined || entry.sequence > sequence) break
       this.#head++
-      this.byteCount -= entry.frame.length
-      this.#onAccepted(entry)
+      if (entry.isResendDue === true) (resent ??= []).push(entry)
+      else this.#release(entry)
     }
     if (this.#cursor < this.#head) this.#cursor = this.#head
     if (this.#unstored < this.#head) this.#unstored = this.#head
+    if (resent !== undefined) this.#resend(resent)
     if (this.#head === this.#entries.length) {
       this.#entries = []
       this.#head = this.#cursor = this.#unstored = 0
@@ -149,6 +160,25 @@ export class OutgoingForwards {
       this.#head = 0
     }
     return true
+  }
+
+  #release(entry: OutgoingForward): void {
+    this.byteCount -= entry.frame.length
+    this.#onAccepted(entry)
+  }
+
+  /** Inserts the entries ahead of all that were not sent on this link. The peer ignores a sequence that it has seen, so all get new ones. */
+  #resend(resent: readonly OutgoingForward[]): void {
+    const unsent = this.#entries.splice(this.#cursor)
+    this.#unstored = Math.min(this.#unstored, this.#cursor)
+    for (const entry of [...resent, ...unsent]) {
+      if (entry.isRefused) continue
+      entry.isResendDue = false
+      entry.sequence = ++this.#lastSequence
+      this.#entries.push(entry)
+    }
+    // These were redispatched. Under a new sequence, the peer could deliver them too.
+    for (const entry of unsent) if (entry.isRefused) this.#release(entry)
   }
 
   find(sequence: number): OutgoingForward | undefined {

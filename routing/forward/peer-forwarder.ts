@@ -426,6 +426,8 @@ export class PeerForwarder implements Forwarder {
     if (kind === frameKind.flush) return this.#flushes.onFlush(peer, sequence)
     if (kind === frameKind.flushed) return this.#flushes.onFlushed(peer, sequence)
     if (kind !== frameKind.accept && kind !== frameKind.resume) return false
+    // Rewind first, so that `accept` puts refused queue offers ahead of everything that is sent again.
+    if (kind === frameKind.resume) peer.queue.rewind()
     if (!peer.queue.accept(sequence)) return false
     this.#lagging.accepted(peer)
     if (kind === frameKind.resume) {

@@ -17,6 +17,8 @@ import type { OutboxRecord } from '../../src/core/ports/storage/outbox-journal.t
 import type { Acceptance } from '../../src/core/ports/routing.ts'
 import type { MessageId } from '../../src/core/publication.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
+import { isQueueOffer } from '../queue-offers.ts'
+import { isForGroup, withoutTarget } from '../wire/forward-codec.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
 import { Handover } from './handover.ts'
 import type { LatencyHistogram } from '../../src/core/latency-histogram.ts'
@@ -198,10 +200,17 @@ export class PeerQueue {
     this.#updateFull()
   }
 
-  /** Marks an entry as refused. Returns the publication to redispatch, or undefined if it was already refused or is no longer queued. */
+  /**
+   * Marks an entry as refused, and returns the publication to redispatch. Returns undefined if it was already refused, is no longer queued,
+   * or is a queue offer that was stored after it was sent; this queue resends that one itself.
+   */
   refused(sequence: number): Undelivered | undefined {
     const entry = this.#outgoing.find(sequence)
     if (entry === undefined || entry.isRefused) return undefined
+    if (!isForGroup(entry.frame)) {
+      entry.isResendDue = true
+      return undefined
+    }
     entry.isRefused = true
     const { frame, expiresAtMs, acceptance, attempt, publisher } = entry
     entry.acceptance = undefined
@@ -258,6 +267,7 @@ export class PeerQueue {
       const undelivered = isWanted(entry) ? this.refused(entry.sequence) : undefined
       if (undelivered !== undefined) redispatch(undelivered)
       if (!entry.isRefused) count++
+      entry.isResendDue = false
       this.#outgoing.accept(entry.sequence)
     }
     this.#updateFull()
@@ -342,6 +352,7 @@ export class PeerQueue {
     const { stats } = this.#components
     for (let entry = this.#outgoing.firstUnstored; entry !== undefined;) {
       if (!this.#isOffline && !this.#fits(entry.frame)) return
+      if (!entry.isRefused) this.#outgoing.replaceFrame(entry, storedForm(entry.frame))
       const sequence = this.#outbox.add(entry.frame, entry.expiresAtMs, entry.publisher)
       stats.stored++
       this.#outbox.taken(this.#outbox.last)
@@ -362,7 +373,9 @@ export class PeerQueue {
     if (taken > 0) this.#held = this.#held.slice(taken)
   }
 
-  #store({ frame, expiresAtMs, acceptance, publisher }: Held): void {
+  #store(held: Held): void {
+    const { expiresAtMs, acceptance, publisher } = held
+    const frame = storedForm(held.frame)
     const sequence = this.#outbox.add(frame, expiresAtMs, publisher)
     acceptance?.requireCommitted(sequence)
     this.#components.stats.stored++
@@ -419,4 +432,9 @@ export class PeerQueue {
     const isOver = count >= countMax || bytes >= bytesMax || this.#held.length > 0
     this.#isFull = isOver || (this.#isFull && (count * 2 >= countMax || bytes * 2 >= bytesMax))
   }
+}
+
+/** Turns a queue offer into an ordinary forward. Storing it acknowledges its publisher, so the queue must no longer refuse it. */
+function storedForm(frame: Uint8Array): Uint8Array {
+  return isQueueOffer(frame) ? withoutTarget(frame) : frame
 }

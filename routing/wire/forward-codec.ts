@@ -163,6 +163,26 @@ export function isForGroup(frame: Uint8Array): boolean {
   return ((frame[1] as number) & SHARED) !== 0
 }
 
+/** Returns the group name of the target of a PUBLISH frame that this node encoded, with any `KEY_MARK` suffix. */
+export function targetGroupOf(frame: Uint8Array): string | undefined {
+  return isForGroup(frame) ? readText(frame, targetOffset(frame)) : undefined
+}
+
+/** Returns a copy of a PUBLISH frame with a target, addressed to ordinary subscribers instead. */
+export function withoutTarget(frame: Uint8Array): Uint8Array {
+  const start = targetOffset(frame)
+  const end = textEnd(frame, textEnd(frame, start))
+  const copy = Buffer.concat([frame.subarray(0, start), frame.subarray(end)])
+  copy[1] = (frame[1] as number) & ~SHARED
+  return copy
+}
+
+function targetOffset(frame: Uint8Array): number {
+  const flags = frame[1] as number
+  const topicAt = FIXED_BYTES + (frame[0] === frameKind.tracedPublish ? CONTEXT_BYTES : 0)
+  return textEnd(frame, topicAt) + (flags & ID ? PAIR_BYTES : 0) + (flags & STAMP ? PAIR_BYTES : 0)
+}
+
 export function isPublish(frame: Uint8Array): boolean {
   return frame[0] === frameKind.publish || frame[0] === frameKind.tracedPublish
 }

@@ -84,6 +84,8 @@ export class ForwardingNode {
   isJournaling = false
   /** If true, commits that are not yet scheduled wait for `commit`. */
   isHeld = false
+  /** If false, the subscriber is full, so that queue offers are refused. */
+  hasRoom = true
   /** Nodes to which everything is forwarded. */
   interested: readonly string[] = []
   /** Nodes whose subscriptions this node does not know yet. */
@@ -129,7 +131,7 @@ export class ForwardingNode {
         clientId: 's',
         isConnected: true,
         canTakeShared: true,
-        hasRoomFor: () => true,
+        hasRoomFor: () => this.hasRoom,
         deliver: ({ payload, publisher }) => {
           this.publishers.push(publisher)
           this.received.push(Buffer.from(payload).toString())
