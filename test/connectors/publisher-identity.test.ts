@@ -23,6 +23,27 @@ describe('The client id of a publisher that is connected to a node other than th
     assert.deepEqual(await publishers(true), ['p', 'p'])
   })
 
+  it('reaches a sink if a promoted replica forwards the message from the outbox of a failed node', async () => {
+    const stage = new ConnectorStage(3)
+    Object.assign(stage.destination, { needsPublisher: true })
+    await stage.start()
+    const owner = stage.ownerOf('out')
+    const home = stage.world.nodes.find(node => node !== owner && node.broker?.copy?.at !== owner.nodeId)
+    assert.ok(home)
+    await stage.publisher(home)
+    stage.world.conditions.block(home.nodeId, owner.nodeId)
+    await stage.send(2)
+    await stage.pass(3)
+    assert.deepEqual(stage.received, [])
+    home.loseMachine()
+    stage.world.conditions.unblock(home.nodeId, owner.nodeId)
+    await stage.pass(20)
+    assert.deepEqual(
+      stage.destination.stored.map(({ publisher }) => publisher),
+      ['p', 'p'],
+    )
+  })
+
   it('is not forwarded while no connector needs it', async () => {
     assert.deepEqual(await publishers(false), [undefined, undefined])
   })

@@ -41,11 +41,13 @@ export class BrokerConnectors implements ConnectorControl {
     this.#running.clear()
   }
 
-  /** True if any declared connector is of a type that uses publishers' client ids. False on a promoted replica, which has no such types. */
+  /** True if any declared connector may use publishers' client ids. An unknown type counts: a promoted replica knows no types. */
   get needsPublishers(): boolean {
     const { types } = this.#ports.adapters
     return [...this.#queues.records.all()].some(
-      ({ connector }) => connector && types.get(connector.type)?.needsPublisher,
+      ({ connector }) =>
+        connector !== undefined &&
+        (!types.has(connector.type) || types.get(connector.type)?.needsPublisher === true),
     )
   }
 
