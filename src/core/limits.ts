@@ -15,10 +15,16 @@ export const limits = {
   ordinaryConnectBytesMax: 4096,
   /** A connection that is not established this long after it opened is closed, unless its credentials are being checked. */
   connectTimeoutMs: 10_000,
-  /** Bytes read ahead from a throttled client; `readAheadBytesMin` applies once all clients together hold `readAheadBytesTotalMax`. */
+  /** Bytes read ahead from a paused client; `readAheadBytesMin` applies once all clients together hold `readAheadBytesTotalMax`. */
   readAheadBytesMax: 1024 * 1024,
   readAheadBytesMin: 64 * 1024,
   readAheadBytesTotalMax: 64 * 1024 * 1024,
+  /**
+   * Bytes read ahead to reach the acknowledgements of a client that waits for a slow subscriber while publishers wait for its own queue,
+   * and the total for all clients. Beyond either, clients that respond to each other stall until backpressure times out.
+   */
+  readAheadHeldBytesMax: 128 * 1024 * 1024,
+  readAheadHeldBytesTotalMax: 256 * 1024 * 1024,
   /** Log lines per interval (usually a minute) for each cause of ended connections, and for denied requests; one more sums up the rest. */
   loggedLinesMax: 30,
   loggedLinesPerClientMax: 5,

@@ -4,17 +4,20 @@
  * A slot waits until every destination (such as a peer, or the outbox for it) has accepted the message, the journal has committed, and no
  * slow subscriber is applying back-pressure. The connection checks whether the node may acknowledge at all when it flushes. Invariant: each
  * slot is released at most once, complete and in order, and never after the connection has closed.
+ *
+ * PUBREL packets have an order of their own [MQTT-4.6.0-4]. They continue deliveries to the client, which must not wait for its publishes.
  */
 import type { Acceptance } from '../../core/ports/routing.ts'
 import { packetType } from '../wire/packet-types.ts'
 
 const PUBACK = packetType.puback
+const PUBREL = packetType.pubrel
 
 interface AcknowledgementOwner {
   /** Called when a slot's message has been accepted by all its destinations, or a SUBACK's barrier wait has ended. */
   onSettled(): void
-  /** Called when a slow subscriber stops delaying a slot's acknowledgement. */
-  onHoldReleased(): void
+  /** Called when a slow subscriber starts or stops delaying a slot's acknowledgement. */
+  onBackpressureChanged(): void
 }
 
 /** The pending response to one packet. */
@@ -81,12 +84,13 @@ export class AcknowledgementSlot implements Acceptance {
   hold(): void {
     this.heldCount++
     this.#queue.heldCount++
+    this.#queue.owner.onBackpressureChanged()
   }
 
   releaseHold(): void {
     this.heldCount--
     this.#queue.heldCount--
-    this.#queue.owner.onHoldReleased()
+    this.#queue.owner.onBackpressureChanged()
   }
 
   /** True if the slot waits for no destination, SUBACK barrier or slow subscriber. It may still wait for the journal. */
@@ -98,6 +102,8 @@ export class AcknowledgementSlot implements Acceptance {
 export class AcknowledgementQueue {
   #first: AcknowledgementSlot | undefined
   #last: AcknowledgementSlot | undefined
+  #firstRelease: AcknowledgementSlot | undefined
+  #lastRelease: AcknowledgementSlot | undefined
   length = 0
   pubackCount = 0
   /** Sum of `payloadBytes` over all slots. */
@@ -125,34 +131,42 @@ export class AcknowledgementQueue {
   open(type: number, packetId: number, bytes?: Uint8Array): AcknowledgementSlot {
     const slot = new AcknowledgementSlot(type, packetId, bytes, this)
     if (type === PUBACK) this.pubackCount++
+    this.length++
+    if (type === PUBREL) {
+      if (this.#lastRelease === undefined) this.#firstRelease = slot
+      else this.#lastRelease.next = slot
+      return (this.#lastRelease = slot)
+    }
     if (this.#last === undefined) this.#first = slot
     else this.#last.next = slot
-    this.#last = slot
-    this.length++
-    return slot
+    return (this.#last = slot)
   }
 
-  /** True if the first slot can be released, given that the journal has committed up to `committed`. */
+  /** True if a slot can be released, given that the journal has committed up to `committed`. */
   isHeadReady(committed: number): boolean {
-    const head = this.#first
-    return head !== undefined && head.isSettled && head.storeSequence <= committed
+    return isReady(this.#first, committed) || isReady(this.#firstRelease, committed)
   }
 
-  /** True if the first slot waits only for the journal. */
-  isHeadWaitingForStore(committed: number): boolean {
-    const head = this.#first
-    return head !== undefined && head.isSettled && head.storeSequence > committed
+  /** True if one of the next slots waits only for the journal. Valid only while `isHeadReady` is false. */
+  get isHeadWaitingForStore(): boolean {
+    return this.#first?.isSettled === true || this.#firstRelease !== undefined
   }
 
-  /** Removes and returns the first slot, which must be ready. */
-  take(): AcknowledgementSlot {
-    const slot = this.#first
+  /** Removes and returns a slot that is ready. `isHeadReady(committed)` must be true. */
+  take(committed: number): AcknowledgementSlot {
+    const slot = isReady(this.#first, committed) ? this.#first : this.#firstRelease
     if (slot === undefined) throw new Error('no acknowledgement is waiting')
     if (slot.packetType === PUBACK) this.pubackCount--
     this.payloadBytes -= slot.payloadBytes
-    this.#first = slot.next
+    this.length--
+    if (slot.packetType === PUBREL) {
+      if ((this.#firstRelease = slot.next) === undefined) this.#lastRelease = undefined
+    } else if ((this.#first = slot.next) === undefined) this.#last = undefined
     slot.next = undefined // a QoS 2 receipt retains this slot, and must not keep later slots in memory
-    if (--this.length === 0) this.#last = undefined
     return slot
   }
+}
+
+function isReady(slot: AcknowledgementSlot | undefined, committed: number): boolean {
+  return slot !== undefined && slot.isSettled && slot.storeSequence <= committed
 }

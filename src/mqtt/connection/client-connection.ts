@@ -19,13 +19,14 @@ import { AcknowledgementQueue, type AcknowledgementSlot } from './acknowledgemen
 import type { ClientAuthentication } from './client-authentication.ts'
 import { faultBeforeConnect } from '../handlers/before-connect.ts'
 import { foreignProtocolOf } from './foreign-protocol.ts'
-import { InputBacklog, PINGREQ } from './input-backlog.ts'
+import { InputBacklog } from './input-backlog.ts'
 import { handlePacket } from '../handlers/packet.ts'
 import type { ConnectionServices } from './connection-services.ts'
 import { OUTPUT_CHUNK_BYTES, OutputBuffer } from './output-buffer.ts'
 import type { Flushable } from './output-scheduler.ts'
 import { PublishThrottle } from './publish-throttle.ts'
 import { PublishSender, type PacketOutput, type SendingTerms } from './publish-sender.ts'
+import { needsReadAhead, readAhead } from './read-ahead.ts'
 import { endCauseOf, reason } from '../reason-codes.ts'
 import { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { Session } from '../session/session.ts'
@@ -60,8 +61,8 @@ interface InputEnd {
 
 /** How long a half-closed connection waits for its pending acknowledgements. */
 const HALF_CLOSE_TIMEOUT_MS = 3000
-/** The bit that marks QoS 2 in the first byte of PUBLISH. */
-const QOS_2_FLAG = 0x04
+/** A long backlog is processed in portions, so that other clients are served and a peer's backpressure can arrive in between. */
+const BACKLOG_BYTES_PER_TURN = 512 * 1024
 /** Reason codes of a node that is stopping, draining or rebalancing. */
 const SHUTDOWN_REASONS: readonly number[] = [
   reason.serverShuttingDown,
@@ -104,6 +105,8 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   topicAliases: Map<number, string> | undefined
   /** Set only if publish rate limits are configured and the client is not in-process. */
   throttle: PublishThrottle | undefined
+  /** Input that was read ahead while processing was paused (read-ahead.ts). Dropped once processing has caught up. */
+  backlog: InputBacklog | undefined
   #sender: PublishSender | undefined
   #retained: RetainedDelivery | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
@@ -111,8 +114,6 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   /** Exists only while output is pending or the stream may still be using its buffers. */
   #output: OutputBuffer | undefined
   #acknowledgements: AcknowledgementQueue | undefined
-  /** Input that was read ahead. Created when processing pauses for a rate-limited client, and dropped once processing has caught up. */
-  #backlog: InputBacklog | undefined
   #inputEnd: InputEnd | undefined
   #hasReceived = false
   #mayAcknowledge: boolean | undefined
@@ -154,6 +155,10 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     return queue.payloadBytes >= limits.unacknowledgedBytesMax && this.services.journal.isBacklogged
   }
 
+  get isHeldBySubscriber(): boolean {
+    return (this.#acknowledgements?.heldCount ?? 0) > 0
+  }
+
   /** False while the broker has paused processing, during which the keep-alive timeout does not apply. */
   get isReading(): boolean {
     return this.#isReading
@@ -191,18 +196,18 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.#hasReceived = true
     this.lastReceivedAtMs = this.#now()
     this.services.stats.bytesReceived += chunk.length
-    if (this.#backlog === undefined) {
+    if (this.backlog === undefined) {
       this.#feed(chunk)
     } else {
       this.hasCopied = false
-      this.#backlog.push(chunk)
+      this.backlog.push(chunk)
     }
     if (!this.#isReading) this.#readAhead()
   }
 
   onPacket(bytes: Uint8Array, start: number, bodyStart: number, end: number): SinkAction {
     const { throttle } = this
-    const throttled = throttle && this.#throttle(throttle, bytes[start] as number, end - start)
+    const throttled = throttle?.actionFor(bytes[start] as number)
     const answer = throttled ?? handlePacket(this, bytes, start, bodyStart, end)
     if (answer !== 'retry') {
       this.services.stats.packetsReceived++
@@ -246,12 +251,12 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (this.#isReading || this.state === 'closed') return
     this.#isReading = true
     this.lastReceivedAtMs = this.#now() // the pause does not count against the keep-alive
-    if (this.#backlog === undefined) this.stream.resume()
+    if (this.backlog === undefined) this.stream.resume()
     this.#mayAcknowledge = undefined
     const fault = this.#framer?.resume(this)
     if (this.#framer?.isIdle === true) this.#framer = undefined
     if (fault !== undefined) this.fail(fault)
-    if (this.#backlog !== undefined) this.#drainBacklog(this.#backlog)
+    if (this.backlog !== undefined) this.#drainBacklog(this.backlog)
     if (!this.isReading) this.#readAhead()
     if (this.#inputEnd !== undefined) this.#closeWhenDrained(this.#inputEnd)
   }
@@ -348,6 +353,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     }
     this.#sendOutput()
     if (this.#retained?.isDone === false) this.#retained.pump()
+    if (!this.#isReading) this.#readAhead()
   }
 
   /** Closes the connection for a fault, such as a protocol violation, reporting the reason if the protocol version allows. */
@@ -451,7 +457,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.stream.end()
     this.services.connectMemory.release(this)
     this.throttle?.stop()
-    this.#backlog?.clear()
+    this.backlog?.clear()
     this.#inputEnd?.deadline?.cancel()
     this.#output?.discard()
     this.#retained?.close()
@@ -489,7 +495,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
       return
     }
     while (queue.isHeadReady(committed)) {
-      const { bytes, packetType: type, packetId, reasonCode, afterwards } = queue.take()
+      const { bytes, packetType: type, packetId, reasonCode, afterwards } = queue.take(committed)
       stats.answersSent++
       if (bytes !== undefined) {
         this.#out.append(bytes)
@@ -502,7 +508,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
       afterwards?.()
     }
     if (queue.isFinished) this.#acknowledgements = undefined
-    else if (queue.isHeadWaitingForStore(committed)) scheduler.awaitStore(this)
+    else if (queue.isHeadWaitingForStore) scheduler.awaitStore(this)
     // Not `unacknowledgedCount`: it includes QoS 2 messages whose PUBREL cannot be read until reading resumes.
     const isFree = !this.isHeld && queue.length * 2 < this.services.options.receiveMax
     if (this.#awaitsAcknowledgements && isFree) {
@@ -516,7 +522,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     else if (this.#acknowledgements?.unsettledCount === 0) this.session?.publications.settled(this)
   }
 
-  onHoldReleased(): void {
+  onBackpressureChanged(): void {
     this.#mark()
   }
 
@@ -530,39 +536,31 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     if (fault !== undefined) this.fail(fault)
   }
 
-  /** Applies the publish rate limit to a packet with the first byte `first`. Returns undefined to handle it now. */
-  #throttle(throttle: PublishThrottle, first: number, byteCount: number): SinkAction | undefined {
-    if (throttle.isStopped) {
-      // During `#flushBacklog`, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
-      const type = first >> 4
-      if (type === packetType.publish) return (first & QOS_2_FLAG) === 0 ? undefined : 'retry'
-      return type === packetType.disconnect ? 'retry' : 'continue'
-    }
-    if (throttle.holds(first)) return 'retry'
-    const isAnswered = first === PINGREQ && byteCount === 2 && this.#backlog?.takeAnsweredPing() === true
-    return isAnswered ? 'continue' : undefined
-  }
-
-  /** Called while packet processing is paused. Keeps reading a throttled client's socket until its `InputBacklog` is full. */
+  /** Called while packet processing is paused. */
   #readAhead(): void {
     if (this.state === 'closed') return
-    if (this.#backlog === undefined) {
-      if (!this.isLimited) return
-      this.#backlog = new InputBacklog(this.services.connectLimits.backlogTotal, () => this.send(pingresp))
-      if (this.#framer !== undefined) this.#backlog.scan(this.#framer.incomplete)
+    if (this.backlog === undefined) {
+      if (!needsReadAhead(this)) return
+      this.backlog = new InputBacklog(this.services.connectLimits.backlogTotal, () => this.send(pingresp))
+      if (this.#framer !== undefined) this.backlog.scan(this.#framer.incomplete)
     }
-    if (this.#backlog.isFull) this.stream.pause()
-    else this.stream.resume()
+    readAhead(this, this.backlog)
   }
 
   #drainBacklog(backlog: InputBacklog): void {
-    while (this.#isReading && this.state !== 'closed') {
+    for (let byteCount = 0; this.#isReading && this.state !== 'closed';) {
+      if (byteCount >= BACKLOG_BYTES_PER_TURN && this.throttle?.isStopped !== true) {
+        this.#stopReading()
+        this.services.clock.defer(() => this.continueReading())
+        return
+      }
       const chunk = backlog.shift()
       if (chunk === undefined) {
-        this.#backlog = undefined
+        this.backlog = undefined
         this.stream.resume()
         return
       }
+      byteCount += chunk.length
       this.#feed(chunk)
     }
   }
@@ -573,7 +571,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
    * left for the client to retransmit, or when back-pressure or a suspension pauses processing.
    */
   #flushBacklog(): void {
-    const backlog = this.#backlog
+    const backlog = this.backlog
     if (backlog === undefined || this.throttle?.isStopped !== false) return
     this.throttle.stop()
     this.continueReading()
@@ -588,7 +586,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
 
   #closeWhenDrained(end: InputEnd): void {
     if (this.state === 'closed') return
-    const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.#backlog?.isEmpty === false
+    const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.backlog?.isEmpty === false
     // Wait for unprocessed input, except a CONNECT: it could take over the client's next connection.
     if (!this.#isReading && hasInput && this.state !== 'new') return
     if (end.isWritable && this.#acknowledgements?.isEmpty === false) {

@@ -1,16 +1,20 @@
 /**
- * Input of a throttled client that has been read from the stream but not processed yet.
+ * Input of a paused client that has been read from the stream but not processed yet (read-ahead.ts).
  *
- * Reading ahead lets the connection answer a PINGREQ that is queued behind throttled PUBLISH packets; otherwise the client's keep-alive
- * would expire. Only fixed headers and DISCONNECT's reason code are parsed here; each packet is validated when its turn comes.
+ * Reading ahead lets the connection answer a PINGREQ that is queued behind paused PUBLISH packets; otherwise the client's keep-alive
+ * would expire. It also finds the client's acknowledgements. Only fixed headers, packet identifiers and reason codes are parsed here; each
+ * packet is validated when its turn comes.
  */
 import { limits } from '../../core/limits.ts'
 import { packetType } from '../wire/packet-types.ts'
+import { acknowledgesDelivery, EarlyAcknowledgements } from './early-acknowledgements.ts'
 
-export const PINGREQ = packetType.pingreq << 4
+const PINGREQ = packetType.pingreq << 4
 const DISCONNECT = packetType.disconnect << 4
 /** Approximate heap cost of one chunk, so that a flood of tiny chunks also fills the backlog. */
 const CHUNK_OVERHEAD_BYTES = 256
+/** The packet identifier and the reason code. */
+const ACKNOWLEDGEMENT_HEAD_BYTES = 3
 
 export interface BacklogTotal {
   bytes: number
@@ -19,9 +23,12 @@ export interface BacklogTotal {
 export class InputBacklog {
   /** True if the scanned input contains a DISCONNECT that discards the will. */
   hasNormalDisconnect = false
+  readonly acknowledgements = new EarlyAcknowledgements()
   readonly #total: BacklogTotal
   readonly #onPing: () => void
-  readonly #chunks: Uint8Array[] = []
+  /** The oldest chunks, in reverse order, and then the newer ones. `Array.shift` takes linear time on a long array. */
+  #older: Uint8Array[] = []
+  #newer: Uint8Array[] = []
   #bytes = 0
   #answeredPings = 0
   /** The part of a packet that the next scanned byte belongs to. Scanning is `done` after DISCONNECT or a malformed length. */
@@ -29,6 +36,9 @@ export class InputBacklog {
   #firstByte = 0
   #lengthBytes = 0
   #remaining = 0
+  /** The first bytes of an acknowledgement's body, as a big-endian integer padded with zeros, and how many have been scanned. */
+  #head = 0
+  #headBytes = 0
 
   /** `onPing` is called for each PINGREQ found and must answer it. */
   constructor(total: BacklogTotal, onPing: () => void) {
@@ -37,7 +47,7 @@ export class InputBacklog {
   }
 
   get isEmpty(): boolean {
-    return this.#chunks.length === 0
+    return this.#bytes === 0
   }
 
   get isFull(): boolean {
@@ -45,28 +55,41 @@ export class InputBacklog {
     return this.#bytes >= (isScarce ? limits.readAheadBytesMin : limits.readAheadBytesMax)
   }
 
+  /** Like `isFull`, with the larger limits for a client whose acknowledgements are needed to resolve a deadlock. */
+  get isExhausted(): boolean {
+    if (this.#total.bytes >= limits.readAheadHeldBytesTotalMax) return this.isFull
+    return this.#bytes >= limits.readAheadHeldBytesMax
+  }
+
   push(chunk: Uint8Array): void {
-    this.#chunks.push(chunk)
+    this.#newer.push(chunk)
     this.#account(chunk.length + CHUNK_OVERHEAD_BYTES)
     this.scan(chunk)
   }
 
   shift(): Uint8Array | undefined {
-    const chunk = this.#chunks.shift()
+    if (this.#older.length === 0) [this.#older, this.#newer] = [this.#newer.reverse(), this.#older]
+    const chunk = this.#older.pop()
     if (chunk !== undefined) this.#account(-chunk.length - CHUNK_OVERHEAD_BYTES)
     return chunk
   }
 
   clear(): void {
-    this.#chunks.length = 0
+    this.#older = []
+    this.#newer = []
     this.#account(-this.#bytes)
   }
 
-  /** Called when processing reaches a PINGREQ. True if it has already been answered. */
-  takeAnsweredPing(): boolean {
-    if (this.#answeredPings === 0) return false
+  /** Called when processing reaches a PINGREQ. True if it has already been answered, which requires a minimal fixed header. */
+  takeAnsweredPing(headerBytes: number): boolean {
+    if (this.#answeredPings === 0 || headerBytes !== 2) return false
     this.#answeredPings--
     return true
+  }
+
+  /** Called when processing reaches an acknowledgement of `type`. True if it has already been applied. */
+  takeApplied(type: number): boolean {
+    return acknowledgesDelivery(type) && this.acknowledgements.takeApplied()
   }
 
   /** Scans the next bytes of the input without storing them. The first call must start at a packet boundary. */
@@ -77,16 +100,18 @@ export class InputBacklog {
       let step = 1
       if (this.#part === 'type') {
         this.#firstByte = byte
-        this.#lengthBytes = 0
+        this.#lengthBytes = this.#head = this.#headBytes = 0
         this.#part = 'length'
       } else if (this.#part === 'length') {
         this.#scanLength(byte)
       } else if (this.#firstByte === DISCONNECT) {
         this.#foundDisconnect(byte)
       } else {
-        step = Math.min(this.#remaining, bytes.length - at)
+        if (acknowledgesDelivery(this.#firstByte >> 4) && this.#headBytes < ACKNOWLEDGEMENT_HEAD_BYTES)
+          this.#head |= byte << (8 * (ACKNOWLEDGEMENT_HEAD_BYTES - ++this.#headBytes))
+        else step = Math.min(this.#remaining, bytes.length - at)
         this.#remaining -= step
-        if (this.#remaining === 0) this.#part = 'type'
+        if (this.#remaining === 0) this.#endBody()
       }
       at += step
     }
@@ -105,6 +130,12 @@ export class InputBacklog {
       this.#answeredPings++
       this.#onPing()
     }
+  }
+
+  #endBody(): void {
+    this.#part = 'type'
+    if (this.#headBytes >= 2)
+      this.acknowledgements.add(this.#firstByte >> 4, this.#head >> 8, this.#head & 0xff)
   }
 
   #foundDisconnect(reasonCode: number): void {

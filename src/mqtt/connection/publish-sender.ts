@@ -43,6 +43,7 @@ export interface PacketOutput {
   sendRelease(packetId: number, reasonCode: number): void
   /** Resumes sending the session's queued messages after the journal's next commit. */
   awaitStore(): void
+  onBackpressureChanged(): void
   /** Records that a QoS 0 message was dropped for this client. */
   noteDropped(detail: string): void
   takeOver(detail: string): void
@@ -171,6 +172,10 @@ export class PublishSender implements SessionClient {
 
   awaitStore(): void {
     this.#output.awaitStore()
+  }
+
+  onQueueFull(): void {
+    this.#output.onBackpressureChanged()
   }
 
   #canSendAsIs({ start, end, isVersion5 }: PlainPacket, { subscriptionIdentifiers }: LocalMatch): boolean {

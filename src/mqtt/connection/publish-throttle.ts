@@ -8,9 +8,12 @@
 import type { Timer } from '../../core/ports/clock.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
 import type { ClientLimits } from '../mqtt-services.ts'
+import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
 import type { ClientConnection } from './client-connection.ts'
 
+/** The bit that marks QoS 2 in the first byte of PUBLISH. */
+const QOS_2_FLAG = 0x04
 /** Minimum pause, so that a high rate limit does not start a timer for every message. */
 const PAUSE_MS_MIN = 20
 /** How long a client is reported as rate-limited after exceeding the limit. */
@@ -58,9 +61,18 @@ export class PublishThrottle {
     return this.#refusesExcess && this.#spend(0, 0) > 0
   }
 
-  /** True if the packet that starts with byte `first` must wait. In that case a timer resumes reading. */
-  holds(first: number): boolean {
-    if (first >> 4 !== packetType.publish || this.#refusesExcess) return false
+  /** Applies the limit to the packet that starts with byte `first`. Returns undefined to handle it now. */
+  actionFor(first: number): SinkAction | undefined {
+    const type = first >> 4
+    if (!this.isStopped) return type === packetType.publish && this.#holds() ? 'retry' : undefined
+    // While the backlog is flushed, only QoS 0 and 1 publishes are handled; a QoS 2 PUBLISH or a DISCONNECT ends the flush.
+    if (type === packetType.publish) return (first & QOS_2_FLAG) === 0 ? undefined : 'retry'
+    return type === packetType.disconnect ? 'retry' : 'continue'
+  }
+
+  /** True if a PUBLISH must wait. In that case a timer resumes reading. */
+  #holds(): boolean {
+    if (this.#refusesExcess) return false
     const waitMs = this.#spend(0, 0)
     if (waitMs === 0) return false
     const { stats, clock } = this.#connection.services

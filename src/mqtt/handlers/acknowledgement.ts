@@ -1,5 +1,6 @@
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { protocolError, reason } from '../reason-codes.ts'
+import type { Session } from '../session/session.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { readAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
@@ -17,14 +18,24 @@ export function handleAcknowledgement(
 ): SinkAction | PacketFault {
   const read = readAcknowledgement(bytes, bodyStart, end, connection.version, type)
   if (typeof read !== 'number') return read
-  const { session, services } = connection
+  const { session } = connection
   if (session === undefined) return 'closed'
   if (!connection.mayAcknowledge) {
     connection.awaitWake()
     return 'retry'
   }
-  const packetId = read & 0xffff
-  const reasonCode = read >> 16
+  if (connection.backlog?.takeApplied(type) === true) return 'continue'
+  return applyAcknowledgement(connection, session, type, read & 0xffff, read >> 16) ?? 'continue'
+}
+
+/** Advances the exchange that the acknowledgement belongs to. A fault leaves the session unchanged. */
+export function applyAcknowledgement(
+  connection: ClientConnection,
+  session: Session,
+  type: number,
+  packetId: number,
+  reasonCode: number,
+): PacketFault | undefined {
   const { success, packetIdentifierNotFound } = reason
   switch (type) {
     case packetType.puback:
@@ -53,14 +64,14 @@ export function handleAcknowledgement(
       const slot = connection.openSlot(packetType.pubcomp, packetId) // [MQTT-4.3.3-11]
       slot.reasonCode = isKnown ? success : packetIdentifierNotFound
       // Wait for the commit: if crash recovery restored the packet id, its next use would look like a duplicate.
-      if (isKnown && session.isJournaled) slot.requireCommitted(services.journal.appended)
+      if (isKnown && session.isJournaled) slot.requireCommitted(connection.services.journal.appended)
       connection.slotReady()
       break
     }
   }
   session.queueDeliveries?.sendWaiting()
   connection.continueSending()
-  return 'continue'
+  return undefined
 }
 
 /** Returns a fault that closes the connection ([MQTT-4.13.1-1]; [MQTT-4.8.0-1] of 3.1.1). The exchange continues if the session resumes. */

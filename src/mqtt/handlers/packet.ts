@@ -74,7 +74,7 @@ export function handlePacket(
   switch (type) {
     case packetType.pingreq:
       if (bodyStart !== end) return fail(connection, malformed('invalid PINGREQ length'))
-      connection.send(pingresp) // [MQTT-3.12.4-1]
+      if (connection.backlog?.takeAnsweredPing(bodyStart - start) !== true) connection.send(pingresp) // [MQTT-3.12.4-1]
       return 'continue'
     case packetType.puback:
     case packetType.pubrec:

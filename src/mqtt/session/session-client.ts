@@ -27,6 +27,8 @@ export interface SessionClient {
   sendRelease(packetId: number): void
   /** Calls `Session.pump` after the journal's next commit. */
   awaitStore(): void
+  /** Called when the session begins to hold its publishers, which then depend on the client's acknowledgements. */
+  onQueueFull?(): void
   /** Closes the connection with 0x8E Session taken over, because another connection or node has taken over the session [MQTT-3.1.4-3]. */
   takeOver(detail: string): void
   /** Closes the connection without a will, because the will has already been published. */

@@ -2,7 +2,8 @@
  * Backpressure for sessions that have reached their queue limit.
  *
  * A full session with a connected client may exceed its limit for a while, and its publishers are held: their acknowledgement is delayed,
- * and reading stops at their next QoS ≥ 1 PUBLISH. A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets
+ * and processing stops at their next QoS ≥ 1 PUBLISH, except for acknowledgements (read-ahead.ts).
+ * A session can hold publishers for `BACKPRESSURE_TIMEOUT_MS` in total; catching up resets
  * that time. It drops messages instead if that time is used up, if it would exceed its limit by more than `limits.sessionExcessMessagesMax`
  * or `sessionExcessBytesMax`, if its client is offline, or if it stores a durable queue. Invariant: each hold on a publisher is released
  * exactly once.
@@ -16,6 +17,7 @@ import { limits } from '../../core/limits.ts'
 import { printable } from '../../core/logging/printable.ts'
 import { ThrottledLog } from '../../core/logging/throttled-log.ts'
 import type { ClientId } from '../../core/ids.ts'
+import type { SessionClient } from './session-client.ts'
 
 /** Total time for which one slow subscriber may pause publishers. It starts afresh once the subscriber has caught up. */
 export const BACKPRESSURE_TIMEOUT_MS = 10_000
@@ -23,7 +25,7 @@ export const BACKPRESSURE_TIMEOUT_MS = 10_000
 /** The part of a session that backpressure needs. */
 interface Subscriber {
   readonly clientId: ClientId
-  readonly client: { readonly remote: string; readonly username: string | undefined } | undefined
+  readonly client: Pick<SessionClient, 'remote' | 'username' | 'onQueueFull'> | undefined
   readonly queuedCount: number
   /** False for a durable queue, whose consumers may be offline for days. */
   readonly isClient: boolean
@@ -83,7 +85,7 @@ export class SlowSubscribers implements BackPressure {
 
   /**
    * Holds the publisher for the full sessions that its message just reached. `own`, the publisher's session, is
-   * skipped: holding a client can stop the node from reading the acknowledgements that would drain that client's queue.
+   * skipped: a client may wait for its own acknowledgement before it acknowledges the deliveries that would drain its queue.
    */
   hold(publisher: HeldPublisher, own?: Subscriber): void {
     const reached = this.#reached
@@ -108,11 +110,17 @@ export class SlowSubscribers implements BackPressure {
     if (backlog.timer === undefined) {
       backlog.sinceMs = clock.now()
       backlog.timer = clock.schedule(backlog.leftMs, () => this.#releasePublishers(backlog, 0))
+      subscriber.client.onQueueFull?.()
     }
     // Reset after this turn. Otherwise a message without a publisher, such as a will, could get a publisher held in a later turn.
     if (this.#reached.length === 0) clock.defer(() => (this.#reached = []))
     this.#reached.push(backlog)
     return true
+  }
+
+  /** True while publishers that reach this session are held. */
+  isHolding(subscriber: Subscriber): boolean {
+    return this.#backlogs.get(subscriber)?.timer !== undefined
   }
 
   /** Counts a dropped message. Only the first drop since the session last caught up is logged. */

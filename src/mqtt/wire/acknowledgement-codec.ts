@@ -18,7 +18,7 @@ export function readAcknowledgement(
   const packetId = ((bytes[bodyStart] as number) << 8) | (bytes[bodyStart + 1] as number)
   if (packetId === 0) return malformed('packet identifier 0')
   const reasonCode = length > 2 ? (bytes[bodyStart + 2] as number) : 0
-  if (reasonCode !== 0 && !isCodeOf(type, reasonCode))
+  if (!isAcknowledgementCode(type, reasonCode))
     return protocolError(`acknowledgement with unknown reason code ${reasonCode}`)
   if (length > 3) {
     const block = readVarint(bytes, bodyStart + 3, end)
@@ -30,8 +30,9 @@ export function readAcknowledgement(
   return (reasonCode << 16) | packetId
 }
 
-/** True if the type allows this non-zero code [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */
-function isCodeOf(type: number, reasonCode: number): boolean {
+/** True if the type allows this reason code [MQTT-3.4.2-1] [MQTT-3.5.2-1] [MQTT-3.6.2-1] [MQTT-3.7.2-1]. */
+export function isAcknowledgementCode(type: number, reasonCode: number): boolean {
+  if (reasonCode === reason.success) return true
   if (type === packetType.pubrel || type === packetType.pubcomp)
     return reasonCode === reason.packetIdentifierNotFound
   return PUBLISH_CODES.has(reasonCode)

@@ -1,0 +1,48 @@
+/**
+ * Decides how far a connection reads while its packet processing is paused.
+ *
+ * A client that publishes may also be a subscriber. If the node stopped reading its acknowledgements, its own queue would fill and pause
+ * other publishers, and clients that respond to each other would deadlock. Its input therefore goes into an `InputBacklog`, and the
+ * acknowledgements in it are applied at once. Its PUBLISH packets stay there, unrouted and unacknowledged, so backpressure still protects
+ * the slow subscriber, on whichever node it is.
+ */
+import { applyAcknowledgement } from '../handlers/acknowledgement.ts'
+import { isAcknowledgementCode } from '../wire/acknowledgement-codec.ts'
+import type { ClientConnection } from './client-connection.ts'
+import type { InputBacklog } from './input-backlog.ts'
+
+/** True if the client is throttled, or waits for a slow subscriber while it has deliveries to acknowledge. */
+export function needsReadAhead(connection: ClientConnection): boolean {
+  return (
+    connection.isLimited || (connection.isHeldBySubscriber && (connection.session?.inflightCount ?? 0) > 0)
+  )
+}
+
+/** Applies the acknowledgements in `backlog`, and keeps the stream flowing unless the backlog is full. */
+export function readAhead(connection: ClientConnection, backlog: InputBacklog): void {
+  const { session, services, stream } = connection
+  if (session === undefined) return
+  if (backlog.acknowledgements.waitingCount > 0) applyEarly(connection, backlog)
+  if (connection.state === 'closed') return
+  // Only a client that both waits and is waited for can be part of a deadlock. Reading on helps only if acknowledgements are applied.
+  const mayDeadlock = connection.isHeldBySubscriber && services.slow.isHolding(session)
+  if (mayDeadlock && backlog.acknowledgements.waitingCount === 0 ? backlog.isExhausted : backlog.isFull)
+    stream.pause()
+  else stream.resume()
+}
+
+function applyEarly(connection: ClientConnection, backlog: InputBacklog): void {
+  const { session, services, throttle } = connection
+  // During a takeover the session may already belong to another connection or node.
+  if (session === undefined || !connection.isAttached || throttle?.isStopped === true) return
+  if (!services.ownership.mayAcknowledge()) {
+    connection.awaitWake()
+    return
+  }
+  backlog.acknowledgements.applyWith(
+    (type, packetId, reasonCode) =>
+      connection.state === 'connected' &&
+      isAcknowledgementCode(type, reasonCode) &&
+      applyAcknowledgement(connection, session, type, packetId, reasonCode) === undefined,
+  )
+}
