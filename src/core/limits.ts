@@ -37,7 +37,7 @@ export const limits = {
    */
   loginHashesMax: 2,
   loginsWaitingMax: 20_000,
-  /** Client ids whose recent connect rate is tracked, and as many users and addresses; up to twice as many of each are kept. */
+  /** Client ids whose recent connect or publish rate is tracked, and as many users and addresses; up to twice as many of each are kept. */
   recentClientsMin: 10_000,
   /** Rapid reconnects of one client id per minute, unless `clientConnectsPerMinute` is set; more ban the id for `clientHoldMs`. */
   flappingConnectsPerMinuteMax: 300,

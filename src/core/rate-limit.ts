@@ -19,6 +19,11 @@ export class RateLimit {
     this.#asOfMs = clock.now()
   }
 
+  get isFull(): boolean {
+    this.#refill()
+    return this.#tokens >= this.#burst
+  }
+
   /** Takes `amount` tokens. Returns false, taking none, if too few are available. */
   take(amount: number): boolean {
     this.#refill()

@@ -35,6 +35,43 @@ describe('the publish rate limit', () => {
     return reader.of('publish').length
   }
 
+  for (const limits of [
+    { publishesPerSecond: 10 },
+    { publishBytesPerSecond: 70 },
+    { publishesPerSecond: 10, publishExcess: 'refuse' },
+  ] as const)
+    it(`is not reset by reconnecting, and refills meanwhile: ${JSON.stringify(limits)}`, async () => {
+      await limitTo(limits)
+      const first = await harness.connect('c')
+      publish(first, 11)
+      first.send({ cmd: 'disconnect' })
+      const second = await harness.connect('c')
+      publish(second, 1)
+      publish(await harness.connect('other'), 2)
+      await harness.settle()
+      assert.equal(read(), 11 + 2)
+      second.vanish()
+      await harness.clock.advance(2000)
+      const before = read()
+      publish(await harness.connect('c'), 10)
+      await harness.settle()
+      assert.equal(read(), before + 10)
+    })
+
+  it('is not bypassed by a client that repeatedly takes over its own throttled connection', async () => {
+    await limitTo({ publishesPerSecond: 10 })
+    for (let round = 0; round < 5; round++) {
+      publish(await harness.connect('c'), 500)
+      await harness.settle()
+    }
+    assert.equal(read(), 500)
+    await harness.clock.advance(60_000)
+    const before = read()
+    publish(await harness.connect('c'), 500)
+    await harness.connect('c')
+    assert.equal(read(), before + 500)
+  })
+
   it('throttles reading beyond limits.publishesPerSecond without losing messages', async () => {
     await limitTo({ publishesPerSecond: 100 })
     const [fast, other] = [await harness.connect('fast'), await harness.connect('other', {}, 4)]

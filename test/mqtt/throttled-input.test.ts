@@ -63,6 +63,8 @@ describe('Input of a throttled client', () => {
       const next = await harness.connect('publisher', {}, 4)
       next.sendBytes(publish('next'))
       await harness.settle()
+      assert.deepEqual(delivered(), BURST)
+      await harness.clock.advance(10_000) // the new connection repays the burst
       assert.deepEqual(delivered(), [...BURST, 'next'])
     })
   }

@@ -370,7 +370,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
    * DISCONNECT is discarded with it. The will is handled as after a lost connection, unless `withWill` is false.
    */
   disconnect(reasonCode: number, detail: string, options: DisconnectOptions = {}): void {
-    if (SHUTDOWN_REASONS.includes(reasonCode)) this.#flushBacklog()
+    if (SHUTDOWN_REASONS.includes(reasonCode)) this.#flushBacklog(true)
     if (this.state === 'closed') return
     const { withWill = true, serverReference, inLog = detail } = options
     this.#note(endCauseOf(reasonCode), inLog)
@@ -389,7 +389,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   }
 
   takeOver(detail: string): void {
-    this.#flushBacklog()
+    this.#flushBacklog(this.throttle?.mayFlush === true)
     if (this.state !== 'closed') this.services.stats.sessionsTakenOver++
     this.disconnect(reason.sessionTakenOver, detail)
   }
@@ -570,11 +570,11 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
    * belong to another connection or node, so packets that change it are skipped. The flush ends at a QoS 2 PUBLISH, which is
    * left for the client to retransmit, or when back-pressure or a suspension pauses processing.
    */
-  #flushBacklog(): void {
+  #flushBacklog(mayPublish: boolean): void {
     const backlog = this.backlog
     if (backlog === undefined || this.throttle?.isStopped !== false) return
     this.throttle.stop()
-    this.continueReading()
+    if (mayPublish) this.continueReading()
     if (backlog.hasNormalDisconnect && this.state !== 'closed') this.leave(false)
   }
 

@@ -12,10 +12,13 @@ import type { PacketFault } from '../wire/packet-types.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { FlappingClients } from './flapping-clients.ts'
 import type { BacklogTotal } from './input-backlog.ts'
+import { PublishAllowances } from './publish-allowances.ts'
 
 /** Enforces the connection limits and connect rates of `ClientLimits`. It tracks clients only for the limits that are configured. */
 export class ConnectLimits {
   readonly backlogTotal: BacklogTotal = { bytes: 0 }
+  /** Undefined unless a publish rate limit is configured. */
+  readonly publishAllowances: PublishAllowances | undefined
   readonly #limits: ClientLimits | undefined
   readonly #addressRates: RecentMap<RateLimit> | undefined
   readonly #userRates: RecentMap<RateLimit> | undefined
@@ -35,6 +38,8 @@ export class ConnectLimits {
     this.#addressRates = rates(given.addressConnectsPerSecond)
     this.#userRates = rates(given.userConnectsPerSecond)
     if (given.clientHoldMs > 0) this.#flapping = new FlappingClients(clock, given)
+    if (given.publishesPerSecond + given.publishBytesPerSecond > 0)
+      this.publishAllowances = new PublishAllowances(clock, given)
   }
 
   /** Counts a new connection. Returns false, without counting it, if its address has reached the limit. */

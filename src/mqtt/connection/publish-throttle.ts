@@ -1,16 +1,16 @@
 /**
- * Per-connection publish rate limit. Exists only if `limits` configures one.
+ * Applies a client's publish rate limit to its connection. Exists only if `limits` configures one.
  *
  * A packet of any size is accepted whole, and the next PUBLISH waits until the deficit is repaid, or is refused (MQTT 5 with
  * `publishExcess: refuse`). The wait is capped at ten seconds, so that the client does not assume that the node is down. Other packets
  * ahead of that PUBLISH are handled immediately.
  */
 import type { Timer } from '../../core/ports/clock.ts'
-import { RateLimit } from '../../core/rate-limit.ts'
-import type { ClientLimits } from '../mqtt-services.ts'
+import type { RateLimit } from '../../core/rate-limit.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
 import type { ClientConnection } from './client-connection.ts'
+import type { Buckets } from './publish-allowances.ts'
 
 /** The bit that marks QoS 2 in the first byte of PUBLISH. */
 const QOS_2_FLAG = 0x04
@@ -32,23 +32,23 @@ export class PublishThrottle {
 
   /** Returns undefined if no publish rate limit is configured, or the client is in-process. */
   static of(connection: ClientConnection): PublishThrottle | undefined {
-    const { limits } = connection.services.options
-    if (limits === undefined || limits.publishesPerSecond + limits.publishBytesPerSecond === 0)
-      return undefined
-    return connection.stream.isInProcess === true ? undefined : new PublishThrottle(connection, limits)
+    const { clientId = '', services, stream } = connection
+    const allowances = stream.isInProcess === true ? undefined : services.connectLimits.publishAllowances
+    return allowances && new PublishThrottle(connection, allowances.bucketsOf(clientId))
   }
 
-  private constructor(
-    connection: ClientConnection,
-    { publishesPerSecond, publishBytesPerSecond, publishExcess }: ClientLimits,
-  ) {
-    const { clock } = connection.services
-    const limit = (perSecond: number): RateLimit | undefined =>
-      perSecond === 0 ? undefined : new RateLimit(clock, perSecond, perSecond)
+  private constructor(connection: ClientConnection, { messages, bytes }: Buckets) {
     this.#connection = connection
-    this.#messages = limit(publishesPerSecond)
-    this.#bytes = limit(publishBytesPerSecond)
+    this.#messages = messages
+    this.#bytes = bytes
+    const { publishExcess } = connection.services.options.limits ?? {}
     this.#refusesExcess = publishExcess === 'refuse' && connection.version === 5
+  }
+
+  /** True if a takeover may publish the client's backlog at once. */
+  get mayFlush(): boolean {
+    const { clientId = '', services } = this.#connection
+    return services.connectLimits.publishAllowances?.mayFlush(clientId) !== false
   }
 
   /** True if the client exceeded the limit recently. */
@@ -85,7 +85,11 @@ export class PublishThrottle {
 
   /** Charges a processed packet to the limit, if it is a PUBLISH and the limit is not refusing messages. */
   taken(first: number, byteCount: number): void {
-    if (first >> 4 === packetType.publish && !this.isRefusing) this.#spend(1, byteCount)
+    if (first >> 4 !== packetType.publish || this.isRefusing) return
+    this.#spend(1, byteCount)
+    if (!this.isStopped) return
+    const { clientId = '', services } = this.#connection
+    services.connectLimits.publishAllowances?.flushed(clientId, byteCount)
   }
 
   /** Marks the client as rate-limited and notes it for the log. Records an event unless it was already marked. */
@@ -97,9 +101,12 @@ export class PublishThrottle {
     services.overRateLimit.note(clientId)
   }
 
+  /** Ends the throttling, and leaves the buckets to the client's next connection. */
   stop(): void {
     this.isStopped = true
     this.#pause?.cancel()
+    const { clientId = '', services } = this.#connection
+    services.connectLimits.publishAllowances?.keep(clientId, { messages: this.#messages, bytes: this.#bytes })
   }
 
   /** Charges both limits and returns the time in ms until neither has a deficit. */
