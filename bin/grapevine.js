@@ -86,6 +86,8 @@ function runWith(node) {
   child.on('exit', (code, signal) => {
     if (signal === null) process.exit(code)
     signals.forEach(name => process.removeAllListeners(name))
+    // Applies if this process survives the signal, as the first process of a container does.
+    process.exitCode = 128 + os.constants.signals[signal]
     process.kill(process.pid, signal)
   })
 }

@@ -4,6 +4,7 @@ import { applyBooleanValues, joinBooleanValues } from './boolean-flags.ts'
 import { explainUsage } from './explain-usage.ts'
 import { PARSER_CONFIGURATION } from './parser-configuration.ts'
 import { systemErrorCode } from '../core/errors.ts'
+import { keepingAlive } from '../system/keep-alive.ts'
 import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
 
 const HELP_COLUMNS_MAX = 140
@@ -18,7 +19,7 @@ export async function main(args: readonly string[]): Promise<void> {
   process.stderr.on('error', () => undefined)
   let exitCode: number
   try {
-    await parse(args)
+    await keepingAlive(parse(args))
     exitCode = Number(process.exitCode ?? 0)
   } catch (error) {
     exitCode = reportError(error, args[0])

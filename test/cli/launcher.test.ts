@@ -41,6 +41,15 @@ describe('bin/grapevine.js', () => {
     assert(stderr.includes(`in ${project},`), stderr)
   })
 
+  it('fails if the Node.js that it started is killed, even where the launcher cannot die of the same signal', () => {
+    mkdirSync(join(project, 'node_modules', '.bin'))
+    writeFileSync(join(project, 'node_modules', '.bin', 'node'), '#!/bin/sh\nkill -KILL $$\n', {
+      mode: 0o755,
+    })
+    const asInitProcess = `${onOldNode}; process.kill = () => true`
+    assert.equal(runAs(asInitProcess, join(installed, 'bin', 'grapevine.js'), 'status').status, 137)
+  })
+
   it('switches from an old Node.js to the one installed in the project', () => {
     mkdirSync(join(project, 'node_modules', '.bin'))
     symlinkSync(process.execPath, join(project, 'node_modules', '.bin', 'node'))

@@ -15,6 +15,7 @@ import { NodeBackup } from '../../data-tools/node-backup.ts'
 import { listen } from '../../listeners/listen.ts'
 import { parseProxyHeader } from '../../listeners/proxy-header.ts'
 import { createLogger } from '../../observability/logger.ts'
+import { keepingAlive } from '../../system/keep-alive.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { saveJoinedName } from '../data-dir.ts'
@@ -34,10 +35,11 @@ import type { NodeComponents, Startup } from './startup.ts'
  * Starts a node. Resolves when it has joined its cluster and is listening; `whenReady` resolves when it serves clients. Rejects with a
  * `GrapevineError` for problems that an operator can fix, leaving nothing open.
  */
-export async function createNode(
-  config: NodeConfig,
-  components: NodeComponents = {},
-): Promise<GrapevineNode> {
+export function createNode(config: NodeConfig, components: NodeComponents = {}): Promise<GrapevineNode> {
+  return keepingAlive(openNode(config, components))
+}
+
+async function openNode(config: NodeConfig, components: NodeComponents): Promise<GrapevineNode> {
   if (components.worker === undefined && workerCount(config) > 1)
     throw new GrapevineError(
       'CONFIG_INVALID',
@@ -66,7 +68,7 @@ export async function createNode(
     logger.warn('a failover of this node began during startup; starting again', {
       event: 'failover.during-start',
     })
-    return createNode(config, components)
+    return openNode(config, components)
   }
 }
 
@@ -143,7 +145,9 @@ async function joinCluster(
   })
   events.start()
   const addresses = { nodeId, mqttAddress, listeners: urls, adminUrl }
-  return new RunningNode(broker, { files, messaging, events }, addresses, () => closers.closeAll())
+  return new RunningNode(broker, { files, messaging, events }, addresses, () =>
+    keepingAlive(closers.closeAll()),
+  )
 }
 
 /** True if startup failed because the chosen member id was failed over, as when this node's replica is promoted during startup. */
