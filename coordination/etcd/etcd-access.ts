@@ -1,8 +1,11 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
+import { readFile, stat } from 'node:fs/promises'
 import { rootCertificates } from 'node:tls'
 import { decodePem, decodeText } from '../../src/core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../src/core/errors.ts'
+import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../src/core/placeholder.ts'
+
+const FILE_MIB_MAX = 4
 
 /**
  * Paths of the PEM files and the password file, and the user name. `certFile` and `keyFile` take effect only together,
@@ -63,6 +66,7 @@ async function readPassword(path: string): Promise<string> {
   if (password === '' || password.includes('\n')) {
     throw unusable('passwordFile', path, 'must contain only the password, on one line')
   }
+  if (isPlaceholder(password)) throw unusable('passwordFile', path, `is unusable: ${PLACEHOLDER_IN_FILE}`)
   return password
 }
 
@@ -97,6 +101,11 @@ async function readKey(path: string): Promise<Buffer> {
 
 async function read(key: FileKey, path: string, decode: (bytes: Uint8Array) => string): Promise<string> {
   try {
+    // Reading a FIFO or a device might never end.
+    const stats = await stat(path)
+    if (!stats.isFile() && !stats.isDirectory()) throw new Error('it is not a regular file')
+    if (stats.size > FILE_MIB_MAX * 2 ** 20)
+      throw new Error(`it is larger than the limit of ${FILE_MIB_MAX} MiB`)
     return decode(await readFile(path))
   } catch (error) {
     const code = systemErrorCode(error)

@@ -11,6 +11,7 @@ import {
 } from 'jose'
 import { decodePem, decodeText } from '../core/decode-text.ts'
 import { errorMessage, GrapevineError } from '../core/errors.ts'
+import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../core/placeholder.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
@@ -57,6 +58,7 @@ async function readSecret(path: string): Promise<TokenVerifier> {
   const isText = bytes.every(byte => byte >= 0x20 || byte === 0x0a || byte === 0x0d)
   const secret = isText ? bytes.subarray(0, end) : bytes
   if (secret.length === 0) throw unusable('secretFile', path, 'it is empty')
+  if (isPlaceholder(secret.toString())) throw unusable('secretFile', path, PLACEHOLDER_IN_FILE)
   return async (token, options) =>
     (await jwtVerify(token, secret, { ...options, algorithms: SECRET_ALGORITHMS })).payload
 }

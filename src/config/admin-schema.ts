@@ -1,26 +1,25 @@
 import { z } from 'zod'
 import { host, port } from './listener-schema.ts'
+import { entryAndValue, secretText } from './schema-values.ts'
 
 const ADMIN_TOKEN_LENGTH_MIN = 16
 /** Tokens cannot contain commas, which separate list items in flags and variables. */
-const adminTokens = z
-  .array(
-    z
-      .string()
-      .regex(
+const adminTokens = (variable: string) =>
+  z
+    .array(
+      secretText(variable, entryAndValue).regex(
         new RegExp(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}=[\\x21-\\x2b\\x2d-\\x7e]{${ADMIN_TOKEN_LENGTH_MIN},}$`),
         `expected <name>=<token>, the token with at least ${ADMIN_TOKEN_LENGTH_MIN} characters of printable ASCII without spaces and commas`,
       ),
-  )
-  .default([])
+    )
+    .default([])
 
 export const adminSchema = z.strictObject({
   host: host
     .default('127.0.0.1')
     .describe('bind address of the admin API; any address other than loopback requires a token'),
   port: port.default(8080).describe('port of the admin API; 0 picks a free port'),
-  token: z
-    .string()
+  token: secretText('GRAPEVINE_ADMIN__TOKEN')
     .min(ADMIN_TOKEN_LENGTH_MIN, `expected at least ${ADMIN_TOKEN_LENGTH_MIN} characters`)
     .regex(/^[\x21-\x7e]*$/, 'expected printable ASCII without spaces')
     .optional()
@@ -28,11 +27,11 @@ export const adminSchema = z.strictObject({
       description: 'bearer token required for all routes except /health and the status of /ready',
       secret: true,
     }),
-  operators: adminTokens.meta({
+  operators: adminTokens('GRAPEVINE_ADMIN__OPERATORS').meta({
     description: 'additional tokens with full access, as <name>=<token>; the audit log records the name',
     secret: true,
   }),
-  viewers: adminTokens.meta({
+  viewers: adminTokens('GRAPEVINE_ADMIN__VIEWERS').meta({
     description: 'read-only tokens, as <name>=<token>',
     secret: true,
   }),

@@ -1,6 +1,7 @@
 import { z } from 'zod'
+import { isPlaceholder } from '../core/placeholder.ts'
 import { credentialSources, path } from './listener-schema.ts'
-import { integer, milliseconds } from './schema-values.ts'
+import { entryAndValue, integer, milliseconds, notExpanded } from './schema-values.ts'
 
 /** Allowed in `auth.http.url`, `headers` and `body`. */
 const PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']
@@ -8,6 +9,13 @@ const ONLY_PLACEHOLDERS = `no placeholders but ${PLACEHOLDERS.join(', ')}`
 
 function hasKnownPlaceholders(text: string): boolean {
   return (text.match(/\$\{[^}]*\}/g) ?? []).every(placeholder => PLACEHOLDERS.includes(placeholder))
+}
+
+function hasNoVariables(header: string): boolean {
+  return (
+    hasKnownPlaceholders(header) &&
+    entryAndValue(header).every(part => PLACEHOLDERS.includes(part.trim()) || !isPlaceholder(part))
+  )
 }
 
 /** False if the URL's host has a placeholder, which would let a client choose its own authentication server. */
@@ -95,8 +103,11 @@ export const authSchema = z.strictObject({
         .array(
           z
             .string()
-            .regex(/^[A-Za-z0-9-]+=[\t\x20-\x7e]*$/, 'expected <name>=<value>')
-            .refine(hasKnownPlaceholders, `expected ${ONLY_PLACEHOLDERS}`),
+            .refine(hasNoVariables, {
+              abort: true,
+              error: `expected ${ONLY_PLACEHOLDERS}; ${notExpanded('GRAPEVINE_AUTH__HTTP__HEADERS')}`,
+            })
+            .regex(/^[A-Za-z0-9-]+=[\t\x20-\x7e]*$/, 'expected <name>=<value>'),
         )
         .default([])
         .meta({ description: 'headers of authentication requests, like X-Api-Key=…', secret: true }),

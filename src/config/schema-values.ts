@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { isPlaceholder } from '../core/placeholder.ts'
 
 /** The longest delay that `setTimeout` accepts. */
 export const MS_MAX = 2 ** 31 - 1
@@ -14,3 +15,23 @@ export const IDENTIFIER_EXPECTED = 'expected 1–64 of A-Z a-z 0-9 . _ -, a lett
 
 /** The name of a cluster, listener or webhook. */
 export const identifier = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/, IDENTIFIER_EXPECTED)
+
+/**
+ * A token or secret, which must not be an unexpanded placeholder. `variable` is the environment variable that sets the key. `secretsOf`
+ * returns the parts of the value to check.
+ */
+export function secretText(variable: string, secretsOf = (text: string) => [text]): z.ZodString {
+  return z.string().refine(text => !secretsOf(text).some(isPlaceholder), {
+    abort: true,
+    error: `is a placeholder; ${notExpanded(variable)}`,
+  })
+}
+
+export function notExpanded(variable: string): string {
+  return `variables in the configuration are not expanded, so remove the key and set ${variable} to the real value`
+}
+
+/** Returns a `<name>=<value>` entry and its value. */
+export function entryAndValue(entry: string): string[] {
+  return [entry, entry.slice(entry.indexOf('=') + 1)]
+}

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { webhookEvents } from '../core/ports/operator/node-events.ts'
 import { topicFilterFault } from '../core/topic.ts'
-import { identifier } from './schema-values.ts'
+import { identifier, secretText } from './schema-values.ts'
 
 const TOPIC_LEVELS_MAX = 32_768
 
@@ -15,7 +15,7 @@ export const webhookSchema = z.strictObject({
     )
     .describe('URL that receives the events as JSON in POST requests'),
   events: z.array(z.enum(webhookEvents)).min(1, 'expected at least one of them').describe('events to send'),
-  secret: z.string().min(16, 'expected at least 16 characters').meta({
+  secret: secretText('GRAPEVINE_WEBHOOKS').min(16, 'expected at least 16 characters').meta({
     description: 'key that signs requests (required): whsec_ followed by base64, or any text',
     secret: true,
   }),

@@ -19,6 +19,9 @@ In flags and variables, a list is comma-separated and a list of mappings is inli
 start at the working directory. Unknown keys and unknown \`GRAPEVINE_\` variables are errors. \`grapevine config check FILE\` validates a file, and
 \`grapevine config print\` shows each effective value and its source.
 
+Variables such as \`\${NAME}\` are not expanded in a file. A token or secret whose whole value is such a placeholder is refused: leave the key out,
+and set its \`GRAPEVINE_\` variable instead. A file that a key names, such as a password or a certificate, must be a regular file or a link to one.
+
 ## Values
 
 These forms are accepted in the file, in variables and in flags. \`parseConfig\` and the admin API take plain numbers and booleans.

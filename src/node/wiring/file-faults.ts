@@ -1,5 +1,5 @@
 /** Validates the files that a configuration names, using the same functions as startup but starting nothing. */
-import { readFile } from 'node:fs/promises'
+import { access, constants, stat } from 'node:fs/promises'
 import { readEtcdAccess } from '../../../coordination/etcd/etcd-access.ts'
 import { readCaFile } from '../../auth/http-caller.ts'
 import { configKeys, valueAt } from '../../config/config-keys.ts'
@@ -67,7 +67,9 @@ async function warnOfUnreadableSecrets({ connectors, node }: NodeConfig, logger:
 async function readingFault(path: string, file: unknown): Promise<string | undefined> {
   if (typeof file !== 'string') return undefined
   try {
-    await readFile(file)
+    // The loaders read the contents, each up to its own size limit.
+    if (!(await stat(file)).isFile()) throw new Error('it is not a regular file')
+    await access(file, constants.R_OK)
     return undefined
   } catch (error) {
     const code = systemErrorCode(error)

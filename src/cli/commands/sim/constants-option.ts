@@ -1,5 +1,5 @@
-import { readFile } from 'node:fs/promises'
 import type { Constants } from '../../../../sim/constants/constants.ts'
+import { readBounded } from '../../../config/read-bounded.ts'
 import { decodeText } from '../../../core/decode-text.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
 import { TEXT } from '../../common-options.ts'
@@ -17,7 +17,9 @@ export async function constantsOf(file: string | undefined): Promise<Constants> 
   if (file === undefined) return (await import('../../../../sim/constants/constants.ts')).shippedConstants
   let text: string
   try {
-    text = decodeText(await readFile(file))
+    const bytes = await readBounded(file, 2 ** 20)
+    if (bytes === undefined) throw new Error('it is larger than the limit of 1 MiB')
+    text = decodeText(bytes)
   } catch (error) {
     const reason = systemErrorCode(error) === 'ENOENT' ? 'there is no such file' : errorMessage(error)
     throw new GrapevineError(
