@@ -3,7 +3,7 @@
  * test/compat/released.ts, and commit the result. Needs etcd.
  *   test/compat/surfaces/<commit>.json   commands, configuration, admin routes, exports, metrics and log events
  *   test/compat/data/<commit>/           the data directory of `grapevine dev`
- *   test/compat/clusters/<commit>/       data directories and etcd keys of a cluster with queues, workers and replicas
+ *   test/compat/clusters/<commit>/       data directories, etcd keys and backups of a cluster with queues, connectors, workers and replicas
  */
 import { execFileSync } from 'node:child_process'
 import { rm, writeFile } from 'node:fs/promises'

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict'
-import { readdirSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { RawClient } from '../support/raw-client.ts'
 import type { NodeProcess } from '../workers/node-process.ts'
+import { eventually } from './eventually.ts'
 import { clusterDirectories } from './released.ts'
 import {
-  eventually,
+  backupFile,
   queueDepths,
   StoredCluster,
   storedMessages,
@@ -15,9 +16,14 @@ import {
   storedSessions,
   untilQueuesAreWhole,
 } from './stored-cluster.ts'
+import { checkConnectors } from './stored-connectors.ts'
 import { resume } from './stored-mesh.ts'
 
 for (const release of readdirSync(clusterDirectories)) {
+  const fixture = join(clusterDirectories, release)
+  // Backups and connectors were released together.
+  const hasBackups = existsSync(backupFile(fixture, 'a'))
+
   describe(`a cluster started on data written by release ${release}, with queues, workers and replicas`, function () {
     this.timeout(180_000)
     let directory: string
@@ -25,7 +31,7 @@ for (const release of readdirSync(clusterDirectories)) {
 
     beforeEach(async () => {
       directory = await mkdtemp(join(tmpdir(), 'grapevine-compat-'))
-      await cp(join(clusterDirectories, release), directory, { recursive: true })
+      await cp(fixture, directory, { recursive: true })
     })
 
     afterEach(async () => {
@@ -39,6 +45,7 @@ for (const release of readdirSync(clusterDirectories)) {
       await checkSessions(a, storedSessions.a)
       await checkSessions(b, storedSessions.b)
       await checkQueues(b)
+      if (hasBackups) await checkConnectors(b)
     })
 
     it('fails over to the stored replicas when the node with two workers is permanently lost', async () => {
@@ -47,6 +54,19 @@ for (const release of readdirSync(clusterDirectories)) {
       const b = await cluster.start('b')
       await checkSessions(b, [...storedSessions.a, ...storedSessions.b])
       await checkQueues(b)
+      if (hasBackups) await checkConnectors(b)
+    })
+
+    if (!hasBackups) return
+    it('restores the backup of each node onto empty disks and an empty etcd', async () => {
+      cluster = await StoredCluster.create(join(directory, 'restored'))
+      await cluster.restore('a', fixture)
+      await cluster.restore('b', fixture)
+      const [a, b] = await cluster.startBoth()
+      await checkSessions(a, storedSessions.a)
+      await checkSessions(b, storedSessions.b)
+      await checkQueues(b)
+      await checkConnectors(b)
     })
   })
 }

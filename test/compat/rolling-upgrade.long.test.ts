@@ -8,9 +8,6 @@ import { NetworkLab } from '../support/network-lab.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 
-/** The package version that both b931cbb and cd82b21 report. */
-const RELEASED_VERSION = '0.1.0'
-
 const own = (client: number): string => `n${client % 3}`
 const avoiding =
   (nodeId: string) =>
@@ -38,30 +35,35 @@ describe('a rolling upgrade under load', function () {
 
   it('from b931cbb loses nothing, with a crashed node that restarts on its own data', async () => {
     cluster = await LoadedCluster.start({ software: await softwareOf('b931cbb') })
-    await upgradeAll(async () => {
+    await upgradeAll('0.1.0', async () => {
       await cluster.kill('n1')
       await cluster.progress(100, cluster.publishers.slice(4))
     })
   })
 
-  it('from cd82b21 loses nothing, with a failover while versions are mixed @ci', async () => {
-    cluster = await LoadedCluster.start({ software: await softwareOf('cd82b21') }, DEFAULT_SETTINGS)
-    cluster.pace(900)
-    await upgradeAll(async () => {
-      await replicasInSync(cluster.lab, cluster.nodeIds)
-      await cluster.kill('n1')
-      await cluster.lab.destroyDisk('n1')
-      await cluster.connectAll(avoiding('n1'))
-      await cluster.progress()
-      await replicasInSync(cluster.lab, ['n0', 'n2'])
+  for (const [release, version, tag] of [
+    ['cd82b21', '0.1.0', ''],
+    ['114a115', '0.2.0', ' @ci'],
+  ] as const) {
+    it(`from ${release} loses nothing, with a failover while versions are mixed${tag}`, async () => {
+      cluster = await LoadedCluster.start({ software: await softwareOf(release) }, DEFAULT_SETTINGS)
+      cluster.pace(900)
+      await upgradeAll(version, async () => {
+        await replicasInSync(cluster.lab, cluster.nodeIds)
+        await cluster.kill('n1')
+        await cluster.lab.destroyDisk('n1')
+        await cluster.connectAll(avoiding('n1'))
+        await cluster.progress()
+        await replicasInSync(cluster.lab, ['n0', 'n2'])
+      })
     })
-  })
+  }
 
   async function softwareOf(release: string): Promise<string> {
     return releasedSoftware((await readRelease(release)).commit)
   }
 
-  async function upgradeAll(crashN1: () => Promise<void>): Promise<void> {
+  async function upgradeAll(oldVersion: string, crashN1: () => Promise<void>): Promise<void> {
     const { lab, nodeIds } = cluster
     cluster.formGroup()
     await cluster.connectAll()
@@ -79,19 +81,17 @@ describe('a rolling upgrade under load', function () {
       await cluster.connectAll()
       await cluster.progress()
       await assertRetainedOnAllNodes(`with ${nodeId} upgraded`)
-      await statusShowsVersions(index + 1)
+      await statusShowsVersions(oldVersion, index + 1)
     }
     await cluster.assertDeliveries({ isOrderKept: false })
     await cluster.routesAgree()
   }
 
   /** Waits until every node reports the new version for the first `upgraded` members, and the old one for the rest. */
-  async function statusShowsVersions(upgraded: number): Promise<void> {
+  async function statusShowsVersions(oldVersion: string, upgraded: number): Promise<void> {
     const { lab, nodeIds } = cluster
-    assert.notEqual(packageVersion(), RELEASED_VERSION)
-    const expected = nodeIds.map(
-      (id, index) => `${id} ${index < upgraded ? packageVersion() : RELEASED_VERSION}`,
-    )
+    assert.notEqual(packageVersion(), oldVersion)
+    const expected = nodeIds.map((id, index) => `${id} ${index < upgraded ? packageVersion() : oldVersion}`)
     for (const nodeId of nodeIds) {
       await lab.until(`the status of ${nodeId} shows ${expected.join(', ')}`, async () => {
         const { status, body } = await lab.get(nodeId, '/api/v1/status')

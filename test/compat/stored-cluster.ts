@@ -1,24 +1,28 @@
 /**
  * A fixture of an etcd cluster: node `a` with two workers and node `b` with one, which host each other's replicas. It holds
- * offline sessions and the queues of `storedQueues`, and nothing in it expires. The nodes are killed rather than stopped, so that the
- * replicas remain eligible for failover.
+ * offline sessions, the queues of `storedQueues` and what stored-connectors.ts adds, and nothing in it expires. The nodes are killed rather
+ * than stopped, so that the replicas remain eligible for failover. A backup file of each node lies beside its data directory.
  */
 import assert from 'node:assert/strict'
 import { glob, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { QueuesView } from '../../src/admin/routes/queue-routes.ts'
 import { dataDirId } from '../../src/node/data-dir.ts'
 import { processTree, untilGone } from '../cli/dev-process.ts'
+import { runCli } from '../cli/run-cli.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { NodeProcess } from '../workers/node-process.ts'
 import { dumpEtcd, loadEtcd, type EtcdDump } from './etcd-dump.ts'
+import { eventually } from './eventually.ts'
+import { storedConnectors, writeConnectors } from './stored-connectors.ts'
 import { removeLogs, resume } from './stored-mesh.ts'
 
 const WORKERS = { a: 2, b: 1 }
 type NodeName = keyof typeof WORKERS
 const ETCD_FILE = 'etcd.json'
+
+export const backupFile = (fixture: string, name: NodeName): string => join(fixture, `${name}.backup`)
 
 const numbered = (prefix: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => `${prefix}-${index}`)
@@ -63,7 +67,21 @@ export class StoredCluster {
   }
 
   start(name: NodeName, flags: Readonly<Record<string, string>> = {}): Promise<NodeProcess> {
-    const node = new NodeProcess(join(this.#directory, name), {
+    const node = new NodeProcess(join(this.#directory, name), { ...this.#flagsOf(name), ...flags })
+    this.#nodes.push(node)
+    return node.untilReady()
+  }
+
+  /** Restores a node's backup from the fixture in `fixture` into this cluster. */
+  async restore(name: NodeName, fixture: string): Promise<void> {
+    const flags = { ...this.#flagsOf(name), 'node.dataDir': join(this.#directory, name) }
+    const args = Object.entries(flags).map(([key, value]) => `--${key}=${value}`)
+    const { code, stderr } = await runCli(['restore', backupFile(fixture, name), ...args])
+    assert.equal(code, 0, stderr)
+  }
+
+  #flagsOf(name: NodeName): Record<string, string> {
+    return {
       'node.id': name,
       'node.workers': String(WORKERS[name]),
       'mesh.host': '127.0.0.1',
@@ -74,10 +92,8 @@ export class StoredCluster {
       'routing.subackBarrier': 'all',
       // The fixture is opened after a reboot or on another machine, where a replica is trusted only if it was written in this mode.
       'storage.sync': 'always',
-      ...flags,
-    })
-    this.#nodes.push(node)
-    return node.untilReady()
+      'auth.anonymous': 'true',
+    }
   }
 
   /** Starts both nodes with failover delayed, so that neither replaces the other during a slow start. */
@@ -128,18 +144,8 @@ async function relocated(dump: EtcdDump, directory: string): Promise<EtcdDump> {
 /** Returns the number of messages in the reachable partitions of each queue; undefined if none is reachable. */
 export async function queueDepths(node: NodeProcess): Promise<Record<string, number | undefined>> {
   const { queues } = await node.ask<QueuesView>('/api/v1/queues')
-  return Object.fromEntries(queues.map(({ name, status }) => [name, status?.messages]))
-}
-
-/** Polls until the assertions in `check` hold; throws the last failure after a minute. */
-export async function eventually(check: () => Promise<void>): Promise<void> {
-  for (const deadline = performance.now() + 60_000; ; await delay(100)) {
-    try {
-      return await check()
-    } catch (error) {
-      if (performance.now() > deadline) throw error
-    }
-  }
+  const own = queues.filter(({ name }) => !storedConnectors.includes(name))
+  return Object.fromEntries(own.map(({ name, status }) => [name, status?.messages]))
 }
 
 export function untilQueuesAreWhole(node: NodeProcess): Promise<void> {
@@ -174,11 +180,19 @@ export async function writeStoredCluster(directory: string): Promise<void> {
     for (const payload of storedQueues['orders@billing'].payloads) await publish('orders/new', payload)
     for (const payload of storedQueues.readings.payloads) await publish(`readings/${payload}`, payload)
     await untilQueuesAreWhole(a)
+    await writeConnectors(a)
     // Publish these last. Every worker stores some of them and replicates in order, so their PUBACKs confirm that
     // all earlier writes are replicated too, unless a worker lags and its messages go through an outbox.
     for (const clientId of Object.values(storedSessions).flat())
       await publish(`to/${clientId}`, `for ${clientId}`)
     await publish('to/all', 'for all')
+    for (const [name, { adminUrl }] of [
+      ['a', a],
+      ['b', b],
+    ] as const) {
+      const { code, stderr } = await runCli(['backup', backupFile(directory, name), '--admin', adminUrl])
+      assert.equal(code, 0, stderr)
+    }
     await cluster.save()
   } finally {
     await cluster.close()
