@@ -54,18 +54,32 @@ export interface ConnectorMessage {
 /**
  * Why a message was not accepted. `error` is logged and shown to operators.
  *
- * - `retry`: the message is sent again after a backoff, with no limit on attempts. For temporary faults, such as an exceeded quota.
- * - `reject`: the destination will never accept the message, so the message is dead-lettered, or dropped if `deadLetters` is not set.
- * - `suspect`: either the message or the destination is at fault, as when the connection closes with the message in flight. The sender
- *   reopens the destination and retries the message alone. The message is rejected only if it keeps failing this way while another
- *   message is accepted.
+ * The destination is at fault, and the message is sent again with no limit on attempts:
+ * - `retry`: a temporary fault, such as an exceeded quota. All sending pauses, and batches shrink if the fault persists.
+ * - `unavailable`: only the part of the destination that stores this message is down, such as one Kafka partition. Later messages with the
+ *   same ordering key wait, and the others are sent.
+ *
+ * The message is at fault:
+ * - `reject`: the destination will never accept it, so it is dead-lettered, or dropped if `deadLetters` is not set.
+ *
+ * Either may be at fault. The message is rejected only if it keeps failing while the destination accepts others:
+ * - `refused`: the destination does not take this particular message, as with 0x87 Not authorized, and the connection remains usable. Needs
+ *   one verdict per message. Only later messages with the same topic wait.
+ * - `failed`: an error that names no message, such as HTTP 500, on a connection that remains usable.
+ * - `suspect`: like `failed`, but the sender reopens the destination. A timeout or a rejected promise counts as `suspect`.
+ * - `throttled`: like `retry`, until a single message has been throttled for a minute, and from then on like `failed`.
  */
 export interface SendFailure {
-  readonly outcome: 'retry' | 'reject' | 'suspect'
+  readonly outcome: 'retry' | 'unavailable' | 'reject' | 'refused' | 'failed' | 'suspect' | 'throttled'
   readonly error: string
+  /** The destination asked for no requests during this time. An error that `ConnectorDriver.open` throws may have this field too. */
+  readonly retryAfterMs?: number | undefined
+  /** True if the destination reports a timeout of its own, such as HTTP 504, so that smaller batches may succeed. */
+  readonly isTimeout?: boolean
 }
 
-export type SendVerdict = 'accepted' | SendFailure
+/** `written` settles a message that gets no acknowledgement (QoS 0). Unlike `accepted`, it does not show that the destination works. */
+export type SendVerdict = 'accepted' | 'written' | SendFailure
 
 /**
  * One verdict per message, or one for the whole batch. A `reject` for a whole batch means that it contains at least one bad message: the
@@ -87,7 +101,7 @@ export interface SendLimits {
 export interface Destination {
   readonly limits: SendLimits
   /**
-   * Resolves once every message has a verdict. `accepted` needs the destination's acknowledgement, unless the message is sent at QoS 0.
+   * Resolves once every message has a verdict. `accepted` needs the destination's acknowledgement.
    * Concurrent batches must be written in call order. After a rejected promise or a timeout, the sender closes the destination, opens
    * another and sends all unacknowledged messages again, in order.
    */

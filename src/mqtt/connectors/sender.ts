@@ -2,8 +2,8 @@
  * Sends the messages of one partition to its destination, and keeps a connection to it open.
  *
  * The sender settles a message only when the destination has accepted or permanently rejected it, `SendWindow` has isolated it as a poison
- * message, or `discards` applies. After a retryable failure, the sender waits for the batches in flight, backs off, and sends everything
- * that is unsettled again, in order. Results of a closed connection are ignored.
+ * message, or `discards` applies. `SendWindow` decides what to send next and how to react to a failure; the sender has the connection and
+ * the timers. Results of a closed connection are ignored.
  */
 import { Backoff } from '../../core/backoff.ts'
 import { errorMessage } from '../../core/errors.ts'
@@ -13,10 +13,9 @@ import type {
   ConnectorMessage,
   Destination,
   DestinationEvents,
-  SendFailure,
   SenderStatus,
   SendResult,
-  SendVerdict,
+  SendFailure,
 } from '../../core/ports/connectors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Delivery } from '../../core/ports/queues.ts'
@@ -26,6 +25,8 @@ import { isPerMessage, SendWindow, type Batch } from './send-window.ts'
 
 const BACKOFF_MS_MIN = 100
 const BACKOFF_MS_MAX = 10_000
+/** Limit on `retryAfterMs`, so that a wrong date or unit does not stop a connector for days. */
+const RETRY_AFTER_MS_MAX = 3_600_000
 /** Interval for discarding expired messages, and for resuming after this node was suspended. */
 const SWEEP_MS = 1000
 /** The rate limit allows a burst of this many milliseconds' worth of messages. */
@@ -59,7 +60,7 @@ interface Connection {
 export class Sender {
   readonly #ports: SenderPorts
   readonly #options: SenderOptions
-  readonly #window = new SendWindow()
+  readonly #window: SendWindow
   readonly #backoff: Backoff
   readonly #rate: RateLimit | undefined
   readonly #sweepTimer: Timer
@@ -68,6 +69,8 @@ export class Sender {
   #connection: Connection | undefined
   /** Timer that resumes sending; set during a backoff and while waiting for the rate limit. */
   #pause: Timer | undefined
+  /** Timer that resumes sending when a held message is due. */
+  #wake: Timer | undefined
   /** True after a failure, until no batch is in flight: a resent message must not overtake one that may still fail. */
   #isRewinding = false
   #isScheduled = false
@@ -82,6 +85,9 @@ export class Sender {
     const { publishesPerSecond: rate } = options
     this.#ports = ports
     this.#options = options
+    const { discards } = ports
+    const windowPorts = { clock, random, discards, settle: this.#settle, takeToken: this.#takeToken }
+    this.#window = new SendWindow(windowPorts, options.timeoutMs)
     this.#backoff = new Backoff(clock, random, BACKOFF_MS_MIN, BACKOFF_MS_MAX)
     if (rate !== undefined) this.#rate = new RateLimit(clock, rate, 1 + (rate * BURST_MS) / 1000)
     this.#failureLog = new ThrottledLog(clock, (error, count) => {
@@ -96,7 +102,7 @@ export class Sender {
       }),
     )
     this.#sweepTimer = clock.repeat(SWEEP_MS, () => {
-      this.#window.prune(ports.discards)
+      this.#window.prune()
       this.#advance()
     })
     this.#schedule()
@@ -121,6 +127,7 @@ export class Sender {
     this.#isStopped = true
     this.#sweepTimer.cancel()
     this.#pause?.cancel()
+    this.#wake?.cancel()
     this.#close()
   }
 
@@ -142,11 +149,15 @@ export class Sender {
     const { destination } = connection
     if (destination === undefined) return
     while (this.#connection === connection) {
-      const batch = this.#window.nextBatch(destination.limits, this.#ports.discards, this.#takeToken)
+      const batch = this.#window.nextBatch(destination.limits)
       if (batch === undefined) break
       void this.#send(connection, destination, batch)
     }
     if (this.#window.size === 0 && this.#connection === connection) this.#setHealthy()
+    const { wakeInMs } = this.#window
+    this.#wake?.cancel()
+    this.#wake =
+      wakeInMs === Infinity ? undefined : this.#ports.clock.schedule(wakeInMs, () => this.#advance())
   }
 
   readonly #takeToken = (): boolean => {
@@ -158,7 +169,9 @@ export class Sender {
   async #open(): Promise<void> {
     const connection: Connection = { destination: undefined, timeouts: new Set() }
     this.#connection = connection
-    const cancelTimeout = this.#startTimeout(connection, 'no connection')
+    const cancelTimeout = this.#startTimeout(connection, 'no connection', error =>
+      this.#disconnect(connection, error),
+    )
     try {
       const destination = await this.#ports.open({
         // Deferred, so that batch results that the driver reported just before the loss are applied first.
@@ -170,44 +183,55 @@ export class Sender {
       if (this.#state === 'connecting') this.#state = 'connected'
       this.#schedule()
     } catch (error) {
-      this.#disconnect(connection, errorMessage(error))
+      this.#disconnect(
+        connection,
+        errorMessage(error),
+        (error as Partial<SendFailure> | undefined)?.retryAfterMs,
+      )
     }
   }
 
   async #send(connection: Connection, destination: Destination, batch: Batch): Promise<void> {
-    const cancelTimeout = this.#startTimeout(connection, 'no acknowledgement')
+    const cancelTimeout = this.#startTimeout(connection, 'no acknowledgement', error =>
+      this.#finish(batch, { outcome: 'suspect', error, isTimeout: true }),
+    )
     let result: SendResult
     try {
       result = await destination.send(batch.entries.map(({ delivery }) => this.#ports.messageOf(delivery)))
       if (isPerMessage(result) && result.length !== batch.entries.length)
         throw new Error(`the driver returned ${result.length} results for ${batch.entries.length} messages`)
     } catch (error) {
-      return this.#disconnect(connection, errorMessage(error))
+      result = { outcome: 'suspect', error: errorMessage(error) }
     }
     if (this.#connection !== connection) return
     cancelTimeout()
-    this.#window.finish(batch, result, this.#settle)
-    const verdicts = isPerMessage(result) ? result : [result]
-    const failures = verdicts.filter((verdict): verdict is SendFailure => verdict !== 'accepted')
-    const suspect = failures.find(({ outcome }) => outcome === 'suspect')
-    const retry = failures.find(({ outcome }) => outcome === 'retry')
-    if (failures.length < verdicts.length) this.#backoff.reset()
-    if (suspect !== undefined) return this.#disconnect(connection, suspect.error)
-    if (retry !== undefined && !this.#isRewinding) this.#fail(retry.error)
-    else if (!this.#isRewinding) this.#setHealthy()
+    this.#finish(batch, result)
+  }
+
+  #finish(batch: Batch, result: SendResult): void {
+    const { hasAccepted, failure, pause, mustReconnect } = this.#window.finish(batch, result)
+    if (hasAccepted) this.#backoff.reset()
+    if (mustReconnect) this.#close()
+    if (failure === undefined) {
+      if (!this.#isRewinding && this.#window.heldCount === 0) this.#setHealthy()
+    } else if (!this.#isRewinding || mustReconnect) {
+      this.#noteFailure(failure.error)
+      const ms = pause === 'backoff' ? this.#backoff.next() : pause === 'brief' ? BACKOFF_MS_MIN : 0
+      this.#rewindAfter(ms, failure.retryAfterMs)
+    }
     this.#schedule()
   }
 
-  readonly #settle = (delivery: Delivery, verdict: SendVerdict): void => {
-    if (verdict !== 'accepted') this.#rejectionLog.note(this.#noteError(verdict.error))
-    this.#ports.settle(delivery, verdict === 'accepted' ? 'done' : 'reject')
+  readonly #settle = (delivery: Delivery, rejection: SendFailure | undefined): void => {
+    if (rejection !== undefined) this.#rejectionLog.note(this.#noteError(rejection.error))
+    this.#ports.settle(delivery, rejection === undefined ? 'done' : 'reject')
   }
 
-  /** Starts a timer that closes the connection after `timeoutMs`, and returns a function that cancels it. */
-  #startTimeout(connection: Connection, what: string): () => void {
+  /** Starts a timer that calls `onTimeout` unless the connection is closed first, and returns a function that cancels it. */
+  #startTimeout(connection: Connection, what: string, onTimeout: (error: string) => void): () => void {
     const { timeoutMs } = this.#options
     const timer = this.#ports.clock.schedule(timeoutMs, () =>
-      this.#disconnect(connection, `timeout: ${what} after ${timeoutMs} ms`),
+      onTimeout(`timeout: ${what} after ${timeoutMs} ms`),
     )
     connection.timeouts.add(timer)
     return () => {
@@ -216,11 +240,12 @@ export class Sender {
     }
   }
 
-  #disconnect(connection: Connection, error: string): void {
+  #disconnect(connection: Connection, error: string, retryAfterMs?: number): void {
     if (this.#connection !== connection) return
-    if (connection.destination === undefined) this.#window.forgetProbe()
+    if (connection.destination === undefined) this.#window.noteUnreachable()
     this.#close()
-    this.#fail(error)
+    this.#noteFailure(error)
+    this.#rewindAfter(this.#backoff.next(), retryAfterMs)
   }
 
   #close(): void {
@@ -231,12 +256,17 @@ export class Sender {
     connection?.destination?.close()
   }
 
-  #fail(error: string): void {
+  #noteFailure(error: string): void {
     this.#state = 'failing'
     this.#failures++
-    this.#isRewinding = true
     this.#failureLog.note(this.#noteError(error))
-    this.#pauseFor(this.#backoff.next())
+  }
+
+  #rewindAfter(delayMs: number, retryAfterMs = 0): void {
+    const ms = Math.max(delayMs, Math.min(retryAfterMs, RETRY_AFTER_MS_MAX))
+    if (ms === 0) return
+    this.#isRewinding = true
+    this.#pauseFor(ms)
   }
 
   #noteError(error: string): string {

@@ -1,0 +1,62 @@
+/** Adapts the number of messages in flight to a destination's timeouts and rate limits. For a sink, that number is the batch size. */
+
+const LIMIT_MAX = 4096
+/** The limit grows freely while a response is expected within this share of the timeout. */
+const TIMEOUT_SHARE = 0.7
+/** Most rate limits refill within this time, so a batch that is throttled for longer is probably too large. */
+const REFILL_MS = 1000
+
+export class SendLimit {
+  readonly #timeoutMs: number
+  /** The timeout in effect: the sender's, or a shorter one of the destination. */
+  #deadlineMs: number
+  #limit = LIMIT_MAX
+  /** The next increase. It doubles each time, so the limit stays near its last reduction for a while, but recovers from an outage quickly. */
+  #step = 1
+  #throttledSinceMs: number | undefined
+  /** How long the previous period of throttling lasted. */
+  #lastThrottledMs = 0
+
+  constructor(timeoutMs: number) {
+    this.#timeoutMs = this.#deadlineMs = timeoutMs
+  }
+
+  get value(): number {
+    return Math.floor(this.#limit)
+  }
+
+  /** `load` is the number of messages that were in flight with the batch, including its own. */
+  accepted(load: number, elapsedMs: number, nowMs: number): void {
+    if (this.#throttledSinceMs !== undefined) this.#lastThrottledMs = nowMs - this.#throttledSinceMs
+    this.#throttledSinceMs = undefined
+    if (load < this.value) return
+    // The response time may not depend on the load at all, so the limit keeps growing slowly beyond the estimate.
+    const estimate = (load * TIMEOUT_SHARE * this.#deadlineMs) / elapsedMs
+    const slowly = this.#limit + Math.max(this.#limit / 256, 1 / 8)
+    this.#limit = Math.min(LIMIT_MAX, Math.max(slowly, Math.min(this.#limit + this.#step, estimate)))
+    this.#step = Math.min(LIMIT_MAX, 2 * this.#step)
+  }
+
+  /** Reduces the limit steeply, because each further attempt would take another timeout and may be processed twice. */
+  timedOut(load: number, elapsedMs: number): void {
+    this.#deadlineMs =
+      load > 1 && elapsedMs > REFILL_MS ? Math.min(elapsedMs, this.#timeoutMs) : this.#timeoutMs
+    this.reduceTo(load / 8)
+  }
+
+  /**
+   * Halves the limit once waiting has not helped. Halving at once would starve a destination that limits requests rather than messages.
+   * Returns the time in ms for which the destination has been throttling.
+   */
+  throttled(load: number, nowMs: number): number {
+    const forMs = nowMs - (this.#throttledSinceMs ??= nowMs)
+    if (forMs > Math.max(REFILL_MS, Math.min(2 * this.#lastThrottledMs, 60 * REFILL_MS)))
+      this.reduceTo(load / 2)
+    return forMs
+  }
+
+  reduceTo(limit: number): void {
+    this.#limit = Math.max(1, Math.min(this.#limit, limit))
+    this.#step = Math.max(1, this.#limit / 32)
+  }
+}
