@@ -104,7 +104,9 @@ export class QueueConsumers {
   #freeCreditOf(found: Consumer, inflightMax: number): number {
     const { consumer, isSilent, isExclusive, held } = found
     if (isSilent || (isExclusive && held.size > 0)) return 0
-    const freeCredit = Math.min(consumer.credit, inflightMax) - this.#countOf(found)
+    // A connector's sender has its own limits, whichever version stored the declaration.
+    const credit = consumer.isConnector === true ? consumer.credit : Math.min(consumer.credit, inflightMax)
+    const freeCredit = credit - this.#countOf(found)
     return freeCredit > 0 && consumer.canAccept() ? freeCredit : 0
   }
 
