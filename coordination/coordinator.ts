@@ -133,7 +133,10 @@ export class Coordinator implements SessionOwnership {
 
     // Components that track the other nodes.
     const membership = (this.#membership = new Membership(keys, logger, {
-      onRegistered: (member, revision) => promises.onRegistered(member, revision),
+      onRegistered: (member, revision) => {
+        promises.onRegistered(member, revision)
+        this.knownNodes.onRegistered(member, revision)
+      },
       holdsPeerLease: (life, incarnation) => promises.holdsPeerLease(life, incarnation),
       onChanged: () => this.#onMembersChanged(),
       onKeyAbsent: (key, revision) => {

@@ -4,19 +4,28 @@
  * A node is known by its incarnation key, which outlives it. The key marks it retired if it left holding nothing, its
  * failover has completed or an operator ran `grapevine nodes forget`; registering again clears the mark. Invariant: only the mark
  * retires a node; a missing key (an emptied store) does not. If a restored backup has the key without a mark that this process
- * has seen, this class writes the mark again.
+ * has seen, this class writes the mark again, unless the node has rejoined.
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import type { Member } from '../../src/core/ports/membership.ts'
 import { Backoff } from '../../src/core/backoff.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
-import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
+import { isAbsent, isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface KnownNodesContext extends Pick<CoordinationContext, 'store' | 'clock' | 'random' | 'keys'> {
   readonly epoch: () => number
+}
+
+/** A retirement mark as this process saw it. */
+interface Retirement {
+  readonly incarnation: Incarnation
+  readonly overUpTo: Incarnation
+  readonly epoch: number
+  readonly revision: number
 }
 
 export class KnownNodes {
@@ -26,6 +35,8 @@ export class KnownNodes {
   #retired = new Set<NodeId>()
   readonly #incarnations = new Map<NodeId, Incarnation>()
   readonly #overUpTo = new Map<NodeId, Incarnation>()
+  /** The marks of the retired nodes, and those that a restored store has lost and that are being written again. */
+  readonly #marks = new Map<NodeId, Retirement>()
   #watch: CoordinationWatch | undefined
   #isClosed = false
 
@@ -63,9 +74,10 @@ export class KnownNodes {
     return new Promise(resolve => {
       this.#watch = store.watch(keys.incarnations, {
         onReset: entries => {
-          const before = [...this.#retired].map(nodeId => [nodeId, this.#incarnations.get(nodeId)] as const)
+          const marks = new Map(this.#marks)
           const retired = new Set<NodeId>()
           const known = new Set<NodeId>()
+          this.#marks.clear()
           this.#incarnations.clear()
           this.#overUpTo.clear()
           for (const entry of entries) {
@@ -73,12 +85,14 @@ export class KnownNodes {
             if (nodeId === undefined) continue
             ;(isRetired(entry) ? retired : known).add(nodeId)
             this.#learn(nodeId, entry)
+            const mark = marks.get(nodeId)
+            // A key written after the mark means that the node rejoined while the watch was down. An older key comes from a backup.
+            if (mark === undefined || retired.has(nodeId) || entry.modRevision >= mark.revision) continue
+            if ((this.#incarnations.get(nodeId) ?? Infinity) <= mark.incarnation)
+              void this.#retireAgain(nodeId, { ...mark })
           }
           this.#known = known
           this.#retired = retired
-          for (const [nodeId, incarnation = 0] of before)
-            if (known.has(nodeId) && (this.#incarnations.get(nodeId) ?? Infinity) <= incarnation)
-              void this.#retireAgain(nodeId, incarnation)
           resolve()
           this.#onChanged()
         },
@@ -90,6 +104,19 @@ export class KnownNodes {
         },
       })
     })
+  }
+
+  /**
+   * Called when a member key was written at `revision`. A registration after the mark ends the node's retirement, even if the watch of the
+   * incarnation keys is behind. A drained incarnation does not count: it writes its own mark while it is still a member.
+   */
+  onRegistered({ nodeId, incarnation, claimedEpoch = 0 }: Member, revision: number): void {
+    const mark = this.#marks.get(nodeId)
+    if (mark === undefined || incarnation <= mark.overUpTo) return
+    if (revision < mark.revision && claimedEpoch <= mark.epoch) return
+    this.#marks.delete(nodeId)
+    this.#retired.delete(nodeId)
+    this.#known.add(nodeId)
   }
 
   /**
@@ -118,7 +145,11 @@ export class KnownNodes {
     const title = isForgotten ? await this.#invalidateDisks(nodeId) : { compare: [], operations: [] }
     const { succeeded } = resultOf(
       await store.transact({
-        compare: [isAtRevision(key, entry?.modRevision ?? 0), ...title.compare],
+        compare: [
+          isAtRevision(key, entry?.modRevision ?? 0),
+          isAbsent(keys.member(nodeId, incarnation)),
+          ...title.compare,
+        ],
         success: [{ type: 'put', key, value }, ...title.operations],
         failure: [],
       }),
@@ -145,16 +176,13 @@ export class KnownNodes {
     return { compare, operations: [{ type: 'put', key, value: encodeReplicaRecord(next) }] }
   }
 
-  /**
-   * Retires a node again after a watch reset shows its key without the mark, unless it has restarted since. Never rejects. The cause is
-   * assumed to be a store restore. If the same incarnation registered again while the watch was down, it too is retired, once it is no
-   * longer a member (docs/LIMITS.md).
-   */
-  async #retireAgain(nodeId: NodeId, last: Incarnation): Promise<void> {
+  /** Writes a mark that a restored store has lost. Gives up when the node rejoins or the watch is reset again. Never rejects. */
+  async #retireAgain(nodeId: NodeId, mark: Retirement): Promise<void> {
     const { clock, random } = this.#context
     const backoff = new Backoff(clock, random, 200, 5000)
-    while (!this.#isClosed) {
-      const answer = await this.retire(nodeId, last).catch(() => undefined)
+    this.#marks.set(nodeId, mark)
+    while (!this.#isClosed && this.#marks.get(nodeId) === mark) {
+      const answer = await this.retire(nodeId, mark.incarnation).catch(() => undefined)
       // Retry on `member`: the restored store may list the node as a member until its lease expires.
       if (answer === 'retired' || answer === 'over') return
       await backoff.pause()
@@ -166,6 +194,15 @@ export class KnownNodes {
     if (record === undefined) this.#incarnations.delete(nodeId)
     else this.#incarnations.set(nodeId, record.incarnation)
     this.#overUpTo.set(nodeId, record?.overUpTo ?? 0)
+    if (record?.isRetired === true) {
+      const { incarnation, overUpTo } = record
+      this.#marks.set(nodeId, {
+        incarnation,
+        overUpTo,
+        epoch: this.#context.epoch(),
+        revision: entry.modRevision,
+      })
+    } else this.#marks.delete(nodeId)
   }
 
   #put(entry: CoordinationEntry): void {
