@@ -84,13 +84,13 @@ export class TransferClaimant {
     return this.#staged.has(clientId)
   }
 
-  /** Tells the old owner that the session has moved. Call once the claim has succeeded with the staged session state. */
-  taken(clientId: ClientId): void {
+  /** Tells the old owner that the session has moved, once `whenActivated` calls back. See `SessionTransfer.taken`. */
+  taken(clientId: ClientId, whenActivated: (done: () => void) => void): void {
     const from = this.#staged.get(clientId)
     if (from === undefined) return
     this.#staged.delete(clientId)
     const { epoch, revision } = from.token
-    this.#channel.send(from.nodeId, { type: 'moved', clientId, epoch, revision })
+    whenActivated(() => void this.#channel.send(from.nodeId, { type: 'moved', clientId, epoch, revision }))
   }
 
   /** Discards the staged state after a claim that did not use it, or before a new request. */

@@ -121,9 +121,13 @@ export class SessionTransfer {
     return this.#claimant.isStaged(clientId)
   }
 
-  /** Tells the old owner that the session has moved. Call once the claim has succeeded with the staged session state. */
+  /**
+   * Tells the old owner that the session has moved. Call once the claim has succeeded with the staged session state, and activate the
+   * session in the same event loop turn. The report waits until the activation is committed: after it, the old owner no longer takes the
+   * session back, and a store that is replaced meanwhile cannot confirm a session that is only staged (PROTOCOL 14.2).
+   */
   taken(clientId: ClientId): void {
-    this.#claimant.taken(clientId)
+    this.#claimant.taken(clientId, done => this.#context.clock.defer(() => this.#tails.whenKept(done)))
   }
 
   /**

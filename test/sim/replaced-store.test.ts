@@ -67,6 +67,33 @@ describe('A session that is migrating when the coordination store is replaced', 
     assert.deepEqual([holders(), stage.got('x').length], [['node-2'], 1])
   })
 
+  it('returns to its old owner if the new one crashed during the write that activates it', async () => {
+    await publish()
+    await beginMigration()
+    const target = stage.world.node('node-1')
+    const { disk } = target
+    const { writeMs } = disk
+    const committed = new Map(disk.entries)
+    disk.writeMs = 60_000
+    await stage.pass(0.5)
+    assert.deepEqual([holders(), client.isConnected], [['node-0', 'node-1'], false])
+    client.dropConnection(false)
+    target.shouldRestart = false
+    target.crash('killed')
+    // The crash may have kept the uncommitted writes.
+    disk.entries.clear()
+    for (const [key, value] of committed) disk.entries.set(key, value)
+    disk.writeMs = writeMs
+    await stage.pass(6)
+    stage.world.replaceStore('empty')
+    await stage.pass(20)
+    target.boot()
+    await stage.pass(20)
+    client.connect('node-2')
+    await stage.pass(5)
+    assert.deepEqual([holders(), stage.got('x').length], [['node-2'], 1])
+  })
+
   it('is not resumed from the outdated copy on its old owner while the new owner is paused', async () => {
     stage.world.backUpStore()
     await publish()
