@@ -51,12 +51,12 @@ export class ClusterOwnership {
   readonly #held: SessionHolder
 
   constructor(context: OwnershipContext, options: CoordinatorOptions, sessions: SessionPorts) {
-    const { logger, storeSize, transport, epoch, registration, promises, presence, membership } = context
+    const { storeSize, transport, epoch, registration, promises, presence, membership } = context
     const { nodeId, leaseTtlMs, onOwnerLost, keptWillBytesMax } = options
     const held = (this.#held = sessions.held)
     this.#context = context
     const awaitedOwners = (this.awaitedOwners = () => (onOwnerLost === 'wait' ? epoch.awaited : []))
-    const owned = new OwnedSessions(logger, keptWillBytesMax)
+    const owned = new OwnedSessions(context, keptWillBytesMax)
     const shared = {
       ...{ ...context, nodeId, owned, held, onOwnerLost },
       ownIncarnation: () => registration.incarnation,
@@ -160,8 +160,7 @@ export class ClusterOwnership {
 
   /** Called when the node resumes: surrenders the `lost` sessions, and disconnects the clients whose wills the leader published. */
   resumed(lost: readonly ClientId[]): void {
-    this.claims.surrender(lost)
-    this.#check.resumed()
+    this.#check.resumed(lost)
   }
 
   onMembersChanged(members: readonly Member[]): void {

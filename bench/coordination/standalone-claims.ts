@@ -28,7 +28,7 @@ export async function standaloneClaims(components: StandaloneClaimsComponents): 
   const claims = new SessionClaims({
     ...components,
     logger: silent,
-    owned: new OwnedSessions(silent),
+    owned: new OwnedSessions({ logger: silent, clock: components.clock }),
     held: {
       surrender() {},
       renew() {},

@@ -15,6 +15,7 @@ import type { ClaimPolicy } from './claim-policy.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'
 import type { ClaimStats } from './claim-stats.ts'
 import { swapTransaction, type ClaimKind } from './claim-swap.ts'
+import type { PreviousWills } from './previous-will.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { TransferClaimant } from '../transfer/session-transfer-claimant.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
@@ -24,6 +25,7 @@ import type { CoordinationContext } from '../coordination-context.ts'
 export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'random' | 'keys' | 'nodeId'> {
   readonly batcher: ClaimBatcher
   readonly policy: ClaimPolicy
+  readonly previousWills: PreviousWills
   readonly stats: ClaimStats
   isActive(): boolean
   /** Returns a counter that changes when this node must start re-registering: its lease was lost or the store was replaced. */
@@ -206,10 +208,10 @@ export class ClaimContest {
     if (isEarlier && !this.#context.mayTakeFrom(owner.node, owner.incarnation)) {
       return this.#rereadAndRefuse('owner-unreachable')
     }
-    if (this.#isStillStaged()) return this.#swap('consented')
+    if (this.#isStillStaged()) return this.#swap('consented', holder.incarnation)
     this.#askedAtMs ??= this.#context.clock.now()
     const answer = await this.#context.ask(holder, this.#request, owner.token, CONSENT_MS)
-    if (answer === 'consent') return this.#swap('consented')
+    if (answer === 'consent') return this.#swap('consented', holder.incarnation)
     return answer === 'retry' ? this.#rereadAndRefuse('contended') : this.#onUnreachable(holder.nodeId)
   }
 
@@ -253,14 +255,23 @@ export class ClaimContest {
     return answer
   }
 
-  async #swap(kind: ClaimKind): Promise<ClaimAnswer | ClaimRefusal> {
-    const { random, clock, keys, nodeId, stats } = this.#context
-    const { owner, modRevision } = this.#observation
+  /** `holder` is the incarnation that consented, if it is another node's. */
+  async #swap(kind: ClaimKind, holder?: Incarnation): Promise<ClaimAnswer | ClaimRefusal> {
+    const { random, clock, keys, nodeId, stats, previousWills } = this.#context
+    const { owner, modRevision, will: oldWill } = this.#observation
     const startedIn = this.#context.generation()
     const self = { nodeId, ...this.#context.self() }
     const nonce = newNonce(random)
     const gain = this.#gain(kind, owner)
     if (this.#mayBeElsewhere(kind, gain) && this.#context.isAwaitingOwners()) return 'owner-lost'
+    const willDecision = previousWills.decide(
+      this.#request,
+      kind,
+      holder ?? self.incarnation,
+      this.#observation,
+    )
+    const recording = willDecision === 'due' ? previousWills.recordDeath(this.#observation) : undefined
+    if (recording !== undefined && !(await recording)) return 'unavailable'
     const isSettling = owner !== undefined && this.#unsettled.has(owner.nonce)
     const sinceMs = clock.wallNow()
     const swap = {
@@ -270,6 +281,8 @@ export class ClaimContest {
       kind,
       owner,
       modRevision,
+      oldWill,
+      willDecision,
       isSettling,
       nonce,
       sinceMs,
@@ -346,11 +359,11 @@ export class ClaimContest {
     return reason
   }
 
-  /** Rereads the record, along with the member key and death record of its last seen owner. */
+  /** Rereads the record, along with the member key, death record and will of its last seen owner. */
   async #reread(): Promise<'done' | 'suspended' | 'unavailable'> {
     const asked = this.#observation.owner
     const { keys } = this.#context
-    const success = observationReads(keys, keys.session(this.#request.clientId), asked)
+    const success = observationReads(keys, this.#request.clientId, asked)
     const outcome = await this.#submit(() => ({ compare: [], success, failure: [] }))
     if (outcome.outcome === 'suspended') return 'suspended'
     if (outcome.outcome !== 'done') return 'unavailable'

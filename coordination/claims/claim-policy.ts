@@ -36,7 +36,7 @@ export class ClaimPolicy {
   readonly #graceMs: number
   #live = new Set<string>()
   /** When each incarnation was found missing, by `Clock.now`. A death record may backdate it; see `#deadForMs`. */
-  readonly #noticed = new Map<string, number>()
+  readonly #noticed = new Map<string, { readonly atMs: number; readonly wasMember: boolean }>()
 
   constructor(clock: Clock, onOwnerLost: OwnerLostPolicy, graceMs: number) {
     this.#clock = clock
@@ -46,7 +46,7 @@ export class ClaimPolicy {
 
   onMembersChanged(members: readonly IncarnationRef[]): void {
     const live = new Set(members.map(member => incarnationName(member.nodeId, member.incarnation)))
-    for (const key of this.#live) if (!live.has(key)) this.#notice(key, this.#clock.now())
+    for (const key of this.#live) if (!live.has(key)) this.#notice(key, this.#clock.now(), true)
     for (const key of live) this.#noticed.delete(key)
     this.#live = live
   }
@@ -70,6 +70,14 @@ export class ClaimPolicy {
     return this.#onOwnerLost === 'fresh' && deadForMs >= this.#graceMs ? 'give-up' : 'refuse'
   }
 
+  /** Time since the owner died: by this node's monotonic clock if it saw that happen, and otherwise by the death record. */
+  downForMs(owner: StoredOwnership, note: StoredDeath | undefined): number {
+    const name = incarnationName(owner.node, owner.incarnation)
+    const deadForMs = this.#deadForMs(name, note)
+    if (note === undefined || this.#noticed.get(name)?.wasMember === true) return deadForMs
+    return Math.max(deadForMs, this.#clock.wallNow() - note.atMs)
+  }
+
   /**
    * Time since this node first found the incarnation missing. If that is now, the death record backdates it, by at most the grace
    * period: the record uses wall clocks and may be from an earlier outage, and a wrong local clock must not expire sessions.
@@ -77,12 +85,12 @@ export class ClaimPolicy {
   #deadForMs(key: string, note: StoredDeath | undefined): number {
     const nowMs = this.#clock.now()
     const notedForMs = note === undefined ? 0 : Math.max(0, this.#clock.wallNow() - note.atMs)
-    if (!this.#noticed.has(key)) this.#notice(key, nowMs - Math.min(notedForMs, this.#graceMs))
-    return nowMs - (this.#noticed.get(key) ?? nowMs)
+    if (!this.#noticed.has(key)) this.#notice(key, nowMs - Math.min(notedForMs, this.#graceMs), false)
+    return nowMs - (this.#noticed.get(key)?.atMs ?? nowMs)
   }
 
-  #notice(key: string, atMs: number): void {
-    this.#noticed.set(key, atMs)
+  #notice(key: string, atMs: number, wasMember: boolean): void {
+    this.#noticed.set(key, { atMs, wasMember })
     const [oldest] = this.#noticed.keys()
     if (this.#noticed.size > NOTICED_MAX && oldest !== undefined) this.#noticed.delete(oldest)
   }

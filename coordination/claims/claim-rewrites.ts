@@ -3,7 +3,8 @@
  *
  * Writes for one client id are sequential, and each attempt uses the latest values. Every write keeps the token and
  * compares the record's revision, so a migrated session is not touched. A change is retried while the session is
- * owned, even after a caller's wait for it has timed out. Never rejects.
+ * owned, even after a caller's wait for it has timed out. The retry of a write of unknown outcome rewrites the record, so that the
+ * store can no longer apply that write after a later change. Never rejects.
  */
 import { compareTokens, type ClientId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
@@ -30,8 +31,8 @@ interface Change {
   /** The pending will change. A `value` of undefined deletes the will. */
   will?: { readonly value: Uint8Array | undefined }
   expiry?: number
-  /** True once an attempt was `unavailable`, which includes writes of unknown outcome, so `owned.expirySeconds` may be stale. */
-  isUncertain?: boolean
+  /** True if the next write must rewrite the record even if its expiry interval is unchanged. */
+  isRewriteDue?: boolean
   waiting: ((isKept: boolean) => void)[]
 }
 
@@ -54,6 +55,8 @@ export class ClaimRewrites {
   putWill(clientId: ClientId, owned: OwnedRecord, value: Uint8Array): Promise<boolean> {
     const change = this.#changeOf(clientId, owned)
     if (change === undefined) return Promise.resolve(false)
+    // An embedded store has not persisted this record (see `putOwnership`), but needs it to find the will after a restart.
+    if (!owned.hasWill && owned.expirySeconds === 0) change.isRewriteDue = true
     // Set this before writing: even a will written with unknown outcome must be deleted eventually.
     owned.hasWill = true
     change.will = { value }
@@ -124,7 +127,6 @@ export class ClaimRewrites {
         if (change.will === undefined && change.expiry === undefined) return this.#end(clientId, change, true)
       }
       if (attempt === 'unavailable') {
-        change.isUncertain = true
         if (clock.now() >= endMs) this.#settle(change, false)
         await backoff.pause()
       }
@@ -146,22 +148,25 @@ export class ClaimRewrites {
   }
 
   async #attempt(clientId: ClientId, change: Change): Promise<Attempt> {
-    const { owned, will, expiry } = change
+    const { owned, will, expiry = owned.expirySeconds } = change
     let record: StoredOwnership | undefined
-    if (expiry !== undefined && (expiry !== owned.expirySeconds || change.isUncertain === true)) {
+    if (expiry !== owned.expirySeconds || change.isRewriteDue === true) {
       const found = await this.#read(clientId, owned)
       if (typeof found === 'string') return found
       record = found
     }
-    const transaction = this.#transaction(clientId, owned, will, record && { record, expiry: expiry ?? 0 })
+    const transaction = this.#transaction(clientId, owned, will, record && { record, expiry })
     if (transaction.success.length === 0) return 'kept'
     const { batcher, clock } = this.#context
     const outcome = await batcher.submit(clientId, () => transaction, clock.now() + WAIT_MS)
+    if (outcome.outcome === 'unknown') change.isRewriteDue = true
     if (outcome.outcome !== 'done') return 'unavailable'
     if (!outcome.result.succeeded) return this.#onRecordChanged(clientId, owned)
     if (record !== undefined) {
       owned.modRevision = outcome.result.revision
-      owned.expirySeconds = expiry ?? owned.expirySeconds
+      owned.expirySeconds = expiry
+      // A will that was set during this write may need the record persisted.
+      if (change.will === will) change.isRewriteDue = false
     }
     if (will !== undefined) owned.hasWill = will.value !== undefined || change.will !== will
     return 'kept'

@@ -1,5 +1,9 @@
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { CoordinationCompare, CoordinationTransaction } from '../../src/core/ports/coordination-store.ts'
+import type {
+  CoordinationCompare,
+  CoordinationEntry,
+  CoordinationTransaction,
+} from '../../src/core/ports/coordination-store.ts'
 import { observationReads } from './record-observation.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import {
@@ -10,12 +14,16 @@ import {
 } from '../records/session-record.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
 import { encodeRecord } from '../records/json-record.ts'
+import { withoutDelay, decodeWill } from '../records/will-record.ts'
 
 /**
  * The previous owner of a claimed record: none, this node (in any incarnation), an owner that consented, or a dead
  * owner.
  */
 export type ClaimKind = 'unowned' | 'own' | 'consented' | 'dead'
+
+/** What a claim does with the previous owner's will (PROTOCOL 11.3). `due`: the will stays, without its delay, for the leader to publish. */
+export type WillDecision = 'delete' | 'due'
 
 export interface Swap {
   readonly self: { readonly nodeId: NodeId; readonly incarnation: Incarnation; readonly epoch: number }
@@ -30,6 +38,9 @@ export interface Swap {
   /** The current owner, as observed at `modRevision`. */
   readonly owner: StoredOwnership | undefined
   readonly modRevision: number
+  /** The owner's will as last observed; undefined if there was none or it has not been read. */
+  readonly oldWill: CoordinationEntry | undefined
+  readonly willDecision: WillDecision
   /** True if an unsettled swap of this node (see `UnsettledWrites`) wrote the observed record, and this swap repeats it. */
   readonly isSettling: boolean
   readonly nonce: string
@@ -38,8 +49,8 @@ export interface Swap {
 }
 
 /**
- * Builds a claim's nested transaction. On success it swaps the record, stores the will, deletes the previous owner's
- * will if `dropsWillOf` says so, and, if that owner is dead, writes a `lost/` key that tells it of the takeover should it return.
+ * Builds a claim's nested transaction. On success it swaps the record, stores the will, applies `willDecision` to the
+ * previous owner's will and, if that owner is dead, writes a `lost/` key that tells it of the takeover should it return.
  * On failure it reads what the next attempt needs.
  */
 export function swapTransaction(keys: CoordinationKeys, swap: Swap): CoordinationTransaction {
@@ -58,11 +69,17 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
   }
   const willKey = will && keys.will(self.nodeId, self.incarnation, clientId)
   if (will !== undefined && willKey !== undefined) success.push({ type: 'put', key: willKey, value: will })
-  if (owner !== undefined && dropsWillOf(owner, swap)) {
+  if (owner !== undefined) {
     const key = keys.will(owner.node, owner.incarnation, clientId)
-    if (key !== willKey) success.push({ type: 'delete', key })
+    const { oldWill, willDecision } = swap
+    if (willDecision === 'due') {
+      // Fails if the will has not been read yet, or if the leader has published it since.
+      compare.push(isAtRevision(key, oldWill?.modRevision ?? 0))
+      if (oldWill !== undefined && (decodeWill(oldWill.value)?.will?.delaySeconds ?? 0) > 0)
+        success.push({ type: 'put', key, value: withoutDelay(oldWill.value) })
+    } else if (key !== willKey) success.push({ type: 'delete', key })
   }
-  return { compare, success, failure: observationReads(keys, recordKey, owner) }
+  return { compare, success, failure: observationReads(keys, clientId, owner) }
 }
 
 /** Builds an unbatched claim of an unowned client id. It does nothing if a record exists or this node is not a member. */
@@ -79,17 +96,6 @@ export function firstClaim(
     success: [putOwnership(key, record, false)],
     failure: [],
   }
-}
-
-/**
- * True if the claim deletes the previous owner's will: a live owner handles that will itself, and a session resumed on
- * the same node replaces it. Otherwise the will stays for the leader to publish [MQTT-3.1.2-8] or, if the session was
- * resumed within the will delay, to discard.
- */
-function dropsWillOf(owner: StoredOwnership, { self, request, kind }: Swap): boolean {
-  if (kind === 'consented') return true
-  if (kind !== 'own') return false
-  return owner.incarnation === self.incarnation || !request.cleanStart
 }
 
 function newRecord({ self, request, owner, kind, isSettling, nonce, sinceMs }: Swap): OwnershipRecord {

@@ -7,7 +7,7 @@
  * swap still in flight fail.
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { newClaimStats, type ClaimStats } from './claim-stats.ts'
 import type { OwnedSession } from './session-readback.ts'
@@ -20,8 +20,8 @@ export class OwnedSessions {
   readonly #records = new Map<ClientId, OwnedRecord>()
 
   /** `keptWillBytesMax` is the byte budget for this node's wills in the coordination store; see `WillBudget`. */
-  constructor(logger: Logger, keptWillBytesMax?: number) {
-    this.wills = new WillBudget(keptWillBytesMax, logger, this.stats)
+  constructor(context: Pick<CoordinationContext, 'logger' | 'clock'>, keptWillBytesMax?: number) {
+    this.wills = new WillBudget(keptWillBytesMax, context, this.stats)
   }
 
   get records(): ReadonlyMap<ClientId, OwnedRecord> {

@@ -92,8 +92,9 @@ export class OwnershipCheck {
     return [...this.#notReclaimed]
   }
 
-  /** Called when the node resumes: reports the wills that the leader published while the node was unregistered. */
-  resumed(): void {
+  /** Called when the node resumes: surrenders the `lost` sessions, and reports the wills that the leader published meanwhile. */
+  resumed(lost: readonly ClientId[]): void {
+    this.#components.claims.surrender(lost, new Set(this.#publishedWills))
     for (const clientId of this.#publishedWills) this.#components.held.willPublished(clientId)
     this.#publishedWills = []
     this.#notReclaimed.clear()

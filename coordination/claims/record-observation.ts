@@ -1,5 +1,6 @@
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
 import type {
+  CoordinationEntry,
   CoordinationOperation,
   CoordinationTransactionResult,
 } from '../../src/core/ports/coordination-store.ts'
@@ -16,11 +17,13 @@ export interface RecordObservation {
   readonly owner: StoredOwnership | undefined
   /** False for `UNSEEN`, the placeholder used before the record has been read. */
   readonly wasRead: boolean
-  /** True if the owner's member key and death record were read with the record. */
+  /** True if the owner's member key, death record and will were read with the record. */
   readonly isOwnerKnown: boolean
   /** True if the owner's member key existed, regardless of the membership watch. */
   readonly isOwnerRegistered: boolean
   readonly deathRecord: StoredDeath | undefined
+  /** The will that the owner stored for this client. */
+  readonly will: CoordinationEntry | undefined
 }
 
 /** Most client ids have no owner, so the first attempt assumes that and saves a read. */
@@ -31,17 +34,23 @@ export const UNSEEN: RecordObservation = {
   isOwnerKnown: false,
   isOwnerRegistered: false,
   deathRecord: undefined,
+  will: undefined,
 }
 
-/** Returns the reads for a session record and, if `owner` is given, that owner's member key and death record. */
+/** Returns the reads for a session record and, if `owner` is given, that owner's member key, death record and will. */
 export function observationReads(
   keys: CoordinationKeys,
-  recordKey: string,
+  clientId: ClientId,
   owner: { readonly node: NodeId; readonly incarnation: Incarnation } | undefined,
 ): CoordinationOperation[] {
-  const names = [recordKey]
+  const names = [keys.session(clientId)]
   if (owner !== undefined) {
-    names.push(keys.member(owner.node, owner.incarnation), keys.dead(owner.node, owner.incarnation))
+    const { node, incarnation } = owner
+    names.push(
+      keys.member(node, incarnation),
+      keys.dead(node, incarnation),
+      keys.will(node, incarnation, clientId),
+    )
   }
   return names.map(key => ({ type: 'get', key }))
 }
@@ -51,7 +60,7 @@ export function toObservation(
   asked: { readonly node: NodeId; readonly incarnation: Incarnation } | undefined,
   { results }: CoordinationTransactionResult,
 ): RecordObservation {
-  const [record, member, note] = results.map(entryOf)
+  const [record, member, note, will] = results.map(entryOf)
   const owner = record && decodeOwnership(record)
   const isOwnerKnown =
     owner !== undefined && owner.node === asked?.node && owner.incarnation === asked.incarnation
@@ -62,5 +71,6 @@ export function toObservation(
     isOwnerKnown,
     isOwnerRegistered: isOwnerKnown && member !== undefined,
     deathRecord: isOwnerKnown && note !== undefined ? decodeStoredDeath(note.value) : undefined,
+    will: isOwnerKnown ? will : undefined,
   }
 }

@@ -35,6 +35,7 @@ import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
 import { OwnerWaits } from './owner-waits.ts'
+import { PreviousWills } from './previous-will.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface ClaimsContext
@@ -100,6 +101,7 @@ export class SessionClaims {
       stats,
       self,
       policy: this.#policy,
+      previousWills: new PreviousWills(context, this.#policy),
       isAwaitingOwners: () => context.isAwaitingOwners?.() === true,
       fateOf: node => context.fateOf?.(node),
       isArriving: node => {
@@ -250,13 +252,14 @@ export class SessionClaims {
     return this.#unsettled.has(clientId)
   }
 
-  /** Drops sessions that other nodes have taken over or ended. */
-  surrender(clientIds: readonly ClientId[]): void {
+  /** Drops sessions that other nodes have taken over or ended. `willsGone` are the clients whose wills are no longer in the store. */
+  surrender(clientIds: readonly ClientId[], willsGone: ReadonlySet<ClientId> = new Set()): void {
     for (const clientId of clientIds) {
       const owned = this.#owned.remove(clientId)
       // This node no longer owns the record, but must still delete its own will key.
       if (owned?.hasWill === true) this.#addRelease(clientId, this.#releaseOf(clientId, owned.token, owned))
-      this.#held.surrender(clientId)
+      // A will that is still stored was neither published nor cancelled, and the leader leaves it to this node now that it is back.
+      this.#held.surrender(clientId, owned?.hasWill === true && !willsGone.has(clientId))
     }
   }
 

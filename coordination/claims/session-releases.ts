@@ -2,7 +2,7 @@
  * Deletes the records of released sessions, unless another node has taken them over.
  *
  * Deletes that cannot be made synchronously are sent in the background, one batch at a time, and retried until the store responds.
- * Each compares the record's revision, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
+ * Each compares the revision of the record or of the will, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
  * After the store was replaced, batches may be postponed until all nodes have reclaimed their sessions (PROTOCOL 14.2).
  */
 import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
@@ -17,7 +17,7 @@ import type { Random } from '../../src/core/ports/random.ts'
 import { Backoff, pause } from '../../src/core/backoff.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { ownershipOf } from '../records/session-record.ts'
-import { isAtRevision } from '../store/store-calls.ts'
+import { entryOf, isAtRevision } from '../store/store-calls.ts'
 
 export interface Release {
   readonly token: FencingToken
@@ -25,6 +25,8 @@ export interface Release {
   readonly modRevision: number
   /** Key of the will to delete with the session, if any. */
   readonly willKey: string | undefined
+  /** Set once the record is known to be gone or taken. Only the will is then deleted, if it has this mod revision. */
+  readonly willRevision?: number
 }
 
 const BATCH_MAX = 100
@@ -167,26 +169,43 @@ export class SessionReleases {
     return batch
   }
 
-  #guardedDelete(clientId: ClientId, { modRevision, willKey }: Release): CoordinationOperation {
-    const key = this.#keys.session(clientId)
-    // This incarnation's will is obsolete, whichever node owns the session now.
-    const dropWill: CoordinationOperation[] = willKey === undefined ? [] : [{ type: 'delete', key: willKey }]
+  #guardedDelete(clientId: ClientId, { modRevision, willKey, willRevision }: Release): CoordinationOperation {
+    if (willKey !== undefined && willRevision !== undefined) {
+      const compare = [isAtRevision(willKey, willRevision)]
+      return {
+        type: 'transaction',
+        transaction: { compare, success: [{ type: 'delete', key: willKey }], failure: [] },
+      }
+    }
+    const recordKey = this.#keys.session(clientId)
+    const keys = willKey === undefined ? [recordKey] : [recordKey, willKey]
     return {
       type: 'transaction',
       transaction: {
-        compare: [isAtRevision(key, modRevision)],
-        success: [{ type: 'delete', key }, ...dropWill],
-        failure: [{ type: 'get', key }, ...dropWill],
+        compare: [isAtRevision(recordKey, modRevision)],
+        success: keys.map(key => ({ type: 'delete', key })),
+        failure: keys.map(key => ({ type: 'get', key })),
       },
     }
   }
 
-  /** Retries a failed delete at the new revision if the record was rewritten under the same token. A record with another token stays. */
+  /**
+   * Retries a failed delete at the new revision if the record was rewritten under the same token. A record with another token stays, but
+   * the released session's will is still deleted.
+   */
   #onAnswer(clientId: ClientId, release: Release, answer: CoordinationOperationResult | undefined): void {
     if (answer?.type !== 'transaction' || answer.result.succeeded) return
     const record = ownershipOf(answer.result.results[0])
-    if (record === undefined || compareTokens(record.token, release.token) !== 0) return
-    this.#addAgain(clientId, { ...release, modRevision: record.modRevision })
+    if (record !== undefined && compareTokens(record.token, release.token) === 0) {
+      this.#addAgain(clientId, { ...release, modRevision: record.modRevision })
+      return
+    }
+    const will = entryOf(answer.result.results[1])
+    if (will === undefined) return
+    const isClaimedAgain =
+      record !== undefined && this.#keys.will(record.node, record.incarnation, clientId) === will.key
+    const isNextWill = isClaimedAgain && will.modRevision >= record.token.revision
+    if (!isNextWill) this.#addAgain(clientId, { ...release, willRevision: will.modRevision })
   }
 
   #addAgain(clientId: ClientId, release: Release): void {

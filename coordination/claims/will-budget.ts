@@ -4,10 +4,12 @@
  * It counts and encodes but does not write. A will that does not fit is stored as a header only, so the leader cannot
  * publish it if this node dies. Invariant: no will that exceeds the budget is stored in full.
  */
+import { ThrottledLog } from '../../src/core/logging/throttled-log.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
 import type { ClaimStats } from './claim-stats.ts'
-import { encodeWill, isLeftOut } from '../records/will-record.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
+import { encodeWill, isLeftOut, WILL_BYTES_MAX } from '../records/will-record.ts'
 
 /** Enough for about 400,000 typical wills of 100–200 B. */
 const BYTES_MAX_DEFAULT = 64 * 1024 * 1024
@@ -16,13 +18,24 @@ export class WillBudget {
   readonly #bytesMax: number
   readonly #logger: Logger
   readonly #stats: ClaimStats
+  readonly #tooLarge: ThrottledLog
   #isOver = false
 
   /** `bytesMax` defaults to 64 MiB. */
-  constructor(bytesMax: number | undefined, logger: Logger, stats: ClaimStats) {
+  constructor(
+    bytesMax: number | undefined,
+    { logger, clock }: Pick<CoordinationContext, 'logger' | 'clock'>,
+    stats: ClaimStats,
+  ) {
     this.#bytesMax = bytesMax ?? BYTES_MAX_DEFAULT
     this.#logger = logger
     this.#stats = stats
+    this.#tooLarge = new ThrottledLog(clock, (clientId, count) =>
+      logger.warn(
+        'a will is too large for the coordination store: the leader cannot publish it if this node fails; reduce its topic, payload or properties',
+        { event: 'will.too-large', clientId, count, willBytesMax: WILL_BYTES_MAX },
+      ),
+    )
   }
 
   /**
@@ -33,11 +46,13 @@ export class WillBudget {
     const id = will?.publication.id
     if (will === undefined || id === undefined) return undefined
     const whole = encodeWill(will, id, dueAtMs)
+    const { publisher: clientId } = will.publication
+    if (isLeftOut(whole)) this.#tooLarge.note(clientId)
     const hasRoom = this.#stats.keptWillBytes + whole.length <= this.#bytesMax
     const value = hasRoom ? whole : encodeWill(will, id, dueAtMs, 0)
     if (isLeftOut(value)) this.#stats.willsLeftOut++
     this.#stats.keptWillBytes += value.length
-    this.#note(!hasRoom)
+    this.#note(!hasRoom, clientId)
     return value
   }
 
@@ -47,11 +62,11 @@ export class WillBudget {
   }
 
   /** Logs a warning if this will exceeds the budget and the previous one did not. */
-  #note(isOver: boolean): void {
+  #note(isOver: boolean, clientId: string): void {
     if (isOver && !this.#isOver) {
       this.#logger.warn(
         'will budget in the coordination store exceeded: the leader cannot publish further wills if this node fails; raise sessions.keptWillBytesMax',
-        { event: 'will.budget-exceeded', keptWillBytesMax: this.#bytesMax },
+        { event: 'will.budget-exceeded', clientId, keptWillBytesMax: this.#bytesMax },
       )
     }
     this.#isOver = isOver

@@ -4,12 +4,14 @@
  * Every process remembers the members it saw disappear, so a new leader also knows of the old leader's death; other
  * deaths are inferred from records that name an absent incarnation. Invariant: the leader records a death only while the
  * incarnation has no member key and no peer lease, deletes the record if the incarnation returns, and leaves the incarnation's
- * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member.
+ * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a
+ * claim may write one too (`PreviousWills`).
  */
 import type { Incarnation, NodeId } from '../../src/core/ids.ts'
 import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import type { IncarnationRef } from '../records/keys.ts'
+import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
@@ -143,7 +145,7 @@ export class LeaderDeaths {
       const { nodeId, incarnation } = ref
       const isSettled = this.#notes.has(key) || this.#context.liveness.isLive(nodeId, incarnation)
       if (!isSettled && !this.#context.liveness.mayTakeFrom(nodeId, incarnation)) continue
-      if (!isSettled) await this.#note(term, key, ref)
+      if (!isSettled) await this.#note(term, ref)
       this.#missed.delete(key)
     }
     for (const note of [...this.#notes.values()]) {
@@ -154,21 +156,12 @@ export class LeaderDeaths {
   }
 
   /** Writes a death record, unless the incarnation is registered after all or already has one. */
-  async #note(term: LeaderTerm, key: string, { nodeId, incarnation }: IncarnationRef): Promise<void> {
+  async #note(term: LeaderTerm, ref: IncarnationRef): Promise<void> {
     const { keys, clock, logger } = this.#context
-    const note = { atMs: clock.wallNow(), drained: false }
-    const value = encodeRecord(note)
-    const compare = [isAbsent(keys.member(nodeId, incarnation)), isAbsent(key)]
-    const result = await term.write(compare, [{ type: 'put', key, value }])
+    const { key, value, compare, success } = deathWrite(keys, ref, clock.wallNow())
+    const result = await term.write(compare, success)
     if (result === undefined) return
-    logger.info(
-      'recorded a node as dead: its wills will be published and its sessions will expire when due',
-      {
-        event: 'member.dead',
-        nodeId,
-        incarnation,
-      },
-    )
+    logDeath(logger, ref)
     const written = { key, value, createRevision: result.revision, modRevision: result.revision }
     this.#put({ ...written, leaseId: '0' })
   }
@@ -225,6 +218,22 @@ export function willDueMs(
 ): number {
   const leftMs = dueAtMs === undefined ? delayMs : Math.min(dueAtMs - atMs, delayMs)
   return sinceMs + Math.max(0, leftMs)
+}
+
+/** Returns the write of a death record. It has no effect if the incarnation is registered or already has one. */
+export function deathWrite(keys: CoordinationKeys, { nodeId, incarnation }: IncarnationRef, atMs: number) {
+  const key = keys.dead(nodeId, incarnation)
+  const value = encodeRecord({ atMs, drained: false })
+  const compare = [isAbsent(keys.member(nodeId, incarnation)), isAbsent(key)]
+  return { key, value, compare, success: [{ type: 'put', key, value }] as const }
+}
+
+export function logDeath(logger: Logger, { nodeId, incarnation }: IncarnationRef): void {
+  logger.info('recorded a node as dead: its wills will be published and its sessions will expire when due', {
+    event: 'member.dead',
+    nodeId,
+    incarnation,
+  })
 }
 
 /** Encodes the death record that a drained node writes for itself. */

@@ -1,8 +1,10 @@
 /**
  * Handles a dead incarnation's wills whose sessions were claimed again or ended before the leader processed them.
  *
- * Such a will is published if it was due before the client reconnected, or if the session has ended (by Clean Start, or its
- * record is gone) [MQTT-3.1.2-8]. Otherwise the client returned in time and the will is discarded [MQTT-3.1.3-9].
+ * A claim deletes such a will or removes its delay (`PreviousWills`), so a will without a delay is published. A claim by release 0.2.0 or
+ * earlier leaves the will unchanged, and only the latest claim is then known. That will is published if it was due before the client
+ * reconnected, or if the session has ended (by Clean Start, or its record is gone) [MQTT-3.1.2-8]. Otherwise the client returned in time
+ * and the will is discarded [MQTT-3.1.3-9].
  */
 import type { ClientId } from '../../src/core/ids.ts'
 import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
@@ -37,7 +39,7 @@ export class LeaderLeftovers {
     let left = entries.length
     for (let at = 0; at < entries.length; at += VERDICTS_MAX) {
       const page = entries.slice(at, at + VERDICTS_MAX)
-      const records = await this.#readRecords(term, note, page)
+      const records = await this.#readRecords(term, page)
       const verdicts = page.flatMap((will, index) => this.#judge(note, will, records[index]) ?? [])
       if (verdicts.length > 0) left -= (await wills.apply(term, verdicts)).length
       await term.pause(PAUSE_MS)
@@ -49,21 +51,16 @@ export class LeaderLeftovers {
   async clientsWithWills(term: LeaderTerm, note: DeathRecord): Promise<readonly ClientId[]> {
     const { store, keys } = this.#context
     const { entries } = await term.read(store.range(keys.willsOf(note.nodeId, note.incarnation)))
-    return entries.map(({ key }) => this.#clientOf(note, key))
+    return entries.map(({ key }) => keys.clientOfWill(key))
   }
 
   async #readRecords(
     term: LeaderTerm,
-    note: DeathRecord,
     page: readonly CoordinationEntry[],
   ): Promise<(CoordinationEntry | undefined)[]> {
     const { store, keys } = this.#context
-    const read = readOnly(page.map(({ key }) => keys.session(this.#clientOf(note, key))))
+    const read = readOnly(page.map(({ key }) => keys.session(keys.clientOfWill(key))))
     return resultOf(await term.read(store.transact(read))).results.map(entryOf)
-  }
-
-  #clientOf({ nodeId, incarnation }: DeathRecord, key: string): ClientId {
-    return key.slice(this.#context.keys.willsOf(nodeId, incarnation).length)
   }
 
   #judge(

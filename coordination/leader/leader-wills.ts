@@ -7,6 +7,7 @@
  * again, so a retry may reach a second member on another node.
  */
 import { errorMessage } from '../../src/core/errors.ts'
+import type { ClientId } from '../../src/core/ids.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
@@ -37,6 +38,9 @@ export interface Verdict {
   /** The will to be published. */
   readonly will: CoordinationEntry | undefined
 }
+
+/** A will in `firing/`. That key does not name the client, so `clientId` is known only to the leader that moved the will there. */
+type Firing = CoordinationEntry & { readonly clientId?: ClientId }
 
 /** Verdicts per transaction: well below the operation limit, and at most 256 KiB of maximum-size wills. */
 export const VERDICTS_MAX = 60
@@ -90,14 +94,15 @@ export class LeaderWills {
       const answer = result.results[index]
       return answer?.type === 'transaction' && answer.result.succeeded
     })
-    const due = verdicts.flatMap(({ will }, index): CoordinationEntry[] => {
+    const due = verdicts.flatMap(({ will }, index): Firing[] => {
       const key = firings[index]
       if (will === undefined || held[index] !== true) return []
       if (key === undefined) {
         this.#context.logger.warn('dropped an unreadable will', { event: 'will.unreadable', key: will.key })
         return []
       }
-      return [{ ...will, key, createRevision: result.revision, modRevision: result.revision }]
+      const clientId = this.#context.keys.clientOfWill(will.key)
+      return [{ ...will, key, clientId, createRevision: result.revision, modRevision: result.revision }]
     })
     await this.#publishAll(term, due)
     return verdicts.filter((_, index) => held[index] === true)
@@ -121,7 +126,7 @@ export class LeaderWills {
   }
 
   /** Publishes the wills, then deletes from `firing/` those that were accepted in time or can never be published. */
-  async #publishAll(term: LeaderTerm, firings: readonly CoordinationEntry[]): Promise<void> {
+  async #publishAll(term: LeaderTerm, firings: readonly Firing[]): Promise<void> {
     if (firings.length === 0) return
     const done = new Set<CoordinationEntry>()
     const attempts = firings.map(async firing => {
@@ -143,7 +148,7 @@ export class LeaderWills {
   }
 
   /** Publishes one will from `firing/`. Returns false if it must be retried later. Never rejects. */
-  async #publish({ key, value }: CoordinationEntry): Promise<boolean> {
+  async #publish({ key, value, clientId }: Firing): Promise<boolean> {
     const { logger, publish } = this.#context
     const kept = decodeWill(value)
     if (kept?.will === undefined) {
@@ -153,6 +158,7 @@ export class LeaderWills {
         {
           event: 'will.lost',
           key,
+          clientId,
         },
       )
       return true

@@ -158,6 +158,11 @@ export class CoordinationKeys {
     return this.willsOf(nodeId, incarnation) + clientId
   }
 
+  /** Returns the client id in a key built by `will`. */
+  clientOfWill(key: string): ClientId {
+    return key.slice(this.wills.length).split('/').slice(2).join('/')
+  }
+
   /** Prefix of the wills of one incarnation's clients. The client id follows. */
   willsOf(nodeId: NodeId, incarnation: Incarnation): string {
     return `${this.wills}${nodeId}/${incarnation}/`

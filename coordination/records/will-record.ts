@@ -25,6 +25,7 @@ export const WILL_BYTES_MAX = 4096
 
 const VERSION = 1
 const HEADER_BYTES = 34
+const DELAY_AT = 18
 const RETAIN = 4
 const PROPERTIES = 8
 const EXPIRES = 16
@@ -62,7 +63,7 @@ export function encodeWill(
   )
   view.setFloat64(2, id.incarnation)
   view.setFloat64(10, id.number)
-  view.setUint32(18, delaySeconds)
+  view.setUint32(DELAY_AT, delaySeconds)
   view.setUint32(22, messageExpirySeconds ?? 0)
   view.setFloat64(26, dueAtMs ?? 0)
   if (isLeftOut) return bytes
@@ -79,6 +80,13 @@ export function encodeWill(
 /** True if a value written by `encodeWill` contains only the header. */
 export function isLeftOut(bytes: Uint8Array): boolean {
   return ((bytes[1] ?? 0) & LEFT_OUT) !== 0
+}
+
+/** Returns a copy of a decodable will without its delay. A leader of any release publishes such a will, whoever owns the session now. */
+export function withoutDelay(bytes: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(bytes)
+  new DataView(copy.buffer).setUint32(DELAY_AT, 0)
+  return copy
 }
 
 /** Returns undefined if malformed or of another version. Payload and properties are views into `bytes`. */
@@ -114,7 +122,7 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
     id,
   }
   const messageExpirySeconds = (flags & EXPIRES) === 0 ? undefined : view.getUint32(22)
-  return { will: { publication, messageExpirySeconds, delaySeconds: view.getUint32(18) }, id, dueAtMs }
+  return { will: { publication, messageExpirySeconds, delaySeconds: view.getUint32(DELAY_AT) }, id, dueAtMs }
 }
 
 function qosOf(flags: number): QoS | undefined {

@@ -145,7 +145,7 @@ export class TransferOwner {
 
   #surrender(clientId: ClientId): 'consent' {
     this.#owned.release(clientId)
-    this.#held.surrender(clientId)
+    this.#held.surrender(clientId, true)
     return 'consent'
   }
 

@@ -158,6 +158,90 @@ describe('Coordinator: wills', () => {
     assert.equal(published.length, 1)
   })
 
+  describe('of a dead owner are decided by the first claim after the death', () => {
+    const clean = { ...claimOf(undefined), cleanStart: true }
+    let a: SimNode
+    let c: SimNode
+
+    /** Kills the owner of a session with a will, and returns once the leader has searched that owner's wills for the first time. */
+    async function loseOwner(delaySeconds: number, expirySeconds: number): Promise<void> {
+      cluster = new SimCluster(1, 'fresh')
+      const nodes = (await start('a', 'b', 'c')) as [SimNode, SimNode, SimNode]
+      const [, b] = nodes
+      ;[a, , c] = nodes
+      await claim(b, claimOf(willOf(b, delaySeconds), expirySeconds))
+      await b.kill()
+      await cluster.advance(NOTICED_MS)
+      assert.deepEqual(published, [])
+    }
+
+    async function assertPublished(count: number): Promise<void> {
+      await cluster.advance(NOTICED_MS)
+      assert.deepEqual([published.length, cluster.keys('/wills/')], [count, []])
+    }
+
+    it('[MQTT-3.1.2-8] published after a Clean Start, although the client then resumes its new session', async () => {
+      await loseOwner(600, 3600)
+      await claim(a, clean)
+      await claim(c, claimOf(undefined))
+      await assertPublished(1)
+    })
+
+    it('[MQTT-3.1.2-8] published after a Clean Start, although the new session ends and another one begins', async () => {
+      await loseOwner(600, 3600)
+      a.coordinator.release('x', await claim(a, clean))
+      await cluster.advance(100)
+      await claim(c, claimOf(undefined))
+      await assertPublished(1)
+    })
+
+    it('[MQTT-3.1.3-9] discarded after a reconnect in time, although a Clean Start follows', async () => {
+      await loseOwner(600, 3600)
+      await claim(a, claimOf(undefined))
+      await claim(c, clean)
+      await assertPublished(0)
+    })
+
+    for (const [expirySeconds, afterMs] of [
+      [0, 1000],
+      [1, 2000],
+    ] as const) {
+      it(`[MQTT-3.1.2-8] published if a session with expiry ${expirySeconds} had ended before the client returned`, async () => {
+        const [a, b] = (await start('a', 'b')) as [SimNode, SimNode]
+        await claim(b, claimOf(willOf(b, 600), expirySeconds))
+        await b.kill()
+        await cluster.settled(cluster.revokeLeaseOf(b))
+        await cluster.settled(a.coordinator.knownNodes.retire('b'))
+        await cluster.advance(afterMs)
+        await claim(a, claimOf(undefined))
+        await assertPublished(1)
+      })
+    }
+
+    for (const [how, request, expirySeconds] of [
+      ['Clean Start', clean, 3600],
+      ['expiry 0', claimOf(undefined), 0],
+    ] as const) {
+      for (const to of ['its restarted owner', 'another node'] as const) {
+        it(`[MQTT-3.1.2-8] published if the session ended by ${how} and the client connects to ${to}`, async () => {
+          const disk = new SimDisk('disk of b')
+          const b = cluster.create('b', disk)
+          const others = to === 'another node' ? await start('a') : []
+          await cluster.settled(b.join())
+          await claim(b, claimOf(willOf(b, 600), expirySeconds))
+          await b.kill()
+          const again = cluster.create('b', disk)
+          again.coordinator.serveWills(() => Promise.resolve(void published.push('b')))
+          for (const { coordinator } of others) coordinator.duties.end()
+          await cluster.settled(again.join())
+          await claim(others[0] ?? again, request)
+          for (const { coordinator } of others) coordinator.leadership.resign()
+          await assertPublished(1)
+        })
+      }
+    }
+  })
+
   it('are not published after a draining node has deleted them, and the dead/ key of that node is eventually removed', async () => {
     const [, b] = (await start('a', 'b')) as [SimNode, SimNode]
     const token = await claim(b, claimOf(willOf(b, 0), 0))

@@ -242,6 +242,7 @@ describe('LeaderDuties', () => {
       await cluster.clock.advance(NOTICED_MS)
       assert.deepEqual(cluster.firings, [])
       assert.equal(a.duties.stats.leftOut, 1)
+      assert.match(a.logger.lines.join('\n'), /"event":"will.lost".*"clientId":"x"/)
       assert.deepEqual(cluster.keysWith('/firing/'), [])
     })
 

@@ -164,6 +164,89 @@ describe('SessionClaims', () => {
     assert.deepEqual(volatile, [keys.session('clean'), keys.session('made-clean')])
   })
 
+  it('persists a record with expiry 0 once its client takes over its own connection with a will', async () => {
+    const { state } = rig.service
+    await rig.claim(a, 'x', 0)
+    const before = state.revision
+    await rig.claim(a, 'x', 0, false, willRecord(1))
+    const events = state.changesBetween(before, state.revision)?.flatMap(change => change.events) ?? []
+    const persisted = events.filter(({ isVolatile }) => !isVolatile).map(e => e.type === 'put' && e.entry.key)
+    assert.deepEqual(persisted, [keys.will('a', 100, 'x'), keys.session('x')])
+  })
+
+  it('logs the client id of a will that is too large to store, at most once per minute', async () => {
+    const will = willRecord(1, 5000)
+    const connect = (publisher: ClientId): Promise<unknown> =>
+      rig.claim(a, publisher, 0, false, { ...will, publication: { ...will.publication, publisher } })
+    for (const clientId of ['x', 'y']) await connect(clientId)
+    await rig.advance(60_000)
+    await connect('z')
+    const logged = a.logger.lines.map(line =>
+      /"will.too-large","clientId":"(.)","count":(.)/.exec(line)?.slice(1),
+    )
+    assert.deepEqual(logged, [
+      ['x', '1'],
+      ['z', '2'],
+    ])
+  })
+
+  describe('a timed-out write that the store applies late', () => {
+    /** Makes the next transaction time out. Returns a function that applies it. */
+    function delayNextWrite(): () => Promise<unknown> {
+      const transact = a.store.transact.bind(a.store)
+      let apply = (): Promise<unknown> => assert.fail('no transaction was sent')
+      a.store.transact = transaction => {
+        a.store.transact = transact
+        apply = () => rig.settled(transact(transaction))
+        return Promise.resolve({ outcome: 'unknown', reason: 'timed out' })
+      }
+      return () => apply()
+    }
+
+    async function connect(willNumber: number): Promise<FencingToken> {
+      const answer = await rig.claim(a, 'x', 3600, false, willRecord(willNumber))
+      return answer.status === 'claimed' ? answer.token : assert.fail(answer.reason)
+    }
+
+    for (const [write, start] of Object.entries({
+      'deletion of a will': (token: FencingToken): void => void a.claims.setWill('x', token, undefined),
+      'update of a will': (token: FencingToken): void =>
+        void a.claims.setWill('x', token, willRecord(1), 5000),
+      'release of a session': (token: FencingToken) => a.claims.release('x', token),
+    })) {
+      it(`leaves the next will of the client alone: the ${write}`, async () => {
+        const token = await connect(1)
+        const apply = delayNextWrite()
+        start(token)
+        await rig.advance(5000)
+        await connect(2)
+        await apply()
+        assert.equal(rig.willOf('a', 100, 'x'), 2)
+      })
+    }
+
+    it('does not restore a will that was deleted since', async () => {
+      const token = await connect(1)
+      const apply = delayNextWrite()
+      void a.claims.setWill('x', token, willRecord(1), 5000)
+      await rig.advance(5000)
+      void a.claims.setWill('x', token, undefined)
+      await rig.advance(5000)
+      await apply()
+      assert.equal(rig.willOf('a', 100, 'x'), undefined)
+    })
+  })
+
+  it('deletes its will when it releases a session that another node has taken', async () => {
+    await rig.claim(a, 'x', 3600, false, willRecord(1))
+    await rig.die('a')
+    await rig.claim(b, 'x', 3600, true)
+    assert.equal(rig.willOf('a', 100, 'x'), 1)
+    a.claims.surrender(['x'])
+    await rig.advance(1000)
+    assert.deepEqual([rig.willOf('a', 100, 'x'), rig.recordOf('x')?.node], [undefined, 'b'])
+  })
+
   describe('the byte budget for stored wills (keptWillBytesMax)', () => {
     const keep = async (claimant: Claimant, clientId: ClientId, number: number): Promise<FencingToken> => {
       const answer = await rig.claim(claimant, clientId, 3600, false, willRecord(number))

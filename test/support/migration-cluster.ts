@@ -188,7 +188,7 @@ export class MigrationNode {
       },
     )
     const { held } = this.broker.sessions
-    const owned = new OwnedSessions(silentLogger)
+    const owned = new OwnedSessions({ logger: silentLogger, clock })
     const ownIncarnation = (): number => incarnation
     this.transfer = new SessionTransfer(
       {
@@ -469,7 +469,7 @@ export class MigrationCluster {
     await this.settled(node.start())
     // The other nodes keep the previous incarnation's filters for twice the route delay.
     for (const [filter, count] of this.#everyNode.get(nodeId)?.announced ?? []) {
-      node.announced.set(filter, count)
+      node.announced.set(filter, (node.announced.get(filter) ?? 0) + count)
       this.clock.schedule(2 * ROUTE_DELAY_MS, () =>
         node.announced.set(filter, (node.announced.get(filter) ?? 0) - count),
       )

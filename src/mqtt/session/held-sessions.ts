@@ -128,11 +128,11 @@ export class HeldSessions implements SessionHolder {
     session.disconnectedAtMs ??= this.#services.timeline.now()
   }
 
-  surrender(clientId: ClientId): void {
+  surrender(clientId: ClientId, isWillDue = false): void {
     const session = this.#byId.get(clientId)
     if (session === undefined) return
     this.cancelConnect(clientId)
-    this.#wills.cancel(clientId)
+    if (!isWillDue) this.#wills.cancel(clientId)
     this.#dropClient(session, 'the session was taken over on another node')
     this.end(session, 'anew')
   }

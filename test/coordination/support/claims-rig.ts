@@ -54,7 +54,7 @@ export class Claimant {
     { onOwnerLost = 'wait', keptWillBytesMax, store = rig.service.connect() }: ClaimantOptions = {},
   ) {
     this.store = store
-    this.owned = new OwnedSessions(this.logger, keptWillBytesMax)
+    this.owned = new OwnedSessions({ logger: this.logger, clock: rig.clock }, keptWillBytesMax)
     const held = {
       unclaimed: () => this.unclaimed,
       leaving: () => this.leaving,

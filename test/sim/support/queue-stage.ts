@@ -1,5 +1,5 @@
 import type { QueueChanges, QueueOptions, QueueStatus } from '../../../src/core/ports/queues.ts'
-import type { ConsumerResponse } from '../../../sim/clients/client-profile.ts'
+import type { ClientProfile, ConsumerResponse } from '../../../sim/clients/client-profile.ts'
 import { type DeliveryRecord, History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
@@ -75,20 +75,22 @@ export class Stage {
   }
 
   client(clientId: string, answer?: Answer, queue?: string, kind = '$queue'): SimClient {
+    const client = this.clientWith({ clientId, ...(answer && { answer }) })
+    if (queue !== undefined) client.subscribe({ filter: `${kind}/${queue}`, qos: 1, barrier: 'local' })
+    return client
+  }
+
+  /** Creates an MQTT 5 client with a persistent session and no will, unless `profile` says otherwise. */
+  clientWith(profile: Partial<ClientProfile> & Pick<ClientProfile, 'clientId'>): SimClient {
     const { clock, trace, nodes } = this.world
-    const client = new SimClient(
+    return new SimClient(
       {
         ...{ clock, trace, history: this.#history, nodeIds: nodes.map(({ nodeId }) => nodeId) },
         dial: (nodeId, listener) => this.world.node(nodeId).dial(listener),
       },
-      {
-        ...{ clientId, version: 5, cleanStart: false, expirySeconds: 3600, willDelaySeconds: undefined },
-        ...(answer && { answer }),
-      },
-      this.world.random(clientId),
+      { version: 5, cleanStart: false, expirySeconds: 3600, willDelaySeconds: undefined, ...profile },
+      this.world.random(profile.clientId),
     )
-    if (queue !== undefined) client.subscribe({ filter: `${kind}/${queue}`, qos: 1, barrier: 'local' })
-    return client
   }
 
   async publish(at: SimNode, queue: string, count: number): Promise<SimClient> {

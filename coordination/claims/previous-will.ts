@@ -1,0 +1,64 @@
+/**
+ * Decides what a claim does with the will of the session's previous owner (PROTOCOL 11.3).
+ *
+ * The first claim after an incarnation has ended must decide, because later claims overwrite the evidence in the session record.
+ */
+import type { Incarnation } from '../../src/core/ids.ts'
+import type { ClaimRequest } from '../../src/core/ports/session-ownership.ts'
+import type { CoordinationContext } from '../coordination-context.ts'
+import { deathWrite, logDeath } from '../leader/leader-deaths.ts'
+import { decodeWill } from '../records/will-record.ts'
+import type { ClaimPolicy } from './claim-policy.ts'
+import type { ClaimKind, WillDecision } from './claim-swap.ts'
+import type { RecordObservation } from './record-observation.ts'
+
+type WillsContext = Pick<CoordinationContext, 'store' | 'clock' | 'keys' | 'logger'>
+
+export class PreviousWills {
+  readonly #context: WillsContext
+  readonly #policy: ClaimPolicy
+  /** Writes of death records that are in flight, by key. */
+  readonly #writing = new Map<string, Promise<boolean>>()
+
+  constructor(context: WillsContext, policy: ClaimPolicy) {
+    this.#context = context
+    this.#policy = policy
+  }
+
+  /** `holder` is the live incarnation of the owner's node that gives the session up; it is ignored for a dead owner. */
+  decide(request: ClaimRequest, kind: ClaimKind, holder: Incarnation, seen: RecordObservation): WillDecision {
+    const { owner, will, deathRecord } = seen
+    // A running owner publishes or cancels the will itself.
+    if (owner === undefined || (kind !== 'dead' && holder === owner.incarnation)) return 'delete'
+    if (request.cleanStart || owner.expiry === 0) return 'due' // the session ends [MQTT-3.1.2-8]
+    // A later incarnation has the session's will in its journal.
+    if (kind !== 'dead') return 'delete'
+    const stored = will && decodeWill(will.value)
+    // An offered session has no client that could cancel the will.
+    if (stored?.will === undefined || request.offeredBy !== undefined) return 'due'
+    const delayMs = Math.min(stored.will.delaySeconds, owner.expiry) * 1000
+    const isPastDueTime = this.#context.clock.wallNow() >= (stored.dueAtMs ?? Infinity)
+    return isPastDueTime || this.#policy.downForMs(owner, deathRecord) >= delayMs ? 'due' : 'delete' // [MQTT-3.1.3-9]
+  }
+
+  /**
+   * Makes sure that the leader will look at the observed will. The leader learns of a death that it did not see, as after a restart of the
+   * whole cluster, only from the session records, and the claim may overwrite the last of those. Returns undefined if nothing needs
+   * writing; otherwise resolves to false if the store is unavailable.
+   */
+  recordDeath({ owner, will, deathRecord }: RecordObservation): Promise<boolean> | undefined {
+    if (owner === undefined || will === undefined || deathRecord !== undefined) return undefined
+    const { store, keys, clock, logger } = this.#context
+    const ref = { nodeId: owner.node, incarnation: owner.incarnation }
+    const { key, compare, success } = deathWrite(keys, ref, clock.wallNow())
+    const written =
+      this.#writing.get(key) ??
+      store.transact({ compare, success, failure: [] }).then(outcome => {
+        this.#writing.delete(key)
+        if (outcome.outcome === 'done' && outcome.result.succeeded) logDeath(logger, ref)
+        return outcome.outcome === 'done'
+      })
+    this.#writing.set(key, written)
+    return written
+  }
+}
