@@ -7,6 +7,7 @@ export const partKind = {
   will: 5,
   known: 6,
   debt: 7,
+  identity: 8,
 } as const
 
 export const tailFlag = { loose: 1, passed: 2, held: 4 } as const

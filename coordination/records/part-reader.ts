@@ -11,6 +11,7 @@ import type {
   QueuedRecord,
   SessionPart,
   SessionRecord,
+  StoredIdentity,
   SubscriptionRecord,
   TailMark,
   WillRecord,
@@ -142,6 +143,21 @@ export class PartReader {
       ...(gaps.length > 0 ? { gaps } : {}),
       ...(hadWills.length > 0 ? { hadWills } : {}),
     }
+  }
+
+  /** Reads the identity that may follow a session record. */
+  identity(): StoredIdentity {
+    if (this.#bytes[this.#at] !== partKind.identity) return {}
+    this.byte()
+    const username = this.#longText()
+    const rules = this.#longText()
+    return rules === '' ? { username } : { grant: { username, rules } }
+  }
+
+  #longText(): string {
+    const length = this.uint32()
+    const start = this.#take(length)
+    return this.#bytes.toString('utf8', start, start + length)
   }
 
   ids(): MessageId[] {

@@ -9,6 +9,7 @@ import type {
   QueuedRecord,
   SessionPart,
   SessionRecord,
+  StoredIdentity,
   SubscriptionRecord,
   WillRecord,
 } from '../../src/core/ports/storage/session-journal.ts'
@@ -113,6 +114,15 @@ export class PartWriter {
       this.number(upTo)
     }
     this.ids(hadWills)
+  }
+
+  /** Writes the identity, if it is known. It must directly follow `session`, and the receiver must have `peerFeatures.identity`. */
+  identity({ username, grant }: StoredIdentity): void {
+    const name = grant?.username ?? username
+    if (name === undefined) return
+    this.byte(partKind.identity)
+    this.data(Buffer.from(name))
+    this.data(Buffer.from(grant?.rules ?? ''))
   }
 
   /** Writes a count and the message ids. Throws if there are more than 65,535. */

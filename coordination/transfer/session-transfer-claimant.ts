@@ -138,7 +138,10 @@ export class TransferClaimant {
     const rest = restTo === undefined ? {} : { restTo }
     const mark: TailMark = { from: nodeId, token, position: nextPosition, ...rest }
     const others = tails.filter(({ from }) => from !== nodeId).slice(1 - limits.tailMarksMax)
-    this.#arrivals.begin({ ...session, token, tails: [...others, mark] }, { nodeId, token })
+    this.#arrivals.begin(
+      { ...session, ...reader.identity(), token, tails: [...others, mark] },
+      { nodeId, token },
+    )
     return true
   }
 

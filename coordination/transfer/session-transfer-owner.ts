@@ -9,7 +9,7 @@
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { PeerAddress, PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import type { SessionPart } from '../../src/core/ports/storage/session-journal.ts'
 import type {
   DepartingSessions,
@@ -62,6 +62,8 @@ export class TransferOwner {
   readonly #migrations = new Map<ClientId, Migration>()
   readonly #tails = new Map<ClientId, TransferTail>()
   readonly #tailPorts: TailPorts
+  /** Linked nodes that have `peerFeatures.identity`. */
+  readonly #identityReaders = new Set<NodeId>()
 
   constructor(
     ports: Omit<TailPorts, 'turns' | 'done'> & { readonly transport: PeerTransport },
@@ -129,8 +131,13 @@ export class TransferOwner {
     return this.#mayHandOver(clientId, token, to) ? this.#surrender(clientId) : 'retry'
   }
 
+  onPeerUp(nodeId: NodeId, features: number): void {
+    if ((features & peerFeatures.identity) !== 0) this.#identityReaders.add(nodeId)
+  }
+
   /** Called when a link goes down: uses the ownership records to settle the migrations to that node. */
   onPeerDown(nodeId: NodeId): void {
+    this.#identityReaders.delete(nodeId)
     for (const move of [...this.#migrations.values()]) {
       if (move.to === nodeId && move.phase !== 'resolving') this.#resolve(move)
     }
@@ -199,6 +206,7 @@ export class TransferOwner {
     this.#wait(move, 'sending', limits.transferMs)
     this.#beginFrame(move)
     move.writer.session(session)
+    if (this.#identityReaders.has(move.to)) move.writer.identity(session)
     this.#send(move)
   }
 

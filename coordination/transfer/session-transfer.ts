@@ -92,6 +92,7 @@ export class SessionTransfer {
     transport.addPeerListener({
       onPeerUp: ({ nodeId }, features) => {
         if ((features & peerFeatures.routed) !== 0) this.#routedSenders.add(nodeId)
+        this.#owner.onPeerUp(nodeId, features)
       },
       onPeerDown: ({ nodeId }) => {
         this.#routedSenders.delete(nodeId)

@@ -6,8 +6,8 @@ import { eligibility, type Eligibility } from '../../src/core/shared-members.ts'
 /**
  * The local members of one shared subscription, sorted by client id. The search for a recipient starts at the
  * round-robin position, or at the caller's `ticket` (see `SharedTickets`). A message goes to the first member that can receive it now,
- * else to a connected one with queue space, else to one whose session can store it, else to any that may read it. Invariant:
- * `#connected` reflects each member's state at its first `put` or latest `refresh`.
+ * else to a connected one with queue space, else to one whose session can store it, else to any that may read it. A member
+ * that `isUnverified` is chosen only if every other one would drop the message. Invariant: `#connected` reflects each member's state at its first `put` or latest `refresh`.
  */
 export class GroupMembers implements SharedGroup {
   readonly group: string
@@ -117,11 +117,16 @@ export class GroupMembers implements SharedGroup {
     const connected = this.#nextConnected(first, among, publication)
     if (connected !== undefined) return indexOf(this.#members, connected.subscriber)
     if (among < eligibility.keeping) return -1
+    let unverified = -1
     for (let i = 0; i < count; i++) {
       const index = (first + i) % count
-      if (hasRoom(this.#members[index] as LocalSubscription, publication)) return index
+      const member = this.#members[index] as LocalSubscription
+      if (!hasRoom(member, publication)) continue
+      if (member.subscriber.isUnverified !== true) return index
+      if (unverified === -1) unverified = index
     }
     if (among !== eligibility.any) return -1
+    if (unverified !== -1) return unverified
     for (let i = 0; i < count; i++) {
       const index = (first + i) % count
       if (mayRead((this.#members[index] as LocalSubscription).subscriber, publication?.topic)) return index

@@ -38,6 +38,16 @@ interface AclRule {
   readonly retain: boolean | undefined
 }
 
+/** An `AclRule` as it is stored with a session. Placeholders are already resolved. */
+type StoredRule = readonly [
+  isAllowed: boolean,
+  action: ClientRule['action'],
+  filter: string,
+  isExact: boolean,
+  qos: readonly number[] | null,
+  retain: boolean | null,
+]
+
 export class ClientAcl implements PerClientAcl {
   readonly #rules: readonly AclRule[]
 
@@ -51,6 +61,41 @@ export class ClientAcl implements PerClientAcl {
     values.set('clientid', client.clientId)
     if (client.username !== undefined) values.set('username', client.username)
     return new ClientAcl(entriesOf(acl).flatMap(entry => parseRule(entry, values)))
+  }
+
+  /** Reads the result of `serialize`. Returns undefined if the text is invalid. */
+  static restore(text: string): ClientAcl | undefined {
+    let stored: unknown
+    try {
+      stored = JSON.parse(text)
+    } catch {
+      return undefined
+    }
+    if (!Array.isArray(stored) || !stored.every(isStoredRule)) return undefined
+    return new ClientAcl(
+      stored.map(([isAllowed, action, filter, isExact, qos, retain]) => ({
+        isAllowed,
+        action,
+        levels: filter.split('/'),
+        exactFilter: isExact ? filter : undefined,
+        qos: qos ?? undefined,
+        retain: retain ?? undefined,
+      })),
+    )
+  }
+
+  serialize(): string {
+    const stored = this.#rules.map(
+      ({ isAllowed, action, levels, exactFilter, qos = null, retain = null }): StoredRule => [
+        isAllowed,
+        action,
+        levels.join('/'),
+        exactFilter !== undefined,
+        qos,
+        retain,
+      ],
+    )
+    return JSON.stringify(stored)
   }
 
   judge(
@@ -102,6 +147,19 @@ export class ClientAcl implements PerClientAcl {
   equals(other: PerClientAcl): boolean {
     return other instanceof ClientAcl && isDeepStrictEqual(this.#rules, other.#rules)
   }
+}
+
+function isStoredRule(value: unknown): value is StoredRule {
+  if (!Array.isArray(value) || value.length !== 6) return false
+  const [isAllowed, action, filter, isExact, qos, retain] = value as unknown[]
+  return (
+    typeof isAllowed === 'boolean' &&
+    (action === 'publish' || action === 'subscribe' || action === 'all') &&
+    typeof filter === 'string' &&
+    typeof isExact === 'boolean' &&
+    (qos === null || Array.isArray(qos)) &&
+    (retain === null || typeof retain === 'boolean')
+  )
 }
 
 /** True if the rule governs read access. A denying `eq` rule with wildcards does not: `judgeFilter` enforces it. */

@@ -17,6 +17,7 @@ import type {
 } from '../core/ports/access-policy.ts'
 import type { QoS } from '../core/qos.ts'
 import { hasWildcard } from '../core/topic.ts'
+import { ClientAcl } from './client-acl.ts'
 
 export class ClientRules implements AccessRules {
   readonly #sources: readonly RuleSource[]
@@ -29,6 +30,10 @@ export class ClientRules implements AccessRules {
     if (own === 'any') return undefined
     const sources = own === undefined ? this.#sources : [...this.#sources, own]
     return sources.length === 0 ? undefined : new CachedRights(sources, client, own)
+  }
+
+  restoreAcl(text: string): PerClientAcl | undefined {
+    return ClientAcl.restore(text)
   }
 }
 

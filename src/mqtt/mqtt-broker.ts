@@ -231,6 +231,10 @@ export class MqttBroker {
     this.#sys = new SysTopics({ ...this.#ports, sessions, retained, stats }, version, sysIntervalMs)
   }
 
+  get access(): AccessPolicy {
+    return this.#access.policy
+  }
+
   /**
    * Atomically replaces the users and ACL and rechecks every session. Returns the number of clients disconnected
    * because they are no longer accepted. Without `policy`, rechecks against the current one, discarding cached

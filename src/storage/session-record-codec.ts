@@ -43,10 +43,10 @@ type Loose<T> = { readonly [K in keyof T]?: T[K] | undefined }
 const SESSION_BYTES = 29
 const NO_MARKS = Buffer.alloc(0)
 
-/** Fields stored as JSON after the fixed part: the user, migration and deduplication state, a `QueueMark`, the orphaned-messages flag. */
+/** Fields stored as JSON after the fixed part: the identity, migration and deduplication state, a `QueueMark`, the orphaned-messages flag. */
 type Marks = Pick<
   SessionRecord,
-  'username' | 'departure' | 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills' | 'queue'
+  'username' | 'grant' | 'departure' | 'tails' | 'floors' | 'beyond' | 'gaps' | 'hadWills' | 'queue'
 > &
   Pick<StoredSession, 'staged'> & { readonly isOver?: true }
 
@@ -55,9 +55,9 @@ export function encodeSession(
   record: Omit<SessionRecord, 'clientId'>,
   { staged, isOver }: Pick<Loose<Marks>, 'staged' | 'isOver'> = {},
 ): Uint8Array {
-  const { username, departure, tails, floors, beyond, gaps, hadWills, queue } = record
+  const { username, grant, departure, tails, floors, beyond, gaps, hadWills, queue } = record
   const moves = { departure, tails, floors, beyond, gaps, hadWills, staged, isOver }
-  const found: Loose<Marks> = { username, ...moves, queue }
+  const found: Loose<Marks> = { username, grant, ...moves, queue }
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
   const marks = hasMarks ? Buffer.from(JSON.stringify(found)) : NO_MARKS
   const bytes = allocate('session', SESSION_BYTES + marks.length)

@@ -1,4 +1,4 @@
-import { HttpCaller } from '../auth/http-caller.ts'
+import { readCaFile } from '../auth/http-caller.ts'
 import type { WebhookConfig } from '../config/webhook-schema.ts'
 import { limits } from '../core/limits.ts'
 import type { ClientEvent } from '../core/ports/operator/client-events.ts'
@@ -11,14 +11,15 @@ import type { Publication } from '../core/publication.ts'
 import { levelsMatch } from '../core/topic.ts'
 import { clientEventView, messageView, type EventFields } from './event-views.ts'
 import { LossRecord, type PersistentText } from './loss-record.ts'
+import { WebhookCaller } from './webhook-caller.ts'
 import { WebhookTarget, type Loss, type QueuedEvent } from './webhook-target.ts'
 
 interface WebhooksOptions {
   readonly nodeId: string
   readonly cluster: string
   readonly webhooks: readonly WebhookConfig[]
-  /** PEM of an additional trusted CA. */
-  readonly ca: string | undefined
+  /** The PEM file of an additional trusted CA. */
+  readonly caFile: string | undefined
 }
 
 interface WebhooksPorts {
@@ -34,7 +35,6 @@ interface MessageTarget {
   readonly filters: readonly (readonly string[])[]
 }
 
-const TIMEOUT_MS = 10_000
 /** Estimated size of an event without its strings and payload. */
 const EVENT_BYTES = 300
 
@@ -44,6 +44,7 @@ export class Webhooks implements NodeEvents {
   readonly #options: WebhooksOptions
   readonly #clock: Clock
   readonly #targets: readonly WebhookTarget[]
+  readonly #callers: WebhookCaller[] = []
   readonly #lossRecord: LossRecord
   readonly #byEvent = new Map<WebhookEvent, WebhookTarget[]>()
   readonly #messageTargets: MessageTarget[] = []
@@ -53,11 +54,12 @@ export class Webhooks implements NodeEvents {
   constructor(options: WebhooksOptions, ports: WebhooksPorts) {
     this.#options = options
     this.#clock = ports.clock
-    const { cluster, ca } = options
+    const { cluster } = options
     const lossEvent = ({ count, isEstimate }: Loss): QueuedEvent =>
       this.#event('events.dropped', EVENT_BYTES, () => ({ count, ...(isEstimate && { estimated: true }) }))
     this.#targets = options.webhooks.map(({ name, url, secret, events, topics }) => {
-      const caller = new HttpCaller({ url, timeoutMs: TIMEOUT_MS, ca }, ports.clock)
+      const caller = new WebhookCaller(url, ports.clock)
+      this.#callers.push(caller)
       const target = new WebhookTarget({ name, secret, cluster, lossEvent }, { ...ports, caller })
       for (const event of new Set(events)) this.#byEvent.set(event, [...this.#targetsOfEvent(event), target])
       if (events.includes('message.published'))
@@ -68,9 +70,19 @@ export class Webhooks implements NodeEvents {
     this.#lossRecord = new LossRecord(this.#targets, ports.lossFile, ports.logger)
   }
 
-  /** Reports the events that the previous process lost. Call it before the first event. */
-  open(): Promise<void> {
-    return this.#lossRecord.open(this.#clock)
+  /** Reads the CA file, and reports the events that the previous process lost. Call it before the first event. */
+  async open(): Promise<void> {
+    const apply = await this.reload()
+    apply()
+    await this.#lossRecord.open(this.#clock)
+  }
+
+  /** Reads the CA file again, and returns a function that puts it into effect. Rejects with AUTH_FILE_INVALID. */
+  async reload(): Promise<() => void> {
+    const ca = await readCaFile(this.#options.caFile)
+    return () => {
+      for (const caller of this.#callers) caller.trust(ca)
+    }
   }
 
   get metrics(): readonly Metric[] {

@@ -66,6 +66,8 @@ export interface PerClientAcl extends RuleSource {
   /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
   judgeFilter(filter: string): FilterVerdict
   equals(other: PerClientAcl): boolean
+  /** Returns the text that `AccessRules.restoreAcl` reads. It is stored, and sent to other nodes. */
+  serialize(): string
 }
 
 /**
@@ -97,6 +99,8 @@ export interface ClientRights {
 export interface AccessRules {
   /** `own` is the per-client ACL. Returns undefined for an unrestricted client. */
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined
+  /** Reads the result of `PerClientAcl.serialize`. Returns undefined if the text is invalid. */
+  restoreAcl(text: string): PerClientAcl | undefined
 }
 
 /** How a listener authenticates clients that use no authentication method. */

@@ -40,6 +40,8 @@ export const peerFeatures = {
   connectors: 128,
   /** The node understands the frame that gives the publisher's client id for forwarded messages (PUBLISHER in routing/WIRE.md). */
   publisher: 256,
+  /** The node reads the client's identity in the snapshot of a migrating session (coordination/WIRE.md). */
+  identity: 512,
 } as const
 
 export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)

@@ -48,6 +48,8 @@ export interface LocalDelivery {
   hasRoomFor(publication: Publication): boolean
   /** True if the ACL lets the client receive this topic. If absent, all topics are allowed. */
   mayRead?(topic: string): boolean
+  /** True for an offline session whose identity is unknown, so that the ACL may deny a topic that `mayRead` allows. */
+  readonly isUnverified?: boolean
   /**
    * Delivers the publication with the options in `match`. Never throws or blocks. Durable state has been appended to the session journal on
    * return. `from` is the forwarding node. It is undefined for a local publication, for a shared subscription, for a QoS 0 packet forwarded

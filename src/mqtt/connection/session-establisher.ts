@@ -23,9 +23,11 @@ import type { SessionArrivals } from '../migration/session-arrivals.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import { willRecord } from '../session/will.ts'
+import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
 
 interface EstablisherComponents {
+  readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
   readonly claims: ConnectClaims
   readonly pending: PendingEstablishments
   readonly held: HeldSessions
@@ -206,6 +208,7 @@ export class SessionEstablisher {
       journal.putSession(session.record())
     }
     session.saveWill(request.will)
+    this.#components.orphans.takeDenied(session)
     const sequence = session.isJournaled ? journal.appended : 0
     const establishment = { sequence, request, session, sessionPresent: isPresent, isReadingQueue: false }
     if (session.queuedCount > 0) this.#readQueue(establishment)

@@ -140,6 +140,7 @@ export class SessionArrivals implements ArrivingSessions {
     waits.hold(session, arrival)
     replaced?.withdraw() // only after the new session has its routes, so that filters common to both stay routed
     held.put(session)
+    orphans.takeDenied(session)
     held.wentOffline(session)
     this.#takeOver(session, staged.pendingForwards)
     // An unclaimed session is activated at start-up, before routes can propagate, so its wait starts with the first tail frame.

@@ -14,7 +14,7 @@ import type { Session } from '../session/session.ts'
 import { gapFor } from './tail-marks.ts'
 
 export class TailMerger {
-  /** Messages from shared subscriptions that the session has since left; they go to other group members. */
+  /** Messages from shared subscriptions that the session has since left, or that it may not read; they go to other group members. */
   readonly left: QueuedRecord[] = []
   readonly #session: Session
   readonly #from: number
@@ -50,7 +50,8 @@ export class TailMerger {
     // Mark the message as received; otherwise a publisher's retransmission could be delivered again.
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
-      if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry, this.#gap)
+      if (entry.target !== undefined && !session.mayRead(publication.topic)) this.left.push(entry)
+      else if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry, this.#gap)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
       const key = idKey(publication.id)

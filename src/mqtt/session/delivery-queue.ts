@@ -317,6 +317,16 @@ export class DeliveryQueue {
     this.#count(message, -1)
   }
 
+  /** Removes and returns the messages that wait in memory and satisfy `isTaken`. */
+  takeWhere(isTaken: (message: QueuedMessage) => boolean): readonly QueuedMessage[] {
+    const taken = new Set(this.waitingFrom(0).filter(isTaken))
+    if (taken.size === 0) return []
+    this.#waiting = this.waitingFrom(0).filter(message => !taken.has(message))
+    this.#head = 0
+    for (const message of taken) this.#count(message, -1)
+    return [...taken]
+  }
+
   /** Removes and returns the messages that wait in memory below `position`. */
   dropBelow(position: number): readonly QueuedMessage[] {
     const end = this.#indexOf(position)

@@ -1,6 +1,6 @@
 /**
- * Redistributes orphaned shared-subscription messages, of an ended session or a migration tail (`leave`), to the other group members, local
- * or remote, in their original order (PROTOCOL 12). The messages of an `OrphanSet` come from one session.
+ * Redistributes orphaned shared-subscription messages, of an ended session, of a migration tail (`leave`) or that the ACL denies
+ * (`takeDenied`), to the other group members, local or remote, in their original order (PROTOCOL 12). The messages of an `OrphanSet` come from one session.
  *
  * One page per set is in flight at a time, which bounds the work per turn and lets the receiver set the pace. The
  * router picks the member, and drops the message if the group is empty. A message can be orphaned any number of times,
@@ -62,8 +62,8 @@ export class OrphanedMessages {
   }
 
   /**
-   * Redistributes shared-subscription messages of a migration tail. The client has since unsubscribed, so it must not receive them
-   * [MQTT-3.10.4-2]. Must be called within a journal batch.
+   * Redistributes shared-subscription messages that the client must not receive, because it has since unsubscribed [MQTT-3.10.4-2] or may
+   * not read them. Must be called within a journal batch.
    */
   leave(session: Session, entries: readonly QueuedRecord[]): void {
     const messages = entries.filter(isOrphaned)
@@ -75,6 +75,28 @@ export class OrphanedMessages {
       messages,
       given: 0,
     })
+  }
+
+  /**
+   * Redistributes the waiting shared-subscription messages that the session's client may not read. Call it when the session's rights may
+   * have changed. A QoS 2 message that may have been sent stays [MQTT-4.8.2-5], and so does the queue of a departing session.
+   */
+  takeDenied(session: Session): void {
+    if (!session.rights.isLimited || session.queuedCount === 0 || session.departure !== undefined) return
+    const denied = session.queue.takeWhere(
+      ({ target, publication, qos, duplicate }) =>
+        target !== undefined &&
+        publication !== undefined &&
+        (qos < 2 || !duplicate) &&
+        !session.mayRead(publication.topic),
+    )
+    if (denied.length === 0) return
+    const { journal } = this.#services
+    journal.atomically(() => {
+      this.leave(session, denied as readonly QueuedRecord[])
+      if (session.isJournaled) for (const { position } of denied) journal.dequeue(session.clientId, position)
+    })
+    session.pump()
   }
 
   /** Restores messages whose redistribution a previous incarnation had not confirmed. */

@@ -68,7 +68,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const waits = (this.#waits = new ArrivalWaits(shared, commits))
     const arrivals = (this.arrivals = new SessionArrivals(services, { held, orphans, waits, commits }))
     this.departures = new SessionDepartures(services, { held, wills, arrivals, commits })
-    const connecting = { claims, pending, held, wills, arrivals }
+    const connecting = { claims, pending, held, wills, arrivals, orphans }
     const establisher = (this.establisher = new SessionEstablisher(services, connecting))
     const following = { claims, held, orphans, arrivals, establisher, waits, commits }
     this.tails = new SessionTails(services, following)
@@ -144,6 +144,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Starts processing waiting and future CONNECTs, unless `delayConnects` holds them. */
   serve(): void {
     this.held.serve()
+    this.#redistributeDenied()
     this.orphans.serve()
     this.#services.scheduler.wake()
   }
@@ -263,6 +264,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   reauthorize(): number {
     for (const session of this.sessions.values()) session.reauthorize()
     this.#services.index.clearMatchCache()
+    this.#redistributeDenied()
     for (const connection of this.#connections) {
       const { session, will } = connection
       if (will === undefined || session === undefined) continue
@@ -279,6 +281,12 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
         'the user was removed, or its credentials are no longer valid',
       )
     return unwanted.length
+  }
+
+  /** Skipped while stored sessions may be stale, because another node may deliver the same messages. */
+  #redistributeDenied(): void {
+    if (!this.isServing || this.departures.isVerifying) return
+    for (const session of this.sessions.values()) this.orphans.takeDenied(session)
   }
 
   /** Disconnects the matching clients on an operator's request. */

@@ -1,51 +1,77 @@
 /**
  * The permissions of a session's client, derived from its user, its own ACL and the broker-wide ACL.
  *
- * After a restart, the permissions of the last authenticated user apply until the client reconnects. After a migration, or if the client
- * had its own ACL (see `record`), the session has no identity, and its queued messages are checked only when the client reconnects.
+ * While the client is offline, the permissions of its last login apply, also after a restart, a migration or a failover. A session that
+ * release 0.2.0 or earlier stored or handed over may have no identity; its queued messages are then checked when the client reconnects.
  */
 import type { ClientId } from '../../core/ids.ts'
-import type { AccessPolicy, ClientRights, Grant } from '../../core/ports/access-policy.ts'
+import type { AccessPolicy, ClientRights, Grant, PerClientAcl } from '../../core/ports/access-policy.ts'
+import type { StoredIdentity } from '../../core/ports/storage/session-journal.ts'
 import type { QoS } from '../../core/qos.ts'
+
+/** A string is `any` for a superuser, or else a stored ACL that the node cannot evaluate and only passes on. */
+type OwnRules = PerClientAcl | string | undefined
 
 export class SessionRights {
   /** The rights of a session whose identity is not known yet. They restrict nothing. */
   static readonly unidentified = new SessionRights(undefined, undefined, undefined)
-  /** Shared by the anonymous clients that are unrestricted and were granted no rules of their own. */
+  /** Like `unidentified`, on a node that has an ACL. */
+  static readonly #unverified = new SessionRights(undefined, undefined, undefined)
+  /** Shared by the anonymous clients that are unrestricted and were granted no rules of their own. Their identity is not stored. */
   static readonly #anonymous = new SessionRights('', undefined, undefined)
   /** The user that the client last authenticated as; empty if anonymous, undefined if unknown. */
   readonly #username: string | undefined
-  readonly #ownRules: Grant['rules']
+  readonly #ownRules: OwnRules
   /** Undefined if the client is unrestricted or its identity is unknown. */
   readonly #rights: ClientRights | undefined
 
-  private constructor(
-    username: string | undefined,
-    ownRules: Grant['rules'],
-    rights: ClientRights | undefined,
-  ) {
+  private constructor(username: string | undefined, ownRules: OwnRules, rights: ClientRights | undefined) {
     this.#username = username
     this.#ownRules = ownRules
     this.#rights = rights
   }
 
-  /** Computes the permissions under the current ACL. `username` is as in `SessionRecord`; '' means anonymous. */
+  /** Computes the permissions of a client that has logged in. An empty `username` means anonymous. */
   static of(
     clientId: ClientId,
     { rules }: AccessPolicy,
-    username: string | undefined,
-    ownRules?: Grant['rules'],
+    username: string,
+    ownRules: Grant['rules'],
   ): SessionRights {
-    if (username === undefined && ownRules === undefined) return SessionRights.unidentified
-    const client = { clientId, username: username || undefined }
-    const rights = username === undefined ? undefined : rules?.rightsOf(client, ownRules)
+    const rights = rules?.rightsOf({ clientId, username: username || undefined }, ownRules)
     if (username === '' && ownRules === undefined && rights === undefined) return SessionRights.#anonymous
     return new SessionRights(username, ownRules, rights)
   }
 
+  /** Computes the permissions of a stored or migrated session. */
+  static restore(
+    clientId: ClientId,
+    policy: AccessPolicy,
+    { username, grant }: StoredIdentity,
+  ): SessionRights {
+    return SessionRights.#recompute(clientId, policy, grant?.username ?? username, grant?.rules)
+  }
+
+  /** Unlike `of`, this keeps the identity for `record` even if no ACL applies here, because one may apply on the next owner. */
+  static #recompute(
+    clientId: ClientId,
+    { rules }: AccessPolicy,
+    username: string | undefined,
+    given: OwnRules,
+  ): SessionRights {
+    const client = { clientId, username: username || undefined }
+    if (username === undefined)
+      return rules?.rightsOf(client, undefined) ? SessionRights.#unverified : SessionRights.unidentified
+    if (typeof given !== 'string' || given === 'any')
+      return new SessionRights(username, given, rules?.rightsOf(client, given))
+    const own = rules?.restoreAcl(given)
+    return new SessionRights(username, own ?? given, own && rules?.rightsOf(client, own))
+  }
+
   /** Returns the same client's permissions under the current ACL. */
   reauthorized(clientId: ClientId, policy: AccessPolicy): SessionRights {
-    return SessionRights.of(clientId, policy, this.#username, this.#ownRules)
+    if (this === SessionRights.#anonymous) return SessionRights.of(clientId, policy, '', undefined)
+    return SessionRights.#recompute(clientId, policy, this.#username, this.#ownRules)
   }
 
   /** True if these permissions were computed for this user ('' if anonymous) and this client-specific ACL. */
@@ -58,11 +84,19 @@ export class SessionRights {
     return this.#rights !== undefined
   }
 
-  /** Returns the identity to store for a restart. */
-  record(): { readonly username?: string } {
-    // An anonymous identity is stored only if an ACL applies. A client with a client-specific ACL is stored without
-    // identity, because that ACL is not persisted and the broker-wide one could deny what it allows.
-    return !this.#ownRules && (this.#username || this.#rights) ? { username: this.#username ?? '' } : {}
+  /** True if an ACL may deny the client what `mayRead` allows, but cannot be applied until the client reconnects. */
+  get isUnverified(): boolean {
+    const own = this.#ownRules
+    return this === SessionRights.#unverified || (typeof own === 'string' && own !== 'any')
+  }
+
+  /** Returns the identity to store and to migrate. */
+  record(): StoredIdentity {
+    const username = this.#username
+    const own = this.#ownRules
+    if (username === undefined || this === SessionRights.#anonymous) return {}
+    if (own === undefined) return { username }
+    return { grant: { username, rules: typeof own === 'string' ? own : own.serialize() } }
   }
 
   mayRead(topic: string): boolean {
@@ -83,6 +117,6 @@ export class SessionRights {
   }
 }
 
-function areSame(a: Grant['rules'], b: Grant['rules']): boolean {
+function areSame(a: OwnRules, b: OwnRules): boolean {
   return a === b || (typeof a === 'object' && typeof b === 'object' && a.equals(b))
 }

@@ -149,6 +149,10 @@ export class Session implements LocalDelivery {
     return this.rights.mayRead(topic)
   }
 
+  get isUnverified(): boolean {
+    return this.#rights.isUnverified
+  }
+
   get client(): SessionClient | undefined {
     return this.#client
   }
@@ -214,7 +218,7 @@ export class Session implements LocalDelivery {
 
   /** Initializes a new session from the journal or from a migration. `sent`: the positions already sent, if known. */
   restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
-    const { username, expiryIntervalSeconds, disconnectedAtMs, departure, ...others } = stored.session
+    const { expiryIntervalSeconds, disconnectedAtMs, departure, ...others } = stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
@@ -239,7 +243,7 @@ export class Session implements LocalDelivery {
       this.#messages().skipTo(departure.nextPosition)
       this.#messages().skipTo(departure.restTo ?? 0)
     }
-    this.#setRights(SessionRights.of(this.clientId, this.#services.access.policy, username))
+    this.#setRights(SessionRights.restore(this.clientId, this.#services.access.policy, stored.session))
   }
 
   /** Sets or clears the session's will, in the journal too if the session is journaled. */

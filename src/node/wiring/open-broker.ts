@@ -1,5 +1,4 @@
 import { getHeapStatistics } from 'node:v8'
-import { readCaFile } from '../../auth/http-caller.ts'
 import { packageVersion } from '../../config/package-version.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorTypes } from '../../connectors/connector-types.ts'
@@ -33,6 +32,7 @@ export interface OpenBroker {
   readonly replication: NodeReplication | undefined
   readonly events: EventListeners
   readonly messaging: NodeMessaging
+  readonly webhooks: Webhooks
   /** Empty at first. The broker's metrics cover the listeners that the caller adds. */
   readonly listeners: Listener[]
 }
@@ -65,7 +65,7 @@ export async function openBroker(
       config,
       options,
       mesh,
-      { ...shared, store: replicated },
+      { ...shared, store: replicated, accessRules: () => broker.mqtt.access.rules },
       promotionCommand,
     )
     closers.add(() => replication?.close())
@@ -75,7 +75,7 @@ export async function openBroker(
   const webhooks = await openWebhooks(startup)
   const events = new EventListeners(config.node.id, { clock, logger, webhooks })
   const listeners: Listener[] = []
-  const broker = new BrokerNode(
+  const broker: BrokerNode = new BrokerNode(
     {
       ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access },
       ...{ copying: replication?.copying, standIns: replication?.standIns },
@@ -99,13 +99,13 @@ export async function openBroker(
   const ready = broker.mqtt.sessions.delayConnects(whenQueuesExist(broker, options.declared ?? [], clock))
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready }, options.mqtt)
   closers.add(() => messaging.close())
-  return { broker, mesh, replication, events, messaging, listeners }
+  return { broker, mesh, replication, events, messaging, webhooks, listeners }
 }
 
 async function openWebhooks({ config, ports, closers }: Startup): Promise<Webhooks> {
   const { id: nodeId, cluster, dataDir } = config.node
   const webhooks = new Webhooks(
-    { nodeId, cluster, webhooks: config.webhooks, ca: await readCaFile(config.auth.caFile) },
+    { nodeId, cluster, webhooks: config.webhooks, caFile: config.auth.caFile },
     { ...ports, lossFile: webhookLossFile(dataDir) },
   )
   closers.add(() => webhooks.close())

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Incarnation } from '../../core/ids.ts'
+import type { AccessRules } from '../../core/ports/access-policy.ts'
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import { LocalReplicaStores } from '../../storage/replication/local-replica-stores.ts'
@@ -20,7 +21,11 @@ import { replicationOptions } from './replication-options.ts'
 export type PromotionPorts = Pick<
   BrokerPorts,
   'clock' | 'random' | 'logger' | 'shedding' | 'coordinationStore' | 'storeSize' | 'storeRefusal'
-> & { readonly room: ResourceMonitor }
+> & {
+  readonly room: ResourceMonitor
+  /** Returns the host's ACLs, which decide what the offline sessions queue. Without them, the sessions' next owners decide. */
+  readonly accessRules: () => AccessRules | undefined
+}
 
 export interface HostSettings {
   readonly config: NodeConfig
@@ -110,13 +115,14 @@ async function openBroker(
     { ...(await replicationOptions(config, ports.random)), isRequired: false },
   )
   const { workers, configuredId, declared: _declared, ...options } = hostOptions
+  const rules = ports.accessRules()
   const broker = new BrokerNode(
     {
       ...{ ...ports, ...journals, transport, gossip, copying },
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
       portMetrics: [],
-      access: {},
+      access: rules === undefined ? {} : { rules },
     },
     {
       ...options,

@@ -2,8 +2,11 @@
 import { writeFile } from 'node:fs/promises'
 // Preloads the etcd client while the child is idle, so that loading it does not delay the failover.
 import '../../../coordination/etcd/etcd-coordination-store.ts'
+import { loadAclFile } from '../../auth/acl-file.ts'
+import { ClientRules } from '../../auth/client-rules.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { Incarnation } from '../../core/ids.ts'
+import type { AccessRules } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
@@ -65,10 +68,11 @@ async function run(
   // Monotonic clocks differ between processes, so the time of the last heartbeat is converted through the wall clock.
   const offsetMs = clockOriginMs - (clock.wallNow() - clock.now())
   const line = replica.line && { ...replica.line, heardMs: replica.line.heardMs + offsetMs }
+  const rules = await loadRules(config.auth.aclFile, logger)
   const broker = new PromotedBroker(
     { config, options },
     { ...replica, line },
-    { ...ports, ...coordination, room, shedding },
+    { ...ports, ...coordination, room, shedding, accessRules: () => rules },
   )
   const progress = clock.repeat(PROGRESS_INTERVAL_MS, () => {
     void host.send({ type: 'progress', sessionCount: broker.sessionCount })
@@ -76,4 +80,17 @@ async function run(
   closers.add(() => progress.cancel())
   void host.stopRequest.then(() => broker.stop())
   return broker.ended
+}
+
+/** An invalid ACL file must not prevent a failover. A promoted replica serves no client, so nothing is delivered unchecked. */
+async function loadRules(aclFile: string | undefined, logger: Logger): Promise<AccessRules | undefined> {
+  try {
+    return new ClientRules(aclFile === undefined ? [] : [await loadAclFile(aclFile)])
+  } catch (error) {
+    logger.warn(
+      'cannot read auth.aclFile; the failover continues, and the ACL applies to each session once it has migrated',
+      { event: 'failover.acl-unreadable', error: errorMessage(error) },
+    )
+    return undefined
+  }
 }

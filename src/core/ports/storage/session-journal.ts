@@ -74,6 +74,9 @@ export interface QueueMark {
   readonly looks?: readonly QueuePositionSample[]
 }
 
+/** Who the session's client is, as far as that is known. */
+export type StoredIdentity = Pick<SessionRecord, 'username' | 'grant'>
+
 /** The durable state of a session, apart from its subscriptions and messages. */
 export interface SessionRecord {
   readonly clientId: ClientId
@@ -86,10 +89,15 @@ export interface SessionRecord {
    */
   readonly disconnectedAtMs: number | undefined
   /**
-   * The user that the client last authenticated as; empty if anonymous. Absent if not recorded (see `SessionRights.record`), and after a
-   * migration until the client connects. Without it, queued messages are checked against the ACL only once the client has connected.
+   * The user that the client last authenticated as; empty if anonymous. Absent if `grant` is present, for an anonymous client to which no
+   * ACL applied, and after a migration from or to 0.2.0. Without either field, the ACL applies only once the client has connected.
    */
   readonly username?: string
+  /**
+   * Replaces `username` for a client with rules of its own: `any` for a superuser, or else a serialized `PerClientAcl`. Releases up to
+   * 0.2.0 ignore this field. If they saw the user name, they would apply only the global ACL, which may deny what those rules allow.
+   */
+  readonly grant?: { readonly username: string; readonly rules: string }
   /** Present while the session is migrating away. */
   readonly departure?: DepartureMark
   /** Present while previous owners are still sending migration tails. */
