@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { createHash, type Hash } from 'node:crypto'
 import { HookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import { loadAclFile } from '../../auth/acl-file.ts'
 import { CertificateCredentials } from '../../auth/certificate-credentials.ts'
@@ -7,6 +7,7 @@ import { loadHttpCredentials } from '../../auth/http-credentials.ts'
 import { OrderedSources } from '../../auth/ordered-sources.ts'
 import { loadPasswords } from '../../auth/password-file.ts'
 import { PasswordUsers } from '../../auth/password-users.ts'
+import { deriveProbeSecret } from '../../auth/scram/derived-secret.ts'
 import { ScramSha256 } from '../../auth/scram/scram-sha-256.ts'
 import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
 import { entryFaults } from '../../config/listener-rules.ts'
@@ -47,13 +48,7 @@ export async function loadAccess(
     http: await loadHttpCredentials(auth, ports),
   }
   if (hooks.authorize !== undefined) rules.push(new HookRules(hooks.authorize, logger))
-  if (auth.scram.file !== undefined) {
-    // The secret for unknown users' fake verifiers is random if the file has none. Deriving it from the real verifiers could let a client
-    // test password guesses offline.
-    let probeSecret = random.bytes(32)
-    const verifiers = await loadScramVerifiers(auth.scram.file, digest, secret => (probeSecret = secret))
-    methods.push(new ScramSha256({ verifiers, random, probeSecret }))
-  }
+  if (auth.scram.file !== undefined) methods.push(await loadScram(auth.scram.file, digest, ports))
   if (auth.passwordFile !== undefined)
     sources.passwordFile = new PasswordUsers(await loadPasswords(auth.passwordFile, digest), random)
   if (auth.aclFile !== undefined) {
@@ -89,6 +84,17 @@ export async function loadAccess(
     entries,
     rules: new ClientRules(rules),
   }
+}
+
+async function loadScram(file: string, digest: Hash, { random, logger }: BasePorts): Promise<ScramSha256> {
+  let stored: Uint8Array | undefined
+  const verifiers = await loadScramVerifiers(file, digest, secret => (stored = secret))
+  if (stored === undefined && verifiers.size > 0)
+    logger.warn(
+      'the SCRAM file has no unknown-user-secret line, so the salts of unknown users change with every change of a user, which can reveal which users exist; add the line, for example by setting a password with grapevine passwd --scram',
+      { event: 'auth.scram-secret-missing', file },
+    )
+  return new ScramSha256({ verifiers, random, probeSecret: stored ?? (await deriveProbeSecret(verifiers)) })
 }
 
 /** Imports `jose` only if JWT authentication is configured. */
