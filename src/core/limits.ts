@@ -145,8 +145,8 @@ export const limits = {
   /** Unacknowledged payload of one connection at which the node stops reading from it, while writes exceed the two limits above. */
   unacknowledgedBytesMax: 512 * 1024,
   /**
-   * Once an atomic write, such as the fan-out of a QoS 2 message, exceeds this, further copies for offline persistent sessions are dropped
-   * (counted). Sessions with a current or recent migration are exempt.
+   * Once an atomic write, such as the fan-out of a QoS 2 message, exceeds this, further copies for offline persistent sessions are
+   * written one by one. A crash before the last of them can make the publisher's retransmission deliver the message twice.
    */
   atomicWriteBytesMax: 256 * 1024 * 1024,
   /**

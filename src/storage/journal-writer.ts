@@ -63,12 +63,17 @@ export class JournalWriter {
     return this.#store.isBacklogged === true
   }
 
-  /** Like `put`, but may call `encode` later, when the row is due to be written. */
-  putLazily(key: string, encode: () => Uint8Array, isNew: boolean): number {
+  /**
+   * Like `put`, but may call `encode` later, when the row is due to be written. Within `atomically` that requires `endsBatch`, which
+   * writes the row together with the operations collected so far, and leaves later ones to a new batch.
+   */
+  putLazily(key: string, encode: () => Uint8Array, isNew: boolean, endsBatch = false): number {
     const makeOperation = (): StoreOperation => ({ type: 'put', key, value: encode(), isNew })
-    if (this.#gathering !== undefined || this.#hasFailed || this.#store.appendLazily === undefined)
-      return this.#append(makeOperation())
-    return this.#store.appendLazily(() => [makeOperation()])
+    if (this.#gathering !== undefined && !endsBatch) return this.#append(makeOperation())
+    const collected = this.#gathering?.splice(0)
+    const makeBatch = (): StoreOperation[] => collected?.concat(makeOperation()) ?? [makeOperation()]
+    if (this.#hasFailed || this.#store.appendLazily === undefined) return this.#take(makeBatch())
+    return this.#store.appendLazily(makeBatch)
   }
 
   /** Bytes of the values put in the current `atomically` call, except those passed to `write`; 0 outside such a call. */

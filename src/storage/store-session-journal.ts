@@ -1,4 +1,5 @@
 import { PositionSet } from '../core/collections/position-set.ts'
+import { limits } from '../core/limits.ts'
 import type { MessageId } from '../core/publication.ts'
 import type { ClientId } from '../core/ids.ts'
 import type {
@@ -91,10 +92,6 @@ export class StoreSessionJournal implements SessionJournal {
     this.#writer.atomically(change)
   }
 
-  get atomicBytes(): number {
-    return this.#writer.atomicBytes
-  }
-
   get isBacklogged(): boolean {
     return this.#writer.isBacklogged
   }
@@ -185,24 +182,25 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.delete(subscriptionKey(rows?.prefix ?? clientPrefix(clientId), filter))
   }
 
-  enqueue(clientId: ClientId, message: QueuedRecord): number {
-    return this.#enqueue(this.#existing(clientId), message)
+  enqueue(clientId: ClientId, message: QueuedRecord, maySplit = false): number {
+    return this.#enqueue(this.#existing(clientId), message, maySplit)
   }
 
-  #enqueue(rows: SessionRows, message: QueuedRecord): number {
+  #enqueue(rows: SessionRows, message: QueuedRecord, maySplit = false): number {
     const isNew = rows.addPosition(message.position)
     const key = queuedKey(rows.prefix, message.position)
-    if (this.#writer.isBacklogged) return this.#enqueueLazily(key, message, isNew)
+    const endsBatch = maySplit && this.#writer.atomicBytes > limits.atomicWriteBytesMax
+    if (endsBatch || this.#writer.isBacklogged) return this.#enqueueLazily(key, message, isNew, endsBatch)
     const record = encodeQueued(key, message)
     return isNew ? this.#writer.putNew(key, record) : this.#writer.put(key, record)
   }
 
   /** Defers encoding, so that the queue entries of one publication share its payload until they are written. */
-  #enqueueLazily(key: string, message: QueuedRecord, isNew: boolean): number {
+  #enqueueLazily(key: string, message: QueuedRecord, isNew: boolean, endsBatch: boolean): number {
     // Copied, because the session changes its object as the delivery proceeds.
     const { qos, retain, subscriptionIdentifiers, publication, target } = message
     const record = { qos, retain, subscriptionIdentifiers, publication, target }
-    return this.#writer.putLazily(key, () => encodeQueued(key, record), isNew)
+    return this.#writer.putLazily(key, () => encodeQueued(key, record), isNew, endsBatch)
   }
 
   dequeue(clientId: ClientId, position: number): number {

@@ -549,7 +549,7 @@ export class Session implements LocalDelivery {
       // [MQTT-4.8.2-5].
       storeSequence: qos === 2 && group !== undefined ? journal.appended : 0,
     }
-    if (this.isJournaled) message.storeSequence = journal.enqueue(this.clientId, message)
+    if (this.isJournaled) message.storeSequence = journal.enqueue(this.clientId, message, this.#isDormant)
     if (this.#sendAtOnce(queue, message, publication)) return
     const mayUnload = this.isJournaled && group === undefined && this.tails.length === 0
     if (mayUnload && (this.#isDormant || queue.isBeyondWindow(position))) queue.addStored(position, byteCount)
@@ -575,13 +575,8 @@ export class Session implements LocalDelivery {
 
   /** Applies the queue limits and the drop policy. Returns false if the new message is dropped. */
   #makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
-    const { slow, room, stats, options, journal } = this.#services
+    const { slow, room, stats, options } = this.#services
     const { queueMessagesMax, queueBytesMax, queueDrop } = options
-    if (this.#isDormant && journal.atomicBytes > limits.atomicWriteBytesMax) {
-      stats.droppedQueueFull++
-      slow.dropped(this)
-      return false
-    }
     // While the node is short of disk or memory, an offline client's queue counts as full. A connected client's has only its own limits.
     let isNodeFull = this.client === undefined && room.isFull
     while (isNodeFull || queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {

@@ -87,21 +87,6 @@ describe('the queue of a persistent session', function () {
     assert.ok(client.of('publish').length >= WINDOW)
   })
 
-  it('drops and counts its copy of a QoS 2 message once the copies for all offline clients together exceed limits.atomicWriteBytesMax', async () => {
-    await start({ packetBytesMax: 2 ** 25, queueBytesMax: 2 ** 26 })
-    const payload = Buffer.alloc(limits.atomicWriteBytesMax / 16)
-    for (const device of range(0, 20)) {
-      const client = await harness.connect(`device-${device}`, kept)
-      await harness.subscribe(client, 'a', 2)
-      client.vanish()
-    }
-    const publisher = await harness.connect('p')
-    publisher.send({ cmd: 'publish', topic: 'a', payload, qos: 2, dup: false, retain: false, messageId: 1 })
-    await harness.settle()
-    const { queued, droppedQueueFull } = harness.broker.stats
-    assert.deepEqual([queued.messages, droppedQueueFull], [16, 4])
-  })
-
   it('keeps only the head of a long backlog in memory while its client is connected', async () => {
     await start({ inflightMax: 2 })
     await harness.subscribe(await harness.connect('s', kept), 'a', 1)

@@ -269,7 +269,11 @@ export interface SessionJournal {
   /** Adds a subscription, or replaces the one with the same filter. */
   putSubscription(clientId: ClientId, subscription: SubscriptionRecord): number
   deleteSubscription(clientId: ClientId, filter: string): number
-  enqueue(clientId: ClientId, message: QueuedRecord): number
+  /**
+   * With `maySplit`, the message ends the current `atomically` batch if that has exceeded `limits.atomicWriteBytesMax`; later changes form
+   * a new batch. Callers must therefore record that a publication has been delivered to all sessions only after delivering it.
+   */
+  enqueue(clientId: ClientId, message: QueuedRecord, maySplit?: boolean): number
   dequeue(clientId: ClientId, position: number): number
   /**
    * Returns up to `max` committed queue entries from `position` on, in order. May return fewer, but at least one if any
@@ -303,11 +307,9 @@ export interface SessionJournal {
   activateStaged(record: SessionRecord): number
   /**
    * Writes all changes made by `change`, for any sessions, as one atomic batch with one sequence number. A nested call
-   * adds to the outer batch.
+   * adds to the outer batch. For the one exception, see `enqueue`.
    */
   atomically(change: () => void): void
-  /** Approximate size of the batch that `atomically` is collecting; 0 outside it. */
-  readonly atomicBytes: number
   /** True if changes arrive faster than the store commits them, so that a new one would wait in memory. */
   readonly isBacklogged: boolean
   /** Sequence of the last change made, 0 before the first. */
