@@ -12,6 +12,7 @@ import type {
 } from '../../src/core/ports/coordination-store.ts'
 import { limits } from '../../src/core/limits.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
+import { BanRepair } from './ban-repair.ts'
 import { nameOf, namesOf, networkOf, networksWith, parseName, type Network } from './ban-targets.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -27,33 +28,28 @@ export class Bans implements BanControl {
   /** The mod revision of each cached ban, by target name. */
   readonly #revisions = new Map<string, number>()
   readonly #watches: CoordinationWatch[] = []
+  readonly #repair: BanRepair
 
   constructor(context: BansContext) {
     this.#context = context
+    this.#repair = new BanRepair(context)
   }
 
   start(disconnect: (matches: (client: BanCandidate) => boolean) => void): void {
     const { store, keys } = this.#context
-    const learn = ({ key, value, modRevision }: CoordinationEntry): void => {
-      const unwanted = parseName(key.slice(keys.bans.length))
-      const untilMs = parseRecord(value)?.['untilMs']
-      if (unwanted !== undefined)
-        this.#set({ ...unwanted, untilMs: typeof untilMs === 'number' ? untilMs : undefined }, modRevision)
-    }
     this.#watches.push(
       store.watch(keys.bans, {
-        onReset: entries => {
-          this.#bans.clear()
-          this.#networks.clear()
-          this.#revisions.clear()
-          for (const entry of entries) learn(entry)
+        onReset: (entries, revision) => {
+          this.#reset(entries)
+          this.#repair.check(revision)
           if (this.#bans.size > 0) disconnect(client => this.isBanned(client))
         },
-        onEvents: events => {
+        onEvents: (events, revision) => {
           for (const event of events) {
-            if (event.type === 'put') learn(event.entry)
-            else this.#delete(event.key.slice(keys.bans.length))
+            if (event.type === 'put') this.#learn(event.entry)
+            else this.#deleted(event.key, event.revision)
           }
+          this.#repair.check(revision)
           if (this.#bans.size > 0) disconnect(client => this.isBanned(client))
         },
       }),
@@ -73,6 +69,7 @@ export class Bans implements BanControl {
 
   close(): void {
     for (const watch of this.#watches) watch.close()
+    this.#repair.close()
   }
 
   isBanned(client: BanCandidate): boolean {
@@ -90,7 +87,7 @@ export class Bans implements BanControl {
     const name = nameOf(ban)
     const over = [...this.#bans].filter(([other, old]) => other !== name && !this.#isInForce(old))
     if (this.#bans.size - over.length >= limits.bansMax && !this.#bans.has(name)) return false
-    const value = encodeRecord({ untilMs: ban.untilMs ?? null })
+    const value = encodeBan(ban)
     const forgotten = over.slice(0, EXPIRED_DELETES_MAX)
     const { revision } = resultOf(
       await store.transact({
@@ -112,8 +109,9 @@ export class Bans implements BanControl {
     const { results } = resultOf(
       await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] }),
     )
+    const wasMissing = this.#repair.missing.has(key) && this.#bans.has(nameOf(unwanted))
     this.#delete(nameOf(unwanted))
-    return results.some(result => result.type === 'delete' && result.deleted > 0)
+    return wasMissing || results.some(result => result.type === 'delete' && result.deleted > 0)
   }
 
   async kick(unwanted: BanTarget): Promise<void> {
@@ -123,6 +121,41 @@ export class Bans implements BanControl {
     resultOf(await store.transact({ compare: [], success: [put], failure: [] }))
     // Watchers act on the put, so the key is deleted at once. If this delete fails, the leftover key is harmless.
     await store.transact({ compare: [], success: [{ type: 'delete', key }], failure: [] })
+  }
+
+  /** Replaces the cache. A ban that the store lacks, or that ends earlier there, stays in force until `BanRepair` has found out why. */
+  #reset(entries: readonly CoordinationEntry[]): void {
+    const known = this.bans()
+    for (const name of this.#bans.keys()) this.#delete(name)
+    for (const entry of entries) this.#learn(entry)
+    for (const ban of known) {
+      const name = nameOf(ban)
+      const stored = this.#bans.get(name)
+      if (stored !== undefined && (stored.untilMs ?? Infinity) >= (ban.untilMs ?? Infinity)) continue
+      const atRevision = this.#revisions.get(name) ?? 0
+      const onLifted = (): void => (stored === undefined ? this.#delete(name) : this.#set(stored, atRevision))
+      this.#set(ban, atRevision)
+      this.#repair.missing.set(this.#context.keys.bans + name, {
+        value: encodeBan(ban),
+        atRevision,
+        onLifted,
+      })
+    }
+  }
+
+  #learn({ key, value, modRevision }: CoordinationEntry): void {
+    const unwanted = parseName(key.slice(this.#context.keys.bans.length))
+    const untilMs = parseRecord(value)?.['untilMs']
+    if (unwanted !== undefined)
+      this.#set({ ...unwanted, untilMs: typeof untilMs === 'number' ? untilMs : undefined }, modRevision)
+  }
+
+  #deleted(key: string, revision: number): void {
+    const name = key.slice(this.#context.keys.bans.length)
+    const ban = this.#bans.get(name)
+    this.#delete(name)
+    if (ban !== undefined && this.#isInForce(ban))
+      this.#repair.missing.set(key, { value: encodeBan(ban), atRevision: 0, deletedAt: revision })
   }
 
   /** Compares the revision, because the cache may lag behind the store, where another node may have renewed the ban. */
@@ -137,6 +170,7 @@ export class Bans implements BanControl {
     const network = networkOf(ban)
     this.#bans.set(name, ban)
     this.#revisions.set(name, modRevision)
+    this.#repair.missing.delete(this.#context.keys.bans + name)
     if (network !== undefined) this.#networks.set(name, network)
   }
 
@@ -144,6 +178,7 @@ export class Bans implements BanControl {
     this.#bans.delete(name)
     this.#revisions.delete(name)
     this.#networks.delete(name)
+    this.#repair.missing.delete(this.#context.keys.bans + name)
   }
 
   #isInForce(ban: Ban | undefined): boolean {
@@ -152,6 +187,10 @@ export class Bans implements BanControl {
 }
 
 const EXPIRED_DELETES_MAX = 50
+
+function encodeBan({ untilMs }: Ban): Uint8Array {
+  return encodeRecord({ untilMs: untilMs ?? null })
+}
 
 function matcherFor(unwanted: BanTarget): (client: BanCandidate) => boolean {
   const name = nameOf(unwanted)
