@@ -27,6 +27,8 @@ export class CoordinationKeys {
   readonly modeAcks: string
   /** Key rewritten on every registration, so that a transaction can compare its mod revision to check that no node has joined. */
   readonly generation: string
+  /** Key that exists in a cluster made by `grapevine restore --trial`. Its nodes run no connectors or webhooks. */
+  readonly trial: string
   /** Prefix of operator bans. Ban and kick keys continue with `<client | user | address>/<value>`. */
   readonly bans: string
   /** Prefix of the replica records, one per node. */
@@ -49,6 +51,7 @@ export class CoordinationKeys {
     this.mode = `${this.#root}settings/mode`
     this.modeAcks = `${this.mode}-acks/`
     this.generation = `${this.#root}settings/generation`
+    this.trial = `${this.#root}settings/trial`
     this.bans = `${this.#root}bans/`
     this.copies = `${this.#root}copies/`
     this.kicks = `${this.#root}kicks/`

@@ -6,7 +6,7 @@ import type { ClientHistorySource } from '../core/ports/operator/client-history.
 import type { MemberRequests } from '../core/ports/member-requests.ts'
 import type { MessageControl } from '../core/ports/operator/message-control.ts'
 import type { NodeControl } from '../core/ports/operator/node-control.ts'
-import type { NodeStatusSource } from '../core/ports/operator/node-status.ts'
+import type { NodeStatusSource, ReadinessCheck } from '../core/ports/operator/node-status.ts'
 import type { ConnectorControl } from '../core/ports/connectors.ts'
 import type { QueueControl } from '../core/ports/queues.ts'
 import type { Rebalancing } from '../core/ports/operator/rebalancing.ts'
@@ -59,6 +59,8 @@ export interface AdminServerOptions extends AdminTokens {
   /** 0 picks a free port. */
   readonly port: number
   readonly source: NodeStatusSource
+  /** Checks that `/api/v1/status` adds to those of `/ready`. */
+  readonly warnings?: () => readonly ReadinessCheck[]
   readonly control: NodeControl
   readonly rebalancing: Rebalancing
   readonly routing: RoutingControl
@@ -195,7 +197,7 @@ function guard(app: FastifyInstance, callers: Callers): void {
 
 function addRoutes(
   app: FastifyInstance,
-  { source }: AdminServerOptions,
+  { source, warnings = () => [] }: AdminServerOptions,
   metrics: MetricsRegistry,
   openApi: () => object,
 ): void {
@@ -233,7 +235,10 @@ function addRoutes(
   app.get(
     '/api/v1/status',
     routeSpec('Show readiness and cluster status', { 200: nodeStatusSchema }),
-    () => ({ ...readinessView(source.readiness()), cluster: clusterStatusView(source.clusterStatus()) }),
+    () => ({
+      ...readinessView([...source.readiness(), ...warnings()]),
+      cluster: clusterStatusView(source.clusterStatus()),
+    }),
   )
   app.get(
     '/api/v1/whoami',

@@ -155,6 +155,7 @@ function mergeStatus(answers: readonly NodeStatusView[], silent: readonly string
         .map(({ detail }) => `${cluster.nodeId}: ${detail}`),
     )
     if (failing.length > 0) return { ...check, ok: false, detail: failing.join('; ') }
+    if (check.warns === true) return check
     const alike = answers.flatMap(answer => answer.checks.filter(({ name }) => name === check.name))
     return alike.find(({ warns }) => warns) ?? check
   })

@@ -3,7 +3,7 @@
  *
  * - the line "grapevine backup 1"
  * - a frame with the header, as JSON
- * - a section with the cluster's bans and queue declarations, under their keys in the coordination store
+ * - a section with the cluster's settings (cluster-settings.ts), under their keys in the coordination store
  * - a section per worker with the rows of its local store, unchanged, except for those that `EXCLUDED` in node-backup.ts leaves out
  *
  * A frame is a 4-byte length and that many bytes. A section is any number of frames with rows, then an empty frame. A

@@ -26,6 +26,7 @@ import {
   type ObservedSession,
 } from './session-records.ts'
 import { detachFromRevisions, sessionBatches, voidSession, type SessionRow } from './stored-sessions.ts'
+import { checkTrial, recordTrial } from './trial-import.ts'
 import type { WorkerStore } from './worker-stores.ts'
 
 /** Reports a step, and the fraction of it that is done if that is known. */
@@ -38,6 +39,8 @@ interface ImportContext extends ClusterContext {
   readonly settings: StorePage
   /** True if the data was last used with an embedded store, whose revisions mean nothing in the target store. */
   readonly isStandalone: boolean
+  /** True if the data was restored with `--trial`. */
+  readonly isTrial?: boolean
   /** Throws if the worker's data directory must not be registered under this member id. */
   checkMember(state: MemberState, worker: WorkerStore): void
 }
@@ -52,6 +55,7 @@ export interface ImportReport {
   /** Descriptions of the first few conflicting sessions. */
   readonly examples: readonly string[]
   readonly conflictingQueues: readonly string[]
+  readonly conflictingMode: SettingsPlan['conflictingMode']
 }
 
 const EXAMPLES_MAX = 10
@@ -62,14 +66,15 @@ const EXAMPLES_MAX = 10
  */
 export async function planImport(context: ImportContext): Promise<ImportReport> {
   const { store, keys, workers, progress } = context
+  const members = workers.map(({ member }) => member)
+  await checkTrial(context, context.isTrial === true, members)
   for (const worker of workers) context.checkMember(await readMember(context, worker.member), worker)
   const report = newReport(await planSettings(store, keys, context.settings))
-  const members = new Set(workers.map(({ member }) => member))
   for (const worker of workers) {
     for await (const batch of sessionBatches(worker.store)) {
       progress(`checking sessions: ${report.sessions + report.conflictingSessions}`)
       for (const { row, record } of await observe(context, withoutConflictingQueues(batch, report)))
-        count(report, row, record === undefined || members.has(record.node) ? undefined : record.node)
+        count(report, row, record === undefined || members.includes(record.node) ? undefined : record.node)
     }
   }
   return report
@@ -81,6 +86,7 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
   const retrying = <T>(call: () => Promise<T>): Promise<T> => withRetries(context, RETRY_MS, call)
   const memories = workers.map(worker => storeJournals(worker.store, logger).epochMemory)
   const marks = await Promise.all(memories.map(memory => memory.load()))
+  await retrying(() => recordTrial(context, context.isTrial === true))
   const { epoch, isUnrelated } = await retrying(() => settleEpoch(context, marks))
 
   const incarnations = new Map<NodeId, Incarnation>()
@@ -90,7 +96,7 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
     if (isUnrelated) await detachFromRevisions(worker.store)
   }
   const report = await claimSessions(context, { epoch, incarnations }, plan)
-  // Write bans and queue declarations after the sessions: a member that sees a declared queue without an owner creates it, empty.
+  // Write the settings after the sessions: a member that sees a declared queue without an owner creates it, empty.
   await retrying(async () => writeSettings(store, await planSettings(store, keys, context.settings)))
 
   const { revision } = await retrying(() => store.get(keys.epoch))
@@ -207,8 +213,16 @@ async function preserveRetainedMessages(
 
 type Tally = { -readonly [Key in keyof ImportReport]: ImportReport[Key] }
 
-function newReport({ queues, bans, conflictingQueues }: SettingsPlan | ImportReport): Tally {
-  return { sessions: 0, queues, bans, conflictingSessions: 0, examples: [], conflictingQueues }
+function newReport({ queues, bans, conflictingQueues, conflictingMode }: SettingsPlan | ImportReport): Tally {
+  return {
+    sessions: 0,
+    queues,
+    bans,
+    conflictingSessions: 0,
+    examples: [],
+    conflictingQueues,
+    conflictingMode,
+  }
 }
 
 /** Adds a session to the import's counts. `owner` is set if another node owns it. */

@@ -1,12 +1,15 @@
-/** The records of the coordination store that a backup or a migration copies: bans and queue declarations. */
+/** The records of the coordination store that a backup or a migration copies: bans, queues, connectors and the subscription mode. */
 import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { parseRecord } from '../../coordination/records/json-record.ts'
+import { decodeMode, encodeMode } from '../../coordination/records/mode-record.ts'
 import { isAtRevision, resultOf } from '../../coordination/store/store-calls.ts'
 import { GrapevineError } from '../core/errors.ts'
-import type { CoordinationStore } from '../core/ports/coordination-store.ts'
+import type { ConnectorDefinition } from '../core/ports/connectors.ts'
+import type { CoordinationEntry, CoordinationStore } from '../core/ports/coordination-store.ts'
 import type { StorePage } from '../core/ports/storage/store.ts'
+import type { SubscriptionMode } from '../core/ports/subscription-mode.ts'
 
-/** The effect of merging imported bans and queue declarations into a coordination store. */
+/** The effect of merging imported settings into a coordination store. */
 export interface SettingsPlan {
   readonly writes: readonly {
     readonly key: string
@@ -17,6 +20,8 @@ export interface SettingsPlan {
   readonly conflictingQueues: readonly string[]
   readonly queues: number
   readonly bans: number
+  /** The imported subscription mode, if the target store already has a different one. */
+  readonly conflictingMode: SubscriptionMode | undefined
 }
 
 /** Key suffix of the cluster-wide queue resize counter, which is stored under the prefix of the queues. */
@@ -24,18 +29,39 @@ const GROWTH = '#growth'
 const WRITES_PER_TRANSACTION = 50
 
 export async function readSettings(store: CoordinationStore, keys: CoordinationKeys): Promise<StorePage> {
-  const ranges = await Promise.all([store.range(keys.bans), store.range(keys.queues)])
-  return ranges.flatMap(({ entries }) => entries.map(({ key, value }) => [key, value] as const))
+  return (await readEntries(store, keys)).map(({ key, value }) => [key, value] as const)
 }
 
-/** Plans to add the bans and queue declarations that the store lacks. If one exists on both sides, the store's wins. */
+async function readEntries(store: CoordinationStore, keys: CoordinationKeys): Promise<CoordinationEntry[]> {
+  const [bans, queues, mode] = await Promise.all([
+    store.range(keys.bans),
+    store.range(keys.queues),
+    store.get(keys.mode),
+  ])
+  return [...bans.entries, ...queues.entries, ...(mode.entry === undefined ? [] : [mode.entry])]
+}
+
+/** Returns the names of the declared queues, each with its connector if it is a connector's backlog. */
+export async function readQueues(
+  store: CoordinationStore,
+  keys: CoordinationKeys,
+): Promise<Map<string, ConnectorDefinition | undefined>> {
+  const { entries } = await store.range(keys.queues)
+  return new Map(
+    entries.flatMap(({ key, value }) => {
+      const { id, connector } = queueOf(value)
+      return id === undefined ? [] : [[key.slice(keys.queues.length), connector] as const]
+    }),
+  )
+}
+
+/** Plans to add the settings that the store lacks. If one exists on both sides, the store's wins. */
 export async function planSettings(
   store: CoordinationStore,
   keys: CoordinationKeys,
   settings: StorePage,
 ): Promise<SettingsPlan> {
-  const ranges = await Promise.all([store.range(keys.bans), store.range(keys.queues)])
-  const stored = new Map(ranges.flatMap(({ entries }) => entries.map(entry => [entry.key, entry] as const)))
+  const stored = new Map((await readEntries(store, keys)).map(entry => [entry.key, entry]))
   const writes: SettingsPlan['writes'][number][] = []
   const conflictingQueues: string[] = []
   let [queues, bans] = [0, 0]
@@ -56,7 +82,26 @@ export async function planSettings(
     }
     if (isWritten) writes.push({ key, value, atRevision: theirs?.modRevision ?? 0 })
   }
-  return { writes, conflictingQueues, queues, bans }
+  const imported = settledMode(settings.find(([key]) => key === keys.mode)?.[1])
+  const present = settledMode(stored.get(keys.mode)?.value)
+  if (imported !== undefined && !stored.has(keys.mode))
+    writes.push({ key: keys.mode, value: encodeMode(imported), atRevision: 0 })
+  const conflictingMode =
+    present !== undefined && present.mode !== imported?.mode ? imported?.mode : undefined
+  return { writes, conflictingQueues, queues, bans, conflictingMode }
+}
+
+/** Decodes a mode record. A switch in progress counts as complete: the incarnations that it waits for do not exist after an import. */
+function settledMode(value: Uint8Array | undefined): ReturnType<typeof decodeMode> {
+  const record = value && decodeMode(value)
+  return (
+    record && {
+      mode: record.current?.to ?? record.mode,
+      epoch: record.epoch + 1,
+      current: undefined,
+      last: record.last,
+    }
+  )
 }
 
 /** Applies the plan's writes. Rejects with COORDINATION_UNAVAILABLE, also if a key has changed since the plan was made. */
@@ -69,15 +114,23 @@ export async function writeSettings(store: CoordinationStore, { writes }: Settin
       failure: [],
     })
     if (!resultOf(outcome).succeeded)
-      throw new GrapevineError('COORDINATION_UNAVAILABLE', 'a queue or ban was changed concurrently')
+      throw new GrapevineError('COORDINATION_UNAVAILABLE', 'a cluster setting was changed concurrently')
   }
 }
 
 /** Decodes a queue record. A tombstone has no id; `former` lists the ids of the most recently deleted queues with the same name. */
-function queueOf(value: Uint8Array | undefined): { id: unknown; former: readonly unknown[] } {
+function queueOf(value: Uint8Array | undefined): {
+  id: unknown
+  former: readonly unknown[]
+  connector: ConnectorDefinition | undefined
+} {
   const record = (value && parseRecord(value)) ?? {}
-  const { id, former } = (record['partitioned'] ?? record) as Record<string, unknown>
-  return { id, former: Array.isArray(former) ? former : [] }
+  const { id, former, connector } = (record['partitioned'] ?? record) as Record<string, unknown>
+  return {
+    id,
+    former: Array.isArray(former) ? former : [],
+    connector: connector as ConnectorDefinition | undefined,
+  }
 }
 
 function counterOf(value: Uint8Array | undefined): number {

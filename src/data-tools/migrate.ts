@@ -7,6 +7,7 @@
 import { rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { decodeMode } from '../../coordination/records/mode-record.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError, systemErrorCode } from '../core/errors.ts'
 import type { Logger } from '../core/ports/logger.ts'
@@ -15,6 +16,7 @@ import { assertMarkerMatches, dataDirId, readMarker, writeMarker } from '../node
 import { openCoordination } from '../node/wiring/open-coordination.ts'
 import { openNodeCoordination } from '../node/wiring/node-coordination.ts'
 import { openSharedCoordination } from '../node/wiring/shared-coordination.ts'
+import { isTrialDirectory } from '../node/wiring/trial.ts'
 import { SystemClock } from '../system/system-clock.ts'
 import { SystemRandom } from '../system/system-random.ts'
 import { workerIndices } from '../workers/worker-plan.ts'
@@ -108,6 +110,7 @@ async function convert(
       settings,
       checkMember,
       isStandalone: true,
+      isTrial: await isTrialDirectory(dataDir),
     }
     const plan = await planImport(context)
     if (!options.discardConflicts) assertNoConflicts(plan)
@@ -136,7 +139,9 @@ async function readEmbeddedSettings(
       ? await openSharedCoordination(join(parent, 'coordination'))
       : await openNodeCoordination(dataDir, store, ports)
   try {
-    return await readSettings(embedded.coordinationStore, keys)
+    const settings = await readSettings(embedded.coordinationStore, keys)
+    // Unless an operator has switched the mode, `routing.mode` of the new configuration decides it.
+    return settings.filter(([key, value]) => key !== keys.mode || decodeMode(value)?.last !== undefined)
   } finally {
     await embedded.close()
   }

@@ -8,9 +8,11 @@ import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { withRetries } from '../../coordination/store/store-calls.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { GrapevineError, systemErrorCode } from '../core/errors.ts'
 import type { Clock } from '../core/ports/clock.ts'
+import type { ConnectorDefinition } from '../core/ports/connectors.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import type { StorePage } from '../core/ports/storage/store.ts'
 import { contentsOf, readMarker, removeMarker, saveJoinedName, writeMarker } from '../node/data-dir.ts'
@@ -21,12 +23,17 @@ import { SystemRandom } from '../system/system-random.ts'
 import { WORKERS_DIR } from '../workers/worker-plan.ts'
 import { openBackup, type BackupHeader, type BackupReader } from './backup-file.ts'
 import { importIntoCluster, planImport, type ImportReport, type Progress } from './cluster-import.ts'
+import { readQueues } from './cluster-settings.ts'
 import { readMember, type MemberState } from './member-records.ts'
+import { RETRY_MS } from './session-records.ts'
+import { checkTrial } from './trial-import.ts'
 import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 
 export interface RestoreOptions {
   /** If true, restores even if another node holds a replica of this one, and discards that replica. */
   readonly discardReplica: boolean
+  /** If true, the restored node runs no connectors or webhooks, and only an empty coordination store or another trial is accepted. */
+  readonly isTrial?: boolean
   /** False if `node.id` was left at its default, in which case the node id from the backup is used. */
   readonly isNodeIdConfigured: boolean
   readonly logger: Logger
@@ -35,6 +42,8 @@ export interface RestoreOptions {
 
 export interface RestoreReport extends ImportReport {
   readonly header: BackupHeader
+  /** The connectors of the cluster, and those that the node's configuration will create. */
+  readonly connectors: readonly ConnectorDefinition[]
 }
 
 /** Restores the backup in `file`. On failure, deletes the restored files and rejects. */
@@ -59,7 +68,9 @@ async function restoreFrom(
   backup: BackupReader,
   config: NodeConfig,
   options: RestoreOptions,
-): Promise<ImportReport> {
+): Promise<Omit<RestoreReport, 'header'>> {
+  const { isTrial = false, progress } = options
+  const trial = isTrial && { trial: true }
   const { cluster, dataDir } = config.node
   const { members, coordination } = backup.header
   const ports = { clock: new SystemClock(), random: new SystemRandom(), logger: options.logger }
@@ -76,21 +87,25 @@ async function restoreFrom(
     const context = { ...ports, store: opened.coordinationStore, keys: new CoordinationKeys(cluster) }
     const checkMember = (state: MemberState): void => assertReplaceable(state, options)
     // Checked again later; this saves unpacking a backup that would be refused.
+    await checkTrial(context, isTrial, members)
     for (const member of members) checkMember(await readMember(context, member))
 
     for (const member of members.slice(1))
       workers.push({ ...(await openWorkerStore(config, workers.length, ports.clock)), member })
-    const settings = await unpack(backup, workers, options.progress)
+    const settings = await unpack(backup, workers, progress)
     for (const { dir, nodeId, member } of workers) {
-      if (dir !== dataDir) await writeMarker(dir, { cluster, node: nodeId, coordination, id: randomUUID() })
+      if (dir !== dataDir)
+        await writeMarker(dir, { cluster, node: nodeId, coordination, id: randomUUID(), ...trial })
       await saveJoinedName(dir, nodeId, member)
     }
     const isStandalone = coordination === 'embedded'
-    const importing = { ...context, workers, settings, checkMember, isStandalone, progress: options.progress }
+    const importing = { ...context, workers, settings, checkMember, isStandalone, isTrial, progress }
     const report = await importIntoCluster(importing, await planImport(importing))
-    await writeMarker(dataDir, { ...(await readMarker(dataDir)), coordination })
+    const queues = await withRetries(context, RETRY_MS, () => readQueues(context.store, context.keys))
+    const connectors = [...queues.values(), ...config.connectors.filter(({ name }) => !queues.has(name))]
+    await writeMarker(dataDir, { ...(await readMarker(dataDir)), coordination, ...trial })
     await close()
-    return report
+    return { ...report, connectors: connectors.filter(connector => connector !== undefined) }
   } catch (error) {
     await close()
     await clear(config.node)
@@ -126,7 +141,7 @@ async function clear({ dataDir, id: nodeId }: NodeConfig['node']): Promise<void>
   await removeMarker(dataDir)
 }
 
-/** Writes the workers' rows to their stores, and returns the backup's bans and queue declarations. */
+/** Writes the workers' rows to their stores, and returns the cluster's settings. */
 async function unpack(
   backup: BackupReader,
   workers: readonly WorkerStore[],

@@ -19,6 +19,8 @@ const NAME_FILE = 'joined-as'
 const RUN_FILE = 'machine-run'
 /** Holds the number of undelivered events of each webhook. */
 const WEBHOOK_LOSS_FILE = 'webhook-losses'
+/** Holds the names of the queues and connectors that the configuration had at the last start. */
+const DECLARED_FILE = 'declared'
 /** Exists at the root of a freshly formatted ext4 volume. */
 const LOST_AND_FOUND = 'lost+found'
 const FORMAT = 1
@@ -156,6 +158,14 @@ export function webhookLossFile(dir: string): {
     read: () => readNote(dir, WEBHOOK_LOSS_FILE),
     write: text => writeNote(dir, WEBHOOK_LOSS_FILE, text),
   }
+}
+
+/** Records the names of the configured queues and connectors, and returns those of the previous start. Throws DATA_DIR_UNWRITABLE. */
+export async function swapDeclaredNames(dir: string, names: readonly string[]): Promise<string[]> {
+  const before = await readNote(dir, DECLARED_FILE)
+  const text = names.join('\n') || undefined
+  if (text !== before) await writeNote(dir, DECLARED_FILE, text)
+  return before?.split('\n') ?? []
 }
 
 async function readNote(dir: string, name: string): Promise<string | undefined> {

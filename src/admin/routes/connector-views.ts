@@ -33,7 +33,7 @@ const partitionSchema = z.object({
   partition: z.string().optional().describe('Absent if the connector has a single partition.'),
   nodeId: z.string().describe('The owner of the partition.'),
   revision: z.number().describe('The revision that the owner runs.'),
-  state: z.enum(['connecting', 'connected', 'failing']),
+  state: z.enum(['connecting', 'connected', 'failing', 'stopped']),
   ...statusShape,
 })
 
@@ -51,9 +51,9 @@ export const connectorViewSchema = z
     definition: definitionSchema,
     revision: z.number().describe('Number of updates of the definition.'),
     state: z
-      .enum(['unavailable', 'failing', 'connecting', 'connected'])
+      .enum(['unavailable', 'failing', 'stopped', 'connecting', 'connected'])
       .describe(
-        'The worst state of its partitions. unavailable: an owner is unreachable or runs an older release, so the totals are incomplete.',
+        'The worst state of its partitions. unavailable: an owner is unreachable or runs an older release, so the totals are incomplete. stopped: the cluster was restored with --trial.',
       ),
     ...statusShape,
     partitions: z.array(partitionSchema).describe('The reachable partitions.'),

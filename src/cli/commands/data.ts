@@ -49,7 +49,7 @@ export const migrateCommand: CommandModule<
 
 export const restoreCommand: CommandModule<
   object,
-  ConfigArguments & { file: string; 'discard-replica': boolean }
+  ConfigArguments & { file: string; 'discard-replica': boolean; trial: boolean }
 > = {
   command: 'restore <file>',
   describe: 'Restore a backup into the empty data directory of a stopped node',
@@ -64,12 +64,19 @@ export const restoreCommand: CommandModule<
         type: 'boolean',
         default: false,
         describe: 'restore even if another node holds a replica of this one; its newer data is then lost',
+      })
+      .option('trial', {
+        type: 'boolean',
+        default: false,
+        describe:
+          'try the backup without disturbing production: connectors and webhooks stay stopped, and etcd must be a scratch one',
       }),
   handler: async argv => {
     const { config, origins } = await loadConfig(configSources(argv.config, argv))
     const { restore } = await import('../../data-tools/restore.ts')
     const options = {
       discardReplica: argv['discard-replica'],
+      isTrial: argv.trial,
       isNodeIdConfigured: origins.get('node.id') !== 'default',
     }
     const logger = createLogger(config.log)
@@ -78,6 +85,19 @@ export const restoreCommand: CommandModule<
     )
     const { node, takenAtMs } = report.header
     console.log(`restored ${node} as of ${new Date(takenAtMs).toISOString()}: ${contentsOf(report)}`)
+    const senders = [
+      ...report.connectors.map(({ name, type }) => `  connector ${name} (${type})`),
+      ...config.webhooks.map(({ name }) => `  webhook ${name}`),
+    ]
+    if (argv.trial)
+      console.log(['this is a trial: all connectors and webhooks stay stopped', ...senders].join('\n'))
+    else if (senders.length > 0)
+      console.log(
+        [
+          'these will start with the node; to only try the backup, restore it with --trial instead',
+          ...senders,
+        ].join('\n'),
+      )
   },
 }
 
@@ -105,6 +125,7 @@ function contentsOf({
   bans,
   conflictingSessions,
   conflictingQueues,
+  conflictingMode,
 }: ImportReport): string {
   const lines = [
     `${counted(sessions, 'session')}, ${counted(queues, 'queue')}, ${counted(bans, 'ban')} and the retained messages`,
@@ -114,6 +135,10 @@ function contentsOf({
   if (conflictingQueues.length > 0)
     lines.push(
       `left out queues that the cluster has deleted or declared differently: ${conflictingQueues.join(', ')}`,
+    )
+  if (conflictingMode !== undefined)
+    lines.push(
+      `left out the subscription mode, because the cluster has another; to switch, run grapevine mode set ${conflictingMode}`,
     )
   return lines.join('\n')
 }

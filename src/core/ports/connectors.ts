@@ -178,6 +178,8 @@ export interface ConnectorType<Definition extends ConnectorDefinition = Connecto
 export interface ConnectorAdapters {
   /** By `ConnectorDefinition.type`. */
   readonly types: ReadonlyMap<string, ConnectorType>
+  /** True after `grapevine restore --trial`: no driver is created, and connectors only accumulate a backlog. */
+  readonly isTrial?: boolean
   readSecret(file: string): Promise<string>
 }
 
@@ -196,7 +198,9 @@ export interface SenderStatus {
  * The status of one partition of a connector. Counters start at 0 after a restart or a change of owner. A change of the connector's
  * definition resets all but those in `queue`.
  */
-export interface ConnectorStatus extends SenderStatus, Readonly<ImportCounters> {
+export interface ConnectorStatus extends Omit<SenderStatus, 'state'>, Readonly<ImportCounters> {
+  /** `stopped`: see `ConnectorAdapters.isTrial`. */
+  readonly state: SenderStatus['state'] | 'stopped'
   readonly queue: QueueStatus
   /** The partition's share of `ConnectorDefinition.maxBytes`. */
   readonly maxBytes: number

@@ -19,6 +19,8 @@ import type { BrokerQueues } from '../queues/broker-queues.ts'
 /** Upper bound for a connection test, which must end before the CLI's timeout for connector commands. */
 const TEST_TIMEOUT_MS_MAX = 8000
 
+const STOPPED = { state: 'stopped', lastError: undefined, failures: 0, inflight: 0 } as const
+
 export const NO_CONNECTORS: ConnectorAdapters = {
   types: new Map(),
   readSecret: () => Promise.reject(new Error('this node has no secrets')),
@@ -27,8 +29,8 @@ export const NO_CONNECTORS: ConnectorAdapters = {
 export class BrokerConnectors implements ConnectorControl {
   readonly #queues: BrokerQueues
   readonly #ports: ConnectorPorts
-  /** The connector partitions running on this node, by partition name. */
-  readonly #running = new Map<string, RunningConnector>()
+  /** The connector partitions open on this node, by partition name. In a trial, none is running. */
+  readonly #partitions = new Map<string, RunningConnector | undefined>()
 
   constructor(queues: BrokerQueues, ports: ConnectorPorts) {
     this.#queues = queues
@@ -37,8 +39,8 @@ export class BrokerConnectors implements ConnectorControl {
   }
 
   stop(): void {
-    for (const connector of this.#running.values()) connector.stop()
-    this.#running.clear()
+    for (const connector of this.#partitions.values()) connector?.stop()
+    this.#partitions.clear()
   }
 
   /** True if any declared connector may use publishers' client ids. An unknown type counts: a promoted replica knows no types. */
@@ -52,11 +54,13 @@ export class BrokerConnectors implements ConnectorControl {
   }
 
   here(): readonly ConnectorStatus[] {
-    return [...this.#running].flatMap(([name, { sender, loader }]) => {
+    return [...this.#partitions].flatMap(([name, running]) => {
       const queue = this.#queues.statusOf(name)
       const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
-      const imports = loader.driver?.imports ?? { imported: 0, importsDropped: 0 }
-      return queue === undefined ? [] : [{ ...sender.status(), ...imports, queue, maxBytes }]
+      const imports = running?.loader.driver?.imports ?? { imported: 0, importsDropped: 0 }
+      return queue === undefined
+        ? []
+        : [{ ...(running?.sender.status() ?? STOPPED), ...imports, queue, maxBytes }]
     })
   }
 
@@ -82,6 +86,8 @@ export class BrokerConnectors implements ConnectorControl {
 
   async test(definition: ConnectorDefinition): Promise<string | undefined> {
     const { adapters, context } = this.#ports
+    if (adapters.isTrial === true)
+      return 'connectors do not connect in a cluster that was restored with --trial'
     const loader = new DriverLoader(adapters, definition, {
       ...context,
       ...{ partition: { index: 0, count: 1, label: 'test' }, isTest: true, isOwner: () => true },
@@ -107,8 +113,10 @@ export class BrokerConnectors implements ConnectorControl {
   }
 
   resync(name: string): number {
-    const drivers = [...this.#running.values()].flatMap(({ definition, loader: { driver } }) =>
-      definition.name === name && driver?.resync !== undefined ? [driver] : [],
+    const drivers = [...this.#partitions.values()].flatMap(running =>
+      running?.definition.name === name && running.loader.driver?.resync !== undefined
+        ? [running.loader.driver]
+        : [],
     )
     for (const driver of drivers) driver.resync?.()
     return drivers.length
@@ -126,13 +134,18 @@ export class BrokerConnectors implements ConnectorControl {
 
   #reconcile(name: string, dispatcher: QueueDispatcher | undefined): void {
     const declaration = this.#queues.records.parts.get(name)
-    const running = this.#running.get(name)
+    const running = this.#partitions.get(name)
     const definition = declaration?.connector
-    if (running?.dispatcher === dispatcher && isSame(running?.definition, definition)) return
+    if (running !== undefined && running.dispatcher === dispatcher && isSame(running.definition, definition))
+      return
     running?.stop()
-    this.#running.delete(name)
+    this.#partitions.delete(name)
     if (dispatcher === undefined || declaration === undefined || definition === undefined) return
-    this.#running.set(name, new RunningConnector(definition, declaration, dispatcher, this.#ports))
+    const { isTrial = false } = this.#ports.adapters
+    this.#partitions.set(
+      name,
+      isTrial ? undefined : new RunningConnector(definition, declaration, dispatcher, this.#ports),
+    )
   }
 }
 

@@ -26,6 +26,7 @@ import { Closers } from './closers.ts'
 import { isFailedOver } from './joining-name.ts'
 import { listenerOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
+import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
@@ -86,12 +87,15 @@ async function openListeners(
 
 /** Opens the admin server and its backup service, and returns the server's URL, which is empty on a worker other than `workers[0]`. */
 async function openAdmin(
-  { config, components: { worker, siblings }, ports: { clock, logger }, closers }: Startup,
+  startup: Startup,
   { disk }: NodeStorage,
-  { coordination: { coordinationStore }, identity: { nodeId, configuredId } }: NodeMembership,
+  { coordination: { coordinationStore }, identity: { nodeId, configuredId }, isTrial }: NodeMembership,
   { broker, mesh }: OpenBroker,
   files: FileReload,
 ): Promise<string> {
+  const { config, components, ports, closers } = startup
+  const { worker, siblings } = components
+  const { clock, logger } = ports
   const backup = new NodeBackup({ config, member: nodeId, disk, coordinationStore, clock, logger })
   closers.add(() => backup.close())
   if (worker !== undefined && siblings !== undefined)
@@ -107,6 +111,7 @@ async function openAdmin(
     queues: broker.queues,
     connectors: broker.connectors,
     source: broker,
+    warnings: await watchWarnings(startup, broker.queues, isTrial),
     control: broker.control,
     rebalancing: broker.control.rebalancing,
     routing: broker.routing,

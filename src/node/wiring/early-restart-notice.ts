@@ -7,6 +7,7 @@ import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { encodeRestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { lastJoinedName } from '../data-dir.ts'
+import { isTrialDirectory } from './trial.ts'
 
 /** The early notice lasts at most this many lease TTLs; on a busy machine, startup can take several. */
 const LEASES = 5
@@ -21,6 +22,8 @@ export async function writeEarlyRestartNotice({ node, coordination, sessions }: 
   try {
     // A replacement machine has no store yet, and must not delay the failover that it waits for.
     await access(join(node.dataDir, 'store'))
+    // The configured etcd might be that of production, where the same node id is in use.
+    if (await isTrialDirectory(node.dataDir)) return
     await putIfAbsent(etcd.endpoints, await readEtcdAccess(etcd, etcd.endpoints), {
       key: new CoordinationKeys(node.cluster).restarting(await lastJoinedName(node.dataDir, node.id)),
       value: encodeRestartNotice(0),

@@ -42,7 +42,7 @@ export async function openBroker(
   startup: Startup,
   access: AccessPolicy,
   { room, replicated, journals }: NodeStorage,
-  { isStandalone, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
+  { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
 ): Promise<OpenBroker> {
   const { config, components, ports, closers } = startup
   const { clock, logger } = ports
@@ -72,7 +72,7 @@ export async function openBroker(
   }
   const spanExporter = await openSpanExporter(config, logger)
   closers.add(() => spanExporter?.close())
-  const webhooks = await openWebhooks(startup)
+  const webhooks = await openWebhooks(startup, isTrial)
   const events = new EventListeners(config.node.id, { clock, logger, webhooks })
   const listeners: Listener[] = []
   const broker: BrokerNode = new BrokerNode(
@@ -81,7 +81,11 @@ export async function openBroker(
       ...{ copying: replication?.copying, standIns: replication?.standIns },
       ...{ transport: mesh.transport, gossip: mesh.gossip },
       ...(spanExporter && { spanExporter }),
-      connectors: { types: connectorTypes, readSecret: file => readSecret(config.node.secretsDir, file) },
+      connectors: {
+        types: connectorTypes,
+        isTrial,
+        readSecret: file => readSecret(config.node.secretsDir, file),
+      },
       portMetrics: [
         room.metrics,
         shedding.metrics,
@@ -102,10 +106,10 @@ export async function openBroker(
   return { broker, mesh, replication, events, messaging, webhooks, listeners }
 }
 
-async function openWebhooks({ config, ports, closers }: Startup): Promise<Webhooks> {
+async function openWebhooks({ config, ports, closers }: Startup, isTrial: boolean): Promise<Webhooks> {
   const { id: nodeId, cluster, dataDir } = config.node
   const webhooks = new Webhooks(
-    { nodeId, cluster, webhooks: config.webhooks, caFile: config.auth.caFile },
+    { nodeId, cluster, webhooks: isTrial ? [] : config.webhooks, caFile: config.auth.caFile },
     { ...ports, lossFile: webhookLossFile(dataDir) },
   )
   closers.add(() => webhooks.close())

@@ -7,10 +7,13 @@ import { joiningName } from './joining-name.ts'
 import { guardCoordination, openCoordination } from './open-coordination.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
+import { startsAsTrial } from './trial.ts'
 
 export interface NodeMembership {
   /** True if no other node can join, so that neither a mesh nor replication is needed. */
   readonly isStandalone: boolean
+  /** True in a cluster made by `grapevine restore --trial`. */
+  readonly isTrial: boolean
   readonly coordination: ReturnType<typeof guardCoordination>
   readonly leaseStandby: LeaseStandby | undefined
   readonly restartNotice: RestartNotice | undefined
@@ -39,13 +42,12 @@ export async function openMembership(
     closers.add(() => own.close())
   }
   const coordination = guardCoordination(coordinationStore, cluster, ports, closers)
-  const context = { ...ports, store: coordination.coordinationStore }
+  const context = { ...ports, store: coordination.coordinationStore, keys: new CoordinationKeys(cluster) }
+  const isTrial = await startsAsTrial(context, dataDir)
 
   const ownDirId = await dataDirId(dataDir)
   const lastName = await lastJoinedName(dataDir, id)
-  const restartNotice =
-    replicated &&
-    new RestartNotice({ ...context, keys: new CoordinationKeys(cluster) }, config.sessions.restartGraceMs)
+  const restartNotice = replicated && new RestartNotice(context, config.sessions.restartGraceMs)
   closers.add(() => restartNotice?.stopRenewing())
   await restartNotice?.announceStart(lastName, ownDirId, () => disk.rowsRead)
   const { title } = (await journals.epochMemory.load()) ?? {}
@@ -59,5 +61,5 @@ export async function openMembership(
   const mayLoseWrites = replicated !== undefined && config.storage.sync !== 'always'
   await saveOpenBootId(dataDir, mayLoseWrites ? boot : undefined)
   const identity = { nodeId, configuredId, dataDirId: ownDirId, isRenamed: nodeId !== lastName }
-  return { isStandalone, coordination, leaseStandby, restartNotice, identity }
+  return { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }
 }

@@ -1,0 +1,30 @@
+import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import { swapDeclaredNames } from '../data-dir.ts'
+import type { BrokerQueues } from '../queues/broker-queues.ts'
+import { ConfigDrift } from './config-drift.ts'
+import type { Startup } from './startup.ts'
+
+const TRIAL =
+  'this cluster was restored with --trial, so its connectors and webhooks are stopped; to run them, restore the backup again without --trial'
+
+/** Logs the ways in which the node departs from its configuration, and returns a function that lists them for `grapevine status`. */
+export async function watchWarnings(
+  { config, components: { worker }, ports: { logger } }: Startup,
+  queues: BrokerQueues,
+  isTrial: boolean,
+): Promise<() => ReadinessCheck[]> {
+  // All workers have the same configuration, and the first one responds for the node.
+  if (worker !== undefined && worker.workers[0] !== config.node.id) return () => []
+  if (isTrial) logger.warn(TRIAL, { event: 'restore.trial' })
+  const trial = isTrial ? [{ name: 'trial', ok: true, warns: true, detail: TRIAL }] : []
+  const configured = [...config.queues.declared, ...config.connectors]
+  const names = configured.map(({ name }) => name)
+  const drift = new ConfigDrift(
+    configured,
+    await swapDeclaredNames(config.node.dataDir, names),
+    queues.records,
+    logger,
+  )
+  queues.onKnown(() => drift.check())
+  return () => [...trial, ...drift.warnings()]
+}
