@@ -13,6 +13,7 @@ interface Boot {
   readonly heapMib?: number
   readonly workers?: number
   readonly leaseTtlMs?: number
+  readonly auth?: object
   readonly mesh?: { readonly host: string; readonly port: number; readonly announce: readonly string[] }
 }
 
@@ -37,7 +38,7 @@ export function nodeLossCluster() {
 
   async function boot(
     id: string,
-    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, ...sessions }: Boot = {},
+    { zone, heapMib, workers, leaseTtlMs = 3000, mesh, auth, ...sessions }: Boot = {},
   ): Promise<void> {
     const home = join(directory, id)
     await mkdir(home, { recursive: true })
@@ -49,7 +50,11 @@ export function nodeLossCluster() {
     const heap = heapMib === undefined ? [] : [`--max-old-space-size=${heapMib}`]
     brokers.set(
       id,
-      await BrokerProcess.start(home, { node, coordination, sessions, ...(mesh && { mesh }) }, heap),
+      await BrokerProcess.start(
+        home,
+        { node, coordination, sessions, ...(mesh && { mesh }), ...(auth && { auth }) },
+        heap,
+      ),
     )
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { freePorts } from '../support/private-etcd.ts'
 import type { BrokerProcess } from './broker-process.ts'
@@ -11,7 +12,7 @@ const LEASE = { leaseTtlMs: 12_000, standInAfterMs: 12_000 }
 
 describe('The process of a promoted replica', function () {
   this.timeout(300_000)
-  const { brokers, boot, loseNode, connect } = nodeLossCluster()
+  const { brokers, boot, loseNode, connect, dataDir } = nodeLossCluster()
 
   async function until(isMet: () => Promise<boolean> | boolean): Promise<void> {
     while (!(await isMet())) await pause(100)
@@ -87,6 +88,34 @@ describe('The process of a promoted replica', function () {
       const { sessionPresent } = await connected(connect(id, { clientId: `via-${id}`, clean: false }))
       assert.equal(sessionPresent, true, id)
     }
+  })
+
+  it('queues only what the ACL lets an offline session read, and so does the next owner', async () => {
+    const aclFile = join(dataDir('a'), '../../acl')
+    await writeFile(aclFile, 'topic read open/#\ntopic write #\n')
+    const options = { ...LEASE, auth: { anonymous: true, aclFile } }
+    await Promise.all([boot('a', options), boot('b', options)])
+    const host = brokers.get('b')!
+    const [sensor, publisher] = [
+      connect('a', { clientId: 'sensor', clean: true }),
+      connect('b', { clientId: 'publisher', clean: true }),
+    ]
+    await Promise.all([connected(sensor), connected(publisher)])
+    await sensor.subscribeAsync('#', { qos: 1 })
+    // A delivery shows that `b` knows the subscription.
+    let isRouted = false
+    sensor.on('message', () => (isRouted = true))
+    await until(() => publisher.publishAsync('open/probe', '').then(() => isRouted))
+    await sensor.endAsync()
+    await until(async () => (await brokers.get('a')?.metric('grapevine_store_copy_in_sync')) === 1)
+    await loseNode('a')
+    const publishBoth = (): Promise<unknown> =>
+      Promise.all(['secret/1', 'open/1'].map(topic => publisher.publishAsync(topic, '', { qos: 1 })))
+    await publishBoth()
+    await until(() => host.output.includes('"failover.complete"'))
+    await publishBoth()
+    const session = await fetch(`${host.adminUrl}/api/v1/sessions/sensor`)
+    assert.match(await session.text(), /"queued":2\b/)
   })
 
   it('can outlive a killed replica host without preventing the restarted host from completing the failover', async () => {
