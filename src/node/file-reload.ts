@@ -2,9 +2,15 @@ import type { AccessPolicy } from '../core/ports/access-policy.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import { errorMessage } from '../core/errors.ts'
 
+interface Reloadable {
+  /** Reads the certificates, and returns a function that puts them into effect. */
+  reload(): Promise<() => void>
+}
+
 export interface FileReloadParts {
   readonly loadAccess: () => Promise<AccessPolicy>
-  readonly listeners: readonly { reload(): Promise<() => void> }[]
+  readonly listeners: readonly Reloadable[]
+  readonly webhooks: Reloadable
   readonly broker: { setAccess(policy: AccessPolicy): number }
   readonly logger: Logger
 }
@@ -32,10 +38,11 @@ export class FileReload {
   }
 
   async #run(): Promise<number> {
-    const { loadAccess, listeners, broker, logger } = this.#parts
+    const { loadAccess, listeners, webhooks, broker, logger } = this.#parts
     try {
       const [policy, ...certificates] = await Promise.all([
         loadAccess(),
+        webhooks.reload(),
         ...listeners.map(listener => listener.reload()),
       ])
       for (const apply of certificates) apply()

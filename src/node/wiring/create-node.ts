@@ -58,8 +58,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     membership = await openMembership(startup, storage)
     const opened = await openBroker(startup, access, storage, membership)
     await openListeners(startup, opened)
-    const { broker, listeners } = opened
-    const files = new FileReload({ loadAccess: readAccess, listeners, broker, logger })
+    const { broker, listeners, webhooks } = opened
+    const files = new FileReload({ loadAccess: readAccess, listeners, webhooks, broker, logger })
     const adminUrl = await openAdmin(startup, storage, membership, opened, files)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
