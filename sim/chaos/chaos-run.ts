@@ -154,7 +154,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
       // Count peer lag as a fault: a slow network alone can cause it, and a sender then avoids that peer's shared-subscription members.
       ...world.peerLagTimesMs.map(atMs => ({ fromMs: atMs, toMs: atMs + RECOVERY_MS })),
     ],
-    pauses: world.pauses,
+    incarnations: world.incarnations,
     renewals: world.renewals,
     servedDamaged: world.servedDamaged,
     nodes: world.nodes.map(node => finalStateOf(world, node)),

@@ -69,6 +69,7 @@ export class Workload {
     this.#makeWills()
     this.#makeRacers()
     this.#makeBrief()
+    this.#makeEndingWills()
   }
 
   get publishers(): readonly SimClient[] {
@@ -229,6 +230,14 @@ export class Workload {
       this.#reconnecting.push(this.#client(clientId, { willDelaySeconds }))
     }
     this.#permanentlyLeaving = this.#client('will-last', { willDelaySeconds: 1 })
+  }
+
+  /** Creates clients whose sessions end before their will delay does: by Clean Start, and by expiry interval 0. */
+  #makeEndingWills(): void {
+    this.#reconnecting.push(
+      this.#client('will-clean', { willDelaySeconds: 20, cleanStart: true }),
+      this.#client('will-brief', { willDelaySeconds: 20, expirySeconds: 0 }),
+    )
   }
 
   /** Creates three clients with the same client id, which repeatedly take over each other's session. */

@@ -1,4 +1,5 @@
 import type { History, PublishRecord } from '../clients/history.ts'
+import type { IncarnationLeases } from '../world/lease-log.ts'
 import type { ConnectorOutcome } from './connectors-deliver.ts'
 import type { QueueOutcome } from './work-is-done.ts'
 
@@ -46,14 +47,10 @@ export interface Outcome {
   readonly repairsMs: readonly number[]
   /** The period of each planned fault or congestion, and each time a peer was marked as lagging, extended by an allowance for recovery. */
   readonly faultPeriods: readonly Span[]
-  /** Periods during which a process was paused (SIGSTOP or machine suspension). Omits pauses from which it never resumed. */
-  readonly pauses: readonly (Span & { readonly nodeId: string })[]
-  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts (`isPromoted`). */
-  readonly renewals: readonly {
-    readonly nodeId: string
-    readonly atMs: number
-    readonly isPromoted?: boolean
-  }[]
+  /** The leases and peer leases of every process and promoted replica, in order of their start. */
+  readonly incarnations: readonly IncarnationLeases[]
+  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
+  readonly renewals: readonly { readonly nodeId: string; readonly atMs: number }[]
   /** Nodes that served clients from a damaged disk. */
   readonly servedDamaged: readonly { readonly nodeId: string; readonly atMs: number }[]
   readonly nodes: readonly FinalNodeState[]

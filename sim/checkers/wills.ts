@@ -19,8 +19,8 @@ const LATEST_MS = 600_000
 /**
  * Invariant 11: a will is published in time after its connection is lost, and not before its delay ends. It is never
  * published if the broker read a DISCONNECT or the client resumed its session within the delay. `exactlyOnce` checks
- * that it is published once. Simulated sessions outlast every will delay. Exempt: wills for which `isFromRestoredBackup`
- * holds, and a DISCONNECT that a fault may have kept the broker from recording in the coordination store.
+ * that it is published once. A will is due as soon as its session ends, whatever the client does next. Exempt: wills for which
+ * `isFromRestoredBackup` holds, and a DISCONNECT that a fault may have kept the broker from recording in the coordination store.
  *
  * Normally a delay starts no earlier than the broker's last write to the connection. If a fault made other nodes consider the
  * broker dead, the delay starts then, although pings may still be answered (PROTOCOL 3). The leader times a dead node's
@@ -39,7 +39,8 @@ export const willsFire: Checker = outcome => {
   for (const connection of history.connections) {
     const { will, reasonCode, connackMs, abandonedMs, number } = connection
     if (will === undefined || reasonCode !== 0 || connackMs === undefined) continue
-    if ((abandonedMs ?? Infinity) < watched.subackMs) continue
+    const lostMs = abandonedMs ?? connection.closedMs
+    if ((lostMs ?? Infinity) < watched.subackMs) continue
     const gotMs = got.get(will.payload)
     if (gotMs !== undefined) {
       const complaint = isFromRestoredBackup(outcome, connection, gotMs)
@@ -49,13 +50,14 @@ export const willsFire: Checker = outcome => {
         violations.push({ invariant: 11, atMs: gotMs, detail: `${will.payload} arrived ${complaint}` })
       continue
     }
-    if (abandonedMs === undefined || connection.disconnectSentMs !== undefined) continue
-    const deadlineMs = latestMs(outcome, connection, abandonedMs)
+    if (lostMs === undefined || connection.disconnectSentMs !== undefined) continue
+    const deadlineMs = latestMs(outcome, connection, lostMs)
     const next = nextConnection(history.connections, connection)
-    if (deadlineMs < endMs && (next?.connectSentMs ?? Infinity) > deadlineMs) {
+    const isResumed = next !== undefined && next.sessionPresent && next.connectSentMs <= deadlineMs
+    if (deadlineMs < endMs && !isResumed) {
       const detail =
         `${will.payload} had not arrived by ${seconds(deadlineMs)}, although connection ${number} was lost at ` +
-        `${seconds(abandonedMs)} and its client had not reconnected`
+        `${seconds(lostMs)} and its client had not resumed the session`
       violations.push({ invariant: 11, atMs: deadlineMs, detail })
     }
   }
@@ -91,7 +93,7 @@ function reasonForbidden(outcome: Outcome, connection: ConnectionRecord, gotMs: 
 
 /** Returns why `gotMs` is too early or too late for the will, or undefined if it is on time. */
 function reasonMistimed(outcome: Outcome, connection: ConnectionRecord, gotMs: number): string | undefined {
-  const dueMs = earliestMs(outcome, connection)
+  const dueMs = Math.min(earliestMs(outcome, connection), cleanStartMs(outcome, connection))
   if (gotMs < dueMs) return `${seconds(dueMs - gotMs)} s before its delay was over`
   const lostMs = connection.abandonedMs ?? connection.closedMs
   if (lostMs === undefined) return undefined
@@ -114,22 +116,35 @@ function wasDisconnectKnown({ faultPeriods }: Outcome, readMs: number, gotMs: nu
   )
 }
 
+/** The will delay, or the session expiry interval if that is shorter [MQTT-3.1.2-8]. */
+function delayMsOf({ will, expirySeconds }: ConnectionRecord): number {
+  return Math.min(will?.delaySeconds ?? 0, expirySeconds) * 1000
+}
+
+/** When the client next requested Clean Start, which ends the session; Infinity if it never did. */
+function cleanStartMs({ history }: Outcome, { clientId, number }: ConnectionRecord): number {
+  const next = history.connections.find(
+    other => other.clientId === clientId && other.number > number && other.cleanStart,
+  )
+  return next?.connectSentMs ?? Infinity
+}
+
 function earliestMs({ faultPeriods, clockAheadMs }: Outcome, connection: ConnectionRecord): number {
-  const { will, connackWrittenMs = 0, lastWrittenMs = 0 } = connection
+  const { connackWrittenMs = 0, lastWrittenMs = 0 } = connection
   const faultsMs = faultPeriods.filter(({ toMs }) => toMs > connackWrittenMs).map(({ fromMs }) => fromMs)
   const lostMs = Math.min(lastWrittenMs, Math.max(connackWrittenMs, Math.min(...faultsMs)))
-  const delayMs = (will?.delaySeconds ?? 0) * 1000
+  const delayMs = delayMsOf(connection)
   return lostMs + delayMs - Math.min(clockAheadMs, delayMs)
 }
 
 function latestMs(
   { faultPeriods, clockAheadMs }: Outcome,
-  { will, isLeftOpen }: ConnectionRecord,
+  connection: ConnectionRecord,
   lostMs: number,
 ): number {
-  const ownMs = (will?.delaySeconds ?? 0) * 1000
+  const ownMs = delayMsOf(connection)
   const delayMs = ownMs + Math.min(clockAheadMs, ownMs)
-  const dueMs = lostMs + delayMs + (isLeftOpen ? KEEP_ALIVE_TIMEOUT_MS : 0)
+  const dueMs = lostMs + delayMs + (connection.isLeftOpen ? KEEP_ALIVE_TIMEOUT_MS : 0)
   return Math.min(afterFaults(faultPeriods, dueMs + PROMPT_MS, delayMs), dueMs + LATEST_MS)
 }
 

@@ -14,6 +14,8 @@ export interface ConnectionRecord {
   readonly expirySeconds: number
   readonly receiveMax: number
   readonly will: WillRecord | undefined
+  /** When the broker read the CONNECT; absent if it never did. */
+  connectReadMs?: number
   connackWrittenMs: number | undefined
   connackMs: number | undefined
   /** When the broker wrote the last packet that the client received; the broker still held the connection then. */
@@ -106,7 +108,7 @@ export interface DeliveryRecord {
 
 export interface AcknowledgementRecord {
   readonly connection: ConnectionRecord
-  readonly kind: 'puback' | 'pubrec' | 'pubcomp'
+  readonly kind: 'puback' | 'pubrec' | 'pubrel' | 'pubcomp' | 'suback' | 'unsuback'
   readonly packetId: number
   readonly writtenMs: number
 }

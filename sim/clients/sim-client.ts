@@ -14,6 +14,7 @@ import type { ClientProfile, ClientWorld, DesiredSubscription, ConsumerResponse 
 import { ClientSubscriptions } from './client-subscriptions.ts'
 import { connectPacket, RECEIVE_MAX } from './connect-packet.ts'
 import {
+  type AcknowledgementRecord,
   type ConnectionRecord,
   padded,
   payloadOf,
@@ -236,14 +237,14 @@ export class SimClient {
     decoder.on('error', error => this.#breach(line, 'malformed', String(error)))
     this.#current = line
     trace.detail(clientId, `CONNECT to ${chosen} (connection ${number})`)
-    this.#send(line, connectPacket(this.profile, will))
+    this.#send(line, connectPacket(this.profile, will), () => (record.connectReadMs = clock.now()))
     clock.schedule(CONNACK_TIMEOUT_MS, () => {
       if (this.#current === line && !this.#isConnected) this.#abandon(line)
     })
   }
 
   #handle(line: ConnectionState, packet: Packet, writtenMs: number): void {
-    const { clock, history, trace } = this.#world
+    const { clock, trace } = this.#world
     const { record } = line
     line.lastReceivedMs = clock.now()
     record.lastWrittenMs = writtenMs
@@ -262,18 +263,14 @@ export class SimClient {
       case 'puback':
       case 'pubrec':
       case 'pubcomp':
-        history.acknowledgements.push({
-          connection: record,
-          kind: packet.cmd,
-          packetId: packet.messageId ?? 0,
-          writtenMs,
-        })
+        this.#recordAcknowledgement(record, packet, writtenMs)
         if (this.#current === line) this.#acknowledged(line, packet)
         return
       case 'publish':
         this.#delivered(line, packet, writtenMs)
         return
       case 'pubrel':
+        this.#recordAcknowledgement(record, packet, writtenMs)
         if (this.#current !== line) return
         this.#received.delete(packet.messageId ?? 0)
         line.inFlight.delete(packet.messageId ?? 0)
@@ -281,6 +278,7 @@ export class SimClient {
         return
       case 'suback':
       case 'unsuback':
+        this.#recordAcknowledgement(record, packet, writtenMs)
         if (this.#current === line) this.#subscriptions.onAcknowledged(packet)
         return
       case 'disconnect':
@@ -288,6 +286,14 @@ export class SimClient {
         return
       default:
     }
+  }
+
+  #recordAcknowledgement(
+    connection: ConnectionRecord,
+    { cmd: kind, messageId }: Packet & { cmd: AcknowledgementRecord['kind'] },
+    writtenMs: number,
+  ): void {
+    this.#world.history.acknowledgements.push({ connection, kind, packetId: messageId ?? 0, writtenMs })
   }
 
   #connected(line: ConnectionState): void {

@@ -131,6 +131,7 @@ class LinkEnd {
     const { trace } = this.#context
     trace.detail(this.owner.nodeId, `→ ${this.peer.nodeId} ${channel} ${copy.length} B`)
     trace.bytes(copy)
+    if (channel === 'session') this.owner.onSessionFrameSent?.(this.peer, copy)
     this.#pipe(channel).push(copy.length, () => {
       this.#other.arrive(() => this.#other.#receive(channel, copy))
       this.owner.clock.deliver(() => this.#sent(channel, copy.length))
@@ -233,6 +234,7 @@ export class MeshTransport implements PeerTransport {
   readonly peerListeners: PeerListener[] = []
   readonly drainListeners: ((nodeId: NodeId, channel: PeerChannel) => void)[] = []
   readonly frameListeners = new Map<PeerChannel, (from: PeerAddress, frame: Uint8Array) => void>()
+  onSessionFrameSent: ((to: PeerAddress, frame: Uint8Array) => void) | undefined
   readonly #network: MeshNetwork
   readonly #random: Random
   readonly #ends = new Map<string, LinkEnd>()

@@ -17,6 +17,7 @@ import { continuedTimeline } from '../../src/node/replication/promoted-replica.t
 import { PacedStore } from '../../src/storage/paced-store.ts'
 import { storeJournals } from '../../src/storage/store-journals.ts'
 import type { GossipMember } from './gossip-network.ts'
+import { LeaseLog } from './lease-log.ts'
 import type { MeshTransport } from './mesh-network.ts'
 import { nodeOptions, RESTART_GRACE_MS } from './node-options.ts'
 import type { ProcessClock } from './process-clock.ts'
@@ -69,11 +70,11 @@ export class SimBroker {
     const store = new PacedStore(options.store)
     const journals = storeJournals(store, logger)
     const random = world.processRandom()
-    const onRenewed = (host: NodeId): void =>
-      void world.renewals.push({ nodeId: host, atMs: world.clock.now(), isPromoted: true })
-    const storeContext = standIn === undefined ? world.storeContext : { ...world.storeContext, onRenewed }
-    const storeClient = new StoreClient(storeContext, transport.nodeId, clock)
     const keys = new CoordinationKeys(world.cluster)
+    const leaseLog = new LeaseLog(world.clock, keys, transport.nodeId, standIn !== undefined)
+    world.incarnations.push(leaseLog.record)
+    transport.onSessionFrameSent = (to, frame) => leaseLog.sent(to, frame)
+    const storeClient = new StoreClient({ ...world.storeContext, leaseLog }, transport.nodeId, clock)
     const guard = new StoreGuard(storeClient, { clock, random, logger }, keys.sessions)
     const storeSize = new StoreSize(guard, { clock, random, logger })
     storeSize.start()
@@ -101,6 +102,10 @@ export class SimBroker {
           : { standIn, standInMachine: transport.nodeId }),
       },
     )
+    if (standIn !== undefined) {
+      world.onPromoted(this.broker)
+      logActions(this.broker, leaseLog)
+    }
     this.transport = transport
     this.storeClient = storeClient
     this.store = store
@@ -113,5 +118,15 @@ export class SimBroker {
     this.transport.crash()
     this.storeClient.crash()
     this.#world.gossip.leave(this.#gossip)
+  }
+}
+
+/** Records each time that the broker passes the check that precedes its guarded actions. */
+function logActions({ coordinator }: BrokerNode, leaseLog: LeaseLog): void {
+  const mayAcknowledge = coordinator.mayAcknowledge.bind(coordinator)
+  coordinator.mayAcknowledge = () => {
+    const isActive = mayAcknowledge()
+    if (isActive) leaseLog.acted()
+    return isActive
   }
 }

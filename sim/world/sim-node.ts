@@ -67,7 +67,6 @@ export class SimNode {
   /** The name last used to join from this disk, or the configured id before the first join. */
   #lastName: NodeId
   #processCount = 0
-  #stoppedAtMs = 0
   #endedAtMs = 0
   #clockSetAtMs = -Infinity
   /** While false, an exited process is not restarted. */
@@ -345,19 +344,11 @@ export class SimNode {
   }
 
   stop(): void {
-    if (this.#process === undefined || this.isStopped) return
-    this.#stoppedAtMs = this.#world.clock.now()
-    this.#process.clock.stop()
+    this.#process?.clock.stop()
   }
 
   continue(isSuspension: boolean): void {
-    if (this.#process === undefined || !this.isStopped) return
-    this.#world.pauses.push({
-      nodeId: this.nodeId,
-      fromMs: this.#stoppedAtMs,
-      toMs: this.#world.clock.now(),
-    })
-    this.#process.clock.continue(isSuspension)
+    this.#process?.clock.continue(isSuspension)
   }
 
   /** Requests a routing mode change, as `grapevine mode set` does, and traces whether the broker accepts it. */

@@ -20,6 +20,7 @@ import type {
 import type { Random } from '../../src/core/ports/random.ts'
 import type { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
+import type { LeaseLog } from './lease-log.ts'
 import { type NetworkConditions, type Site, STORE } from './network-conditions.ts'
 import { Pipe } from './pipe.ts'
 import type { ProcessClock } from './process-clock.ts'
@@ -46,6 +47,8 @@ export interface StoreClientContext {
   readonly trace: Trace
   /** Called when a site's lease is granted or renewed. */
   onRenewed?(site: Site): void
+  /** Receives the leases and writes of this client when the store executes them. */
+  readonly leaseLog?: LeaseLog
 }
 
 interface ActiveWatch {
@@ -95,6 +98,7 @@ export class StoreClient implements CoordinationStore {
       return await this.#request(
         (): CoordinationOutcome => {
           const result = this.#context.service.state.transact(transaction)
+          if ('succeeded' in result && result.succeeded) this.#context.leaseLog?.applied(transaction.success)
           return 'refused' in result
             ? { outcome: 'unavailable', reason: result.refused, isRefusal: true }
             : { outcome: 'done', result }
@@ -109,14 +113,18 @@ export class StoreClient implements CoordinationStore {
   grantLease(ttlMs: number): Promise<CoordinationLease> {
     return this.#request(() => {
       this.#context.onRenewed?.(this.#site)
-      return this.#context.service.grantLease(ttlMs)
+      const lease = this.#context.service.grantLease(ttlMs)
+      this.#context.leaseLog?.granted(lease.leaseId, ttlMs)
+      return lease
     })
   }
 
   keepAlive(leaseId: string): Promise<'alive' | 'expired'> {
     return this.#request(() => {
       const state = this.#context.service.keepAlive(leaseId)
-      if (state === 'alive') this.#context.onRenewed?.(this.#site)
+      if (state !== 'alive') return state
+      this.#context.onRenewed?.(this.#site)
+      this.#context.leaseLog?.renewed(leaseId)
       return state
     })
   }

@@ -19,6 +19,7 @@ import { VirtualClock } from '../ports/virtual-clock.ts'
 import { microtaskDrainer } from './ambient.ts'
 import { openingIds } from './crash-disk.ts'
 import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
+import type { IncarnationLeases } from './lease-log.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
 import { SimNode } from './sim-node.ts'
@@ -73,10 +74,10 @@ export class World {
   readonly peerLagTimesMs: number[] = []
   /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
   readonly repairsMs: number[] = []
-  /** Periods during which a process was paused (SIGSTOP or machine suspension). Each is recorded when the process resumes. */
-  readonly pauses: { readonly nodeId: NodeId; readonly fromMs: number; readonly toMs: number }[] = []
-  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts (`isPromoted`). */
-  readonly renewals: { readonly nodeId: NodeId; readonly atMs: number; readonly isPromoted?: boolean }[] = []
+  /** The leases and peer leases of every process and promoted replica, in order of their start. */
+  readonly incarnations: IncarnationLeases[] = []
+  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
+  readonly renewals: { readonly nodeId: NodeId; readonly atMs: number }[] = []
   /** Called after `replaceStore` has replaced the content of the coordination store. */
   onStoreReplaced: () => void = () => undefined
   /** Issues an id whenever a store is opened. Each world has its own counter, because the ids affect frames and so the trace hash. */
@@ -84,6 +85,8 @@ export class World {
   readonly storeContext: StoreClientContext
   /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
   onProcess: (broker: BrokerNode) => void = () => undefined
+  /** Like `onProcess`, for each promoted replica. */
+  onPromoted: (broker: BrokerNode) => void = () => undefined
   /** The connector implementations given to brokers that start after this is set, except promoted replicas. */
   connectors: ConnectorAdapters | undefined
   readonly mode: SubscriptionMode

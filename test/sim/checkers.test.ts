@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { check } from '../../sim/checkers/all-checkers.ts'
 import type { FinalNodeState, Outcome } from '../../sim/checkers/checker.ts'
 import type { ConnectionRecord, PublishRecord } from '../../sim/clients/history.ts'
+import type { IncarnationLeases } from '../../sim/world/lease-log.ts'
 import type { QoS } from '../../src/core/qos.ts'
 import { OutcomeBuilder } from './support/outcome-builder.ts'
 
@@ -326,6 +327,47 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run)
     })
 
+    it('ignores an unanswered CONNECT once its node has read it or exited, and a later one was answered', () => {
+      const { run } = wellBehaved()
+      const early = run.connect('x', 'node-2', 31, { ...unanswered, closedMs: 32, expirySeconds: 1 })
+      run.connect('x', 'node-1', 5000, { sessionPresent: false, closedMs: 6000 })
+      run.connect('x', 'node-1', 7000, { sessionPresent: false })
+      finds(run)
+      early.connectReadMs = 33
+      finds(run, 'session-present')
+      early.connectReadMs = 6500
+      finds(run)
+      delete early.connectReadMs
+      run.outcome = { ...run.outcome, starts: [{ nodeId: 'node-2', atMs: 1000 }] }
+      finds(run, 'session-present')
+    })
+
+    it('reports a session that has expired, unless a fault or an open socket may have delayed that', () => {
+      const { run } = wellBehaved()
+      run.connect('x', 'node-1', 10, { closedMs: 20 })
+      const brief = run.connect('x', 'node-1', 50, { expirySeconds: 10, abandonedMs: 1000, closedMs: 1000 })
+      run.connect('x', 'node-2', 30_000)
+      finds(run, 'session-present')
+      run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 15_000, toMs: 25_000 }] }
+      finds(run, 'session-present')
+      run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 5000, toMs: 25_000 }] }
+      finds(run)
+      run.outcome = { ...run.outcome, faultPeriods: [] }
+      brief.isLeftOpen = true
+      finds(run)
+    })
+
+    it('reports a session that its client ended, if the broker read the DISCONNECT without a fault', () => {
+      const { run, subscriber } = wellBehaved()
+      Object.assign(subscriber, { closedMs: 40, disconnectSentMs: 40, endsSession: true })
+      run.connect('sub', 'node-2', 50)
+      finds(run)
+      subscriber.disconnectReadMs = 41
+      finds(run, 'session-present')
+      run.outcome = { ...run.outcome, faultPeriods: [{ fromMs: 42, toMs: 45 }] }
+      finds(run)
+    })
+
     it('reports Session Present for a client that never had a session', () => {
       const { run } = wellBehaved()
       run.connect('new', 'node-2', 50, { sessionPresent: true })
@@ -391,6 +433,24 @@ describe('Invariant checkers of chaos runs', () => {
       const { run, lost } = withWill()
       Object.assign(lost, { abandonedMs: 1000, closedMs: 1000 })
       finds(run, 'wills')
+    })
+
+    it('reports a missing will of a failed node if its client returned to a new session, but not if it resumed', () => {
+      const { run, lost } = withWill()
+      lost.closedMs = 1000
+      const back = run.connect('mortal', 'node-2', 2000)
+      finds(run)
+      Object.assign(back, { cleanStart: true, sessionPresent: false, closedMs: 2100 })
+      run.connect('mortal', 'node-2', 2200)
+      finds(run, 'wills')
+    })
+
+    it('allows a will before the end of its delay if a Clean Start has ended the session', () => {
+      const { run, lost, watcher, will } = withWill()
+      Object.assign(lost, { abandonedMs: 1000, closedMs: 1000, lastWrittenMs: 900 })
+      run.connect('mortal', 'node-2', 1500, { cleanStart: true, sessionPresent: false })
+      run.deliver(watcher, will, 1600, { payload: 'will:mortal:2' })
+      finds(run)
     })
 
     it('reports a will published while its client was connected', () => {
@@ -612,28 +672,73 @@ describe('Invariant checkers of chaos runs', () => {
     })
   })
 
-  it('the fences-itself checker reports an acknowledgement by a node that was paused for a whole lease and has not renewed it', () => {
-    const { run, publisher } = wellBehaved()
-    const paused = (toMs: number): void => {
-      run.outcome = {
-        ...run.outcome,
-        pauses: [{ nodeId: 'node-0', fromMs: 1000, toMs }],
-        renewals: [
-          { nodeId: 'node-1', atMs: toMs },
-          { nodeId: 'node-0', atMs: toMs, isPromoted: true },
-          { nodeId: 'node-0', atMs: toMs + 100 },
-        ],
+  describe('the fences-itself checker', () => {
+    function incarnation(machine: string, more: Partial<IncarnationLeases> = {}): IncarnationLeases {
+      const leases = [{ fromMs: 0, toMs: 3000 }]
+      return {
+        name: `${machine}/1`,
+        machine,
+        isPromoted: false,
+        startedMs: 0,
+        leases,
+        witnessLists: [],
+        granted: [],
+        actedMs: [],
+        ...more,
       }
     }
-    const acknowledge = (writtenMs: number): number =>
-      run.history.acknowledgements.push({ connection: publisher, kind: 'puback', packetId: 1, writtenMs })
-    paused(11_000)
-    acknowledge(11_100)
-    finds(run)
-    acknowledge(11_099)
-    finds(run, 'fences-itself')
-    paused(10_999)
-    finds(run)
+
+    for (const kind of ['puback', 'pubrel', 'suback', 'unsuback'] as const) {
+      it(`reports a ${kind} written after the lease ended`, () => {
+        const { run, publisher: connection } = wellBehaved()
+        run.outcome = { ...run.outcome, incarnations: [incarnation('node-0')] }
+        run.history.acknowledgements.push({ connection, kind, packetId: 1, writtenMs: 2999 })
+        finds(run)
+        run.history.acknowledgements.push({ connection, kind, packetId: 2, writtenMs: 3000 })
+        finds(run, 'fences-itself')
+      })
+    }
+
+    it('reports a late delivery unless it has QoS 0', () => {
+      for (const qos of [0, 1] as const) {
+        const { run, publisher, subscriber } = wellBehaved()
+        run.outcome = { ...run.outcome, incarnations: [incarnation('node-1')] }
+        run.deliver(subscriber, run.publish(publisher, 2, 4000, { qos }), 4010)
+        finds(run, ...(qos === 0 ? [] : ['fences-itself']))
+      }
+    })
+
+    it('accepts peer leases only if every witness granted one to that incarnation', () => {
+      const { run, publisher: connection } = wellBehaved()
+      const node = incarnation('node-0', {
+        witnessLists: [{ atMs: 10, witnesses: ['node-1/1', 'node-2/1'] }],
+      })
+      const [one, other] = [incarnation('node-1'), incarnation('node-2')]
+      run.outcome = { ...run.outcome, incarnations: [node, one, other] }
+      run.history.acknowledgements.push({ connection, kind: 'puback', packetId: 1, writtenMs: 4000 })
+      one.granted.push({ holder: 'node-0/1', fromMs: 2000, toMs: 5000 })
+      other.granted.push({ holder: 'node-0/2', fromMs: 2000, toMs: 5000 })
+      finds(run, 'fences-itself')
+      other.granted.push({ holder: 'node-0/1', fromMs: 2000, toMs: 5000 })
+      finds(run)
+    })
+
+    it('judges a promoted replica and its host by their own leases', () => {
+      const { run, publisher: connection } = wellBehaved()
+      const promoted = incarnation('node-0', {
+        name: 'node-2/7',
+        isPromoted: true,
+        leases: [{ fromMs: 0, toMs: 10_000 }],
+        actedMs: [9000],
+      })
+      run.outcome = { ...run.outcome, incarnations: [incarnation('node-0'), promoted] }
+      finds(run)
+      promoted.actedMs.push(10_000)
+      finds(run, 'fences-itself')
+      promoted.actedMs.pop()
+      run.history.acknowledgements.push({ connection, kind: 'puback', packetId: 1, writtenMs: 4000 })
+      finds(run, 'fences-itself')
+    })
   })
 
   describe('of the final node state', () => {

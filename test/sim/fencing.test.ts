@@ -18,7 +18,7 @@ describe('A node paused for longer than its lease', () => {
       [6, 15],
     )
     assert.match(found[0]?.detail ?? '', /node-0 sent puback .* after node-1 had accepted/)
-    assert.match(found[1]?.detail ?? '', /node-0 sent puback to c .* had not renewed its lease/)
+    assert.match(found[1]?.detail ?? '', /node-0\/\d+ sent puback to c .* its lease ended/)
   })
 })
 
@@ -29,10 +29,11 @@ describe('A node partitioned from the coordination store and its peers for longe
 
   it('is caught by the checkers when fencing is disabled and two nodes serve one client', async () => {
     const { found } = await stopAndGoOn(false, 'cut off')
-    assert.ok(found.length > 0)
-    for (const { invariant, detail } of found) {
-      assert.equal(invariant, 6)
-      assert.match(detail, /node-0 sent puback .* after node-1 had accepted/)
-    }
+    assert.deepEqual(
+      found.map(({ invariant }) => invariant),
+      [6, 15],
+    )
+    assert.match(found[0]?.detail ?? '', /node-0 sent puback .* after node-1 had accepted/)
+    assert.match(found[1]?.detail ?? '', /node-0\/\d+ sent puback to c .* no peer lease from node-1/)
   })
 })

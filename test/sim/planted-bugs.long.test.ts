@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import type { ChaosOptions, ChaosResult } from '../../sim/chaos/chaos-run.ts'
+import type { FaultScene } from './support/fault-scenes.ts'
 import type { PlantedBug } from './support/planted-bugs.ts'
-import { simulateEach } from './support/test-simulations.ts'
+import { simulate, simulateEach } from './support/test-simulations.ts'
 
 /** Each row is a bug, a seed that triggers it, and the checker that must report it. Disabled fencing is tested in fencing.test.ts. */
 const cases: readonly (readonly [bug: PlantedBug, seed: number, checker: string])[] = [
@@ -65,6 +66,51 @@ const complaints: readonly (readonly [checker: string, bug: PlantedBug, complain
   ],
 ]
 
+/** Bugs that need scripted faults. Each pattern must match a violation, written as `<checker>: <detail>`. */
+const scripted: readonly (readonly [bug: PlantedBug, scene: FaultScene, ...complaints: RegExp[]])[] = [
+  [
+    'sessions never expire',
+    'a client returns after its session has expired',
+    /^session-present: .* Present 1, though its session had ended/m,
+  ],
+  [
+    'DISCONNECT with expiry 0 keeps the session',
+    'a client ends its session and returns',
+    /^session-present: .* Present 1, though its session had ended/m,
+  ],
+  [
+    'a session is discarded after a failover',
+    'a CONNECT goes unanswered, and the client is later failed over',
+    /^session-present: .* Present 0, though a session existed/m,
+  ],
+  [
+    'a replicated node trusts its lease for 10 s',
+    'a node is paused for five seconds',
+    /^fences-itself: node-0.* sent puback/m,
+  ],
+  [
+    'a promoted replica never fences itself',
+    'a promoted replica is partitioned',
+    /^fences-itself: node-0.* acted as a promoted replica/m,
+  ],
+  [
+    'a partitioned node acknowledges after its peer leases end',
+    'a node runs on peer leases and then loses its peers',
+    /^fences-itself: node-0.* sent puback .* no peer lease/m,
+  ],
+  [
+    'a suspended node sends SUBACK and QoS 1 deliveries',
+    'a node runs on peer leases and then loses its peers',
+    /^fences-itself: node-0.* sent suback/m,
+    /^fences-itself: node-0.* sent a QoS 1 message/m,
+  ],
+  [
+    'the will of a failed node is discarded although its session ended',
+    'the client of a failed node starts clean and then resumes',
+    /^wills: .* had not arrived/m,
+  ],
+]
+
 interface Planted {
   readonly bug: PlantedBug
   readonly options: ChaosOptions
@@ -118,4 +164,17 @@ describe('A bug planted in a simulated cluster is found', function () {
       )
     })
   })
+})
+
+describe('A scene with scripted faults', function () {
+  this.timeout(120_000)
+
+  for (const [bug, scene, ...patterns] of scripted) {
+    it(`passes the checkers, but not when ${bug}`, async () => {
+      assert.deepEqual((await simulate({ kind: 'fault-scene', scene })).violations, [])
+      const { violations } = await simulate({ kind: 'fault-scene', scene, bug })
+      const found = violations.map(({ checker, detail }) => `${checker}: ${detail}`).join('\n')
+      for (const pattern of patterns) assert.match(found, pattern)
+    })
+  }
 })

@@ -90,8 +90,8 @@ export async function runFencingScenario(isFenced: boolean, outage: Outage): Pro
     ],
   )
   const { outcome } = new OutcomeBuilder()
-  const { pauses, renewals } = world
-  const found = [oneOwner, fencesItself].flatMap(check => check({ ...outcome, history, pauses, renewals }))
+  const { incarnations } = world
+  const found = [oneOwner, fencesItself].flatMap(check => check({ ...outcome, history, incarnations }))
   const isBack = world.node('node-0').isReady && world.starts.length === nodes.length
   return { found, acknowledged: history.acknowledgements.length, isBack }
 }

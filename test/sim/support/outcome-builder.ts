@@ -19,7 +19,7 @@ export class OutcomeBuilder {
     ownerships: [],
     storeReplacedMs: [],
     faultPeriods: [],
-    pauses: [],
+    incarnations: [],
     renewals: [],
     servedDamaged: [],
     nodes: [],

@@ -2,9 +2,12 @@
  * Realistic bugs for the simulator to find, each planted into production objects or the simulated disks or store. The
  * tests name the checker that must report each. Modifying prototypes is safe, because the thread ends with the run.
  */
+import { PreviousWills } from '../../../coordination/claims/previous-will.ts'
 import { Presence } from '../../../coordination/members/presence.ts'
+import { PeerLeaseRequester } from '../../../coordination/peer-leases/peer-lease-requester.ts'
 import { ClientConnection } from '../../../src/mqtt/connection/client-connection.ts'
 import { KeyOrder } from '../../../src/mqtt/queues/key-order.ts'
+import { HeldSessions } from '../../../src/mqtt/session/held-sessions.ts'
 import { SessionSubscriptions } from '../../../src/mqtt/session/session-subscriptions.ts'
 import { Session } from '../../../src/mqtt/session/session.ts'
 import { WillScheduler } from '../../../src/mqtt/session/will-scheduler.ts'
@@ -17,6 +20,11 @@ type Plant = (world: World) => void
 /** Plants a bug in the broker of every process. */
 function inBrokers(plant: (broker: BrokerNode) => void): Plant {
   return world => (world.onProcess = plant)
+}
+
+/** Plants a bug in every promoted replica. */
+function inPromotedReplicas(plant: (broker: BrokerNode) => void): Plant {
+  return world => (world.onPromoted = plant)
 }
 
 function forgetCommitted({ nodes }: World): void {
@@ -95,6 +103,21 @@ function discardSessions({ coordinator }: BrokerNode): void {
   }
 }
 
+function keepExpiredSessions(): void {
+  HeldSessions.prototype.endExpired = () => undefined
+  HeldSessions.prototype.endIfOverdue = () => undefined
+}
+
+/** Gives a session an expiry interval of an hour whenever its client sends DISCONNECT. */
+function keepEndedSessions(): void {
+  const leave = Object.getOwnPropertyDescriptor(ClientConnection.prototype, 'leave')
+    ?.value as ClientConnection['leave']
+  ClientConnection.prototype.leave = function (withWill) {
+    if (this.session?.isJournaled === true) this.session.expiryIntervalSeconds ||= 3600
+    leave.call(this, withWill)
+  }
+}
+
 function keepRetainedToItself({ mqtt }: BrokerNode): void {
   mqtt.retained.apply = () => true
 }
@@ -145,6 +168,32 @@ function neverExpire({ router }: BrokerNode): void {
 function believeInLease({ service }: World): void {
   service.keepAlive = () => 'alive'
   Presence.prototype.onKeyAbsent = () => undefined
+}
+
+/** The store keeps the TTL that was requested, but reports at least 10 s. */
+function overstateLease({ service }: World): void {
+  const grantLease = service.grantLease.bind(service)
+  service.grantLease = ttlMs => ({ ...grantLease(ttlMs), ttlMs: Math.max(ttlMs, 10_000) })
+}
+
+function trustEndedPeerLeases(): void {
+  PeerLeaseRequester.prototype.isHeld = function () {
+    return this.deadlineMs > -Infinity
+  }
+}
+
+/** A suspended node still holds back incoming PUBLISH packets and acknowledgements, so it sends no new PUBACK, PUBREC or PUBCOMP. */
+function fenceOnlyPublishers(world: World): void {
+  const isActive = new WeakMap<object, () => boolean>()
+  world.onProcess = ({ coordinator }) => {
+    isActive.set(coordinator, coordinator.mayAcknowledge.bind(coordinator))
+    coordinator.mayAcknowledge = () => true
+  }
+  Object.defineProperty(ClientConnection.prototype, 'mayAcknowledge', {
+    get(this: ClientConnection) {
+      return isActive.get(this.services.ownership)?.()
+    },
+  })
 }
 
 /** Never resumes acknowledging after the node has fenced itself once. */
@@ -285,6 +334,11 @@ export const plantedBugs = {
   'a message is overtaken by later ones': inBrokers(overtake),
   'a later CONNECT does not close the old connection': inBrokers(keepOldConnections),
   'sessions are not resumed': inBrokers(discardSessions),
+  'sessions never expire': keepExpiredSessions,
+  'DISCONNECT with expiry 0 keeps the session': keepEndedSessions,
+  'a session is discarded after a failover': inPromotedReplicas(({ mqtt }) => {
+    mqtt.sessions.departures.freeze = () => 'nothing'
+  }),
   'UNSUBSCRIBE does nothing': () => (SessionSubscriptions.prototype.remove = () => true),
   'retained messages of other nodes are ignored': inBrokers(keepRetainedToItself),
   'retained payloads on other nodes are not fetched': inBrokers(({ retainedPlacement }) => {
@@ -295,6 +349,8 @@ export const plantedBugs = {
   'a will is published although its client reconnected': () =>
     (WillScheduler.prototype.cancel = () => undefined),
   'wills are published 25 minutes late': delayWills,
+  'the will of a failed node is discarded although its session ended': () =>
+    (PreviousWills.prototype.decide = () => 'delete'),
   'shared groups receive nothing': inBrokers(passGroupsBy),
   'two members of a group receive one message': inBrokers(serveTwoMembers),
   'offline group members are treated as connected': inBrokers(treatOfflineAsConnected),
@@ -302,6 +358,12 @@ export const plantedBugs = {
   'Receive Maximum is ignored': ignoreReceiveMaximum,
   'expiry intervals are ignored': inBrokers(neverExpire),
   'a lost lease goes unnoticed': believeInLease,
+  'a replicated node trusts its lease for 10 s': overstateLease,
+  'a promoted replica never fences itself': inPromotedReplicas(({ coordinator }) => {
+    coordinator.mayAcknowledge = () => true
+  }),
+  'a partitioned node acknowledges after its peer leases end': trustEndedPeerLeases,
+  'a suspended node sends SUBACK and QoS 1 deliveries': fenceOnlyPublishers,
   'a fenced node never resumes': inBrokers(staySuspended),
   'disk corruption goes unnoticed': missDamage,
   'migrated sessions stay on the old owner': inBrokers(keepMigratedSessions),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { runChaos } from '../../../sim/chaos/chaos-run.ts'
 import { isolated, microtaskDrainer } from '../../../sim/world/ambient.ts'
 import { serveSimulations } from '../../../sim/world/simulation-thread.ts'
+import { playFaultScene } from './fault-scenes.ts'
 import { plantedBugs } from './planted-bugs.ts'
 import { play } from './queue-scenes.ts'
 import { runFencingScenario } from './fencing-scenario.ts'
@@ -12,6 +13,8 @@ serveSimulations((asked: TestSimulation) => {
   switch (asked.kind) {
     case 'planted-bug':
       return runChaos(asked.options, plantedBugs[asked.bug])
+    case 'fault-scene':
+      return playFaultScene(asked.scene, asked.bug && plantedBugs[asked.bug])
     case 'stop-and-go-on':
       return runFencingScenario(asked.isFenced, asked.outage)
     case 'queue-scene':

@@ -1,5 +1,6 @@
 import type { ChaosOptions, ChaosResult } from '../../../sim/chaos/chaos-run.ts'
 import { SimulationPool } from '../../../sim/world/simulation-pool.ts'
+import type { FaultScene } from './fault-scenes.ts'
 import type { PlantedBug } from './planted-bugs.ts'
 import type { QueueScene } from './queue-scenes.ts'
 import type { Disruption } from './queue-state-scenes.ts'
@@ -8,6 +9,7 @@ import type { Outage } from './fencing-scenario.ts'
 /** A simulation that `test-simulations-thread.ts` can run. */
 export type TestSimulation =
   | { readonly kind: 'planted-bug'; readonly options: ChaosOptions; readonly bug: PlantedBug }
+  | { readonly kind: 'fault-scene'; readonly scene: FaultScene; readonly bug?: PlantedBug }
   | { readonly kind: 'stop-and-go-on'; readonly isFenced: boolean; readonly outage: Outage }
   | { readonly kind: 'queue-scene'; readonly scene: QueueScene; readonly disruption?: Disruption }
   | { readonly kind: 'globals' | 'rejection' | 'endless' }
