@@ -1,4 +1,9 @@
-import { Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http'
+import {
+  Agent as HttpAgent,
+  request as httpRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+} from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
 import { createSecureContext, getCACertificates } from 'node:tls'
 import { decodePem } from '../core/decode-text.ts'
@@ -27,6 +32,8 @@ export async function readCaFile(path: string | undefined): Promise<string | und
 const CONNECTIONS_MAX = 64
 const IDLE_MS = 30_000
 const RESPONSE_BYTES_MAX = 1024 * 1024
+/** Time allowed for a response body that is only read so that its connection can be reused. */
+const DISCARD_MS_MAX = 250
 
 export interface HttpCallerOptions {
   readonly url: string
@@ -79,12 +86,23 @@ export class HttpCaller {
     return this.#timed(signal => this.#exchange(request, signal))
   }
 
-  /** POSTs `body` and returns the response status. Rejects like `fetchJson`, but not for a redirect or a response that is not JSON. */
-  post(body: Buffer, headers: Readonly<Record<string, string>>): Promise<number> {
+  /** POSTs `body` and returns the response status. Rejects like `fetchJson`, but not for a redirect or because of the response body. */
+  async post(body: Buffer, headers: Readonly<Record<string, string>>): Promise<number> {
+    return (await this.postForHeaders(body, headers)).status
+  }
+
+  /** Like `post`, but returns the response headers too. */
+  postForHeaders(
+    body: Buffer,
+    headers: Readonly<Record<string, string>>,
+  ): Promise<{ readonly status: number; readonly headers: IncomingHttpHeaders }> {
     return this.#timed(async signal => {
       const response = await this.#send({ body, headers }, signal)
-      await textOf(response)
-      return response.statusCode ?? 0
+      const discardMs = Math.min(DISCARD_MS_MAX, this.#options.timeoutMs / 10)
+      const timer = this.#clock.schedule(discardMs, () => response.destroy())
+      await textOf(response).catch(() => undefined)
+      timer.cancel()
+      return { status: response.statusCode ?? 0, headers: response.headers }
     })
   }
 
@@ -144,6 +162,7 @@ export class HttpCaller {
         signal,
         headers: {
           accept: 'application/json',
+          'user-agent': 'grapevine',
           ...(body !== undefined && {
             'content-type': 'application/json',
             'content-length': Buffer.byteLength(body),

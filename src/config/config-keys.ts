@@ -14,6 +14,8 @@ export interface ConfigKey {
   readonly unit: Unit | undefined
   /** The keys of each list item when `kind` is `objects`, with paths relative to the item. */
   readonly items: readonly ConfigKey[]
+  /** For a key of a list whose items have a `type`: the types that accept this key. */
+  readonly types?: readonly string[]
   readonly description: string
   /** Allowed values of an enumeration. */
   readonly choices: readonly string[] | undefined
@@ -91,6 +93,7 @@ function itemKeys(item: z.core.$ZodType): ConfigKey[] {
     const isSameDefault = uses.every(use => isDeepStrictEqual(use.key.defaultValue, key.defaultValue))
     return {
       ...key,
+      types: uses.map(({ type }) => type),
       description: texts.join('. '),
       defaultValue: isSameDefault ? key.defaultValue : undefined,
     }

@@ -149,11 +149,23 @@ function itemFaults(
   const name =
     isMapping(item) && typeof item['name'] === 'string' ? item['name'] : `item ${Number(index) + 1}`
   const at = names.join('.')
-  if (issue.code === 'unrecognized_keys')
+  if (issue.code === 'unrecognized_keys') {
+    const type = isMapping(item) ? String(item['type']) : ''
+    const own = keys.filter(({ types }) => types?.includes(type) ?? true)
+    // A key inside an inner list, such as `topics.0.filter`, is compared with the keys of that list's items.
+    const innerAt = names.findIndex(part => typeof part === 'number')
+    const valid =
+      innerAt === -1 ? own : (own.find(({ path }) => path === names.slice(0, innerAt).join('.'))?.items ?? [])
     return issue.keys.slice(0, ISSUES_MAX).map(wrong => {
-      const path = [...names, wrong].join('.')
-      return `${name}: ${path}: ${unknownKey(path, keys, `valid keys are ${keys.map(key => key.path).join(', ')}`)}`
+      const path = [...names, wrong]
+      const hint = unknownKey(
+        path.slice(innerAt + 1).join('.'),
+        valid,
+        `valid keys are ${valid.map(key => key.path).join(', ')}`,
+      )
+      return `${name}: ${path.join('.')}: ${hint}`
     })
+  }
   const value = names.reduce<unknown>((inner, key) => (isMapping(inner) ? inner[String(key)] : inner), item)
   // An item that is not a mapping could contain a secret anywhere, so it is not quoted if the item schema has a secret key.
   const isSecret = at === '' ? keys.some(key => key.secret) : keys.some(key => key.secret && key.path === at)

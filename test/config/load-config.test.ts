@@ -146,6 +146,18 @@ describe('loadConfig', () => {
     expected.forEach((pattern, index) => assert.match(faults[index] ?? '', pattern))
   })
 
+  it("suggests only keys of the connector's own type, or of the inner list that has the unknown key", async () => {
+    const faultOf = async (keys: string) =>
+      (await faultsOf({ yaml: `connectors: [{ name: c, ${keys} }]` })).find(fault =>
+        fault.includes('unknown key'),
+      ) ?? ''
+    assert.match(await faultOf('type: kafka, topics: a'), /topics: unknown key; did you mean topic\?$/)
+    assert.match(await faultOf('type: mqtt, topics: [{ filtr: a }]'), /did you mean filter\?$/)
+    const listed = await faultOf('type: http, username: a')
+    assert.match(listed, /valid keys are .*authorizationFile/)
+    assert.doesNotMatch(listed, /valid keys are .*(username|brokers|certFile)/)
+  })
+
   it('suggests the key that was probably meant', async () => {
     const meantFor = async (sources: Parameters<typeof faultsOf>[0]) =>
       /; did you mean (\S+)\?$/.exec((await faultsOf(sources)).join('\n'))?.[1]

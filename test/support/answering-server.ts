@@ -13,6 +13,7 @@ interface ServedAnswer {
   readonly status?: number
   readonly type?: string
   readonly location?: string
+  readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
 }
 
@@ -42,7 +43,11 @@ export class AnsweringServer {
         const answered = this.answer(served)
         if (answered === undefined) return
         const { status = 200, type = 'application/json', location } = answered
-        response.writeHead(status, { 'content-type': type, ...(location !== undefined && { location }) })
+        response.writeHead(status, {
+          'content-type': type,
+          ...answered.headers,
+          ...(location !== undefined && { location }),
+        })
         response.end(answered.body)
       })
     })

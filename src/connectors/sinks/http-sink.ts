@@ -1,8 +1,14 @@
 /** Sends batches as JSON in POST requests, optionally signed like webhooks. docs/CONNECTORS.md describes the format. */
 import { isUtf8 } from 'node:buffer'
+import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'
 import { errorMessage } from '../../core/errors.ts'
-import type { ConnectorMessage, Destination, DriverContext } from '../../core/ports/connectors.ts'
+import type {
+  ConnectorMessage,
+  Destination,
+  DriverContext,
+  SendFailure,
+} from '../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../read-tls.ts'
@@ -13,6 +19,9 @@ import type { HttpSink } from './sink-types.ts'
 const limits = { batchMessagesMax: 1000, batchBytesMax: 512 * 1024, batchesMax: 1, inflightMax: 1000 }
 /** HTTP statuses that are caused by the request's content, so a retry would fail too. */
 const REJECTED: readonly number[] = [400, 413, 422]
+/** Statuses after which the sink reconnects, which reads its secrets again. */
+const UNAUTHORIZED: readonly number[] = [401, 403]
+const TIMED_OUT: readonly number[] = [408, 504]
 
 export async function open(sink: HttpSink, context: DriverContext): Promise<Destination> {
   const { url, timeoutMs, secretFile, authorizationFile, tls, name: connector } = sink
@@ -24,43 +33,73 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
   const ca = tls && (await readTls(tls, context)).ca
   const caller = new HttpCaller({ url, timeoutMs, headers, ca }, clock)
 
-  const post = async (batch: readonly ConnectorMessage[]): Promise<number> => {
+  /** Resolves to undefined if the batch is accepted. */
+  const post = async (batch: readonly ConnectorMessage[]): Promise<SendFailure | undefined> => {
     const body = Buffer.from(JSON.stringify({ cluster, connector, messages: batch.map(messageView) }))
     const id = `msg_${asBuffer(random.bytes(16)).toString('hex')}`
-    try {
-      return await caller.post(
-        body,
-        key === undefined ? {} : signatureHeaders(key, id, clock.wallNow(), body),
-      )
-    } catch (error) {
+    const signature = key === undefined ? {} : signatureHeaders(key, id, clock.wallNow(), body)
+    const { status, headers } = await caller.postForHeaders(body, signature).catch((error: unknown) => {
       throw new Error(`${caller.name} ${errorMessage(error)}`, { cause: error })
+    })
+    if (status >= 200 && status < 300) return undefined
+    const retryAfterMs = retryAfterOf(headers, clock.wallNow())
+    return {
+      outcome: outcomeOf(status, retryAfterMs),
+      error: `${caller.name} responded ${batch.length === 0 ? 'to an empty batch ' : ''}with ${explain(status)}`,
+      ...(retryAfterMs !== undefined && { retryAfterMs }),
+      ...(TIMED_OUT.includes(status) && { isTimeout: true }),
     }
-  }
-  const probe = async (): Promise<void> => {
-    const status = await post([])
-    if (!isSuccess(status))
-      throw new Error(`${caller.name} responded to an empty batch with ${explain(status)}`)
   }
 
   try {
-    await probe()
+    const failure = await post([])
+    if (failure !== undefined)
+      throw Object.assign(new Error(failure.error), { retryAfterMs: failure.retryAfterMs })
   } catch (error) {
     caller.close()
     throw error
   }
+  /** A rejection that awaits a successful empty batch. It is not repeated, because a rate limit may allow only one request at a time. */
+  let unconfirmed: { readonly id: string; readonly failure: SendFailure } | undefined
   return {
     limits,
     async send(batch) {
-      const status = await post(batch)
-      if (isSuccess(status)) return 'accepted'
-      const error = `${caller.name} responded with ${explain(status)}`
-      if (!REJECTED.includes(status)) throw new Error(error)
-      // Many receivers also return 400 for a wrong signature. `probe` then throws, so the message is retried, not rejected.
-      if (batch.length === 1) await probe()
-      return { outcome: 'reject', error }
+      const id = batch.length === 1 ? batch[0]?.id : undefined
+      const failure =
+        unconfirmed !== undefined && unconfirmed.id === id ? unconfirmed.failure : await post(batch)
+      unconfirmed = undefined
+      if (failure?.outcome !== 'reject' || id === undefined) return failure ?? 'accepted'
+      // Many receivers also return 400 for a wrong signature. They refuse an empty batch too, and the message is retried.
+      const check = await post([])
+      if (check === undefined) return failure
+      if (check.outcome !== 'throttled') return { ...check, outcome: 'suspect' }
+      unconfirmed = { id, failure }
+      return check
     },
     close: () => caller.close(),
   }
+}
+
+function outcomeOf(status: number, retryAfterMs: number | undefined): SendFailure['outcome'] {
+  if (REJECTED.includes(status)) return 'reject'
+  if (status === 429 || retryAfterMs !== undefined) return 'throttled'
+  return UNAUTHORIZED.includes(status) ? 'suspect' : 'failed'
+}
+
+/** Parses Retry-After, in seconds or as a date. A date is compared with the response's own Date header, in case the clocks differ. */
+function retryAfterOf(
+  { 'retry-after': value, date }: IncomingHttpHeaders,
+  nowMs: number,
+): number | undefined {
+  if (value === undefined) return undefined
+  if (/^\d+(\.\d+)?$/.test(value)) return Number(value) * 1000
+  const ms = parseHttpDate(value) - (parseHttpDate(date ?? '') || nowMs)
+  return Number.isNaN(ms) ? undefined : Math.max(0, ms)
+}
+
+/** HTTP dates are always in GMT, but the obsolete asctime format does not say so. Returns NaN for other text. */
+function parseHttpDate(text: string): number {
+  return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(/\d\d:\d\d \d{4}$/.test(text) ? `${text} GMT` : text) : NaN
 }
 
 function messageView(message: ConnectorMessage): object {
@@ -79,11 +118,7 @@ function messageView(message: ConnectorMessage): object {
   }
 }
 
-function isSuccess(status: number): boolean {
-  return status >= 200 && status < 300
-}
-
 function explain(status: number): string {
-  if (status === 401 || status === 403) return `HTTP ${status}; check authorizationFile and secretFile`
+  if (UNAUTHORIZED.includes(status)) return `HTTP ${status}; check authorizationFile and secretFile`
   return status >= 300 && status < 400 ? `HTTP ${status}; redirects are not followed` : `HTTP ${status}`
 }

@@ -1,19 +1,21 @@
-/** Inserts each batch with one statement. A unique constraint on `id` makes redelivered messages no-ops. */
+/** Connects to PostgreSQL, and translates its errors for the sender. */
 import pg from 'pg'
 import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import type {
-  ConnectorMessage,
   Destination,
   DestinationEvents,
   DriverContext,
+  SendResult,
 } from '../../core/ports/connectors.ts'
 import { readTls } from '../read-tls.ts'
-import { clientIdOf, propertiesOf } from './message-fields.ts'
+import { Inserter } from './postgres-inserter.ts'
+import { faultsOf } from './postgres-table.ts'
 import type { PostgresSink } from './sink-types.ts'
 
 const limits = { batchMessagesMax: 1000, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 1000 }
-const BYTEA_OID = 17
-const TEXT_OID = 25
+const QUERY_CANCELED = '57014'
+/** SQLSTATE classes after which a new connection may help, for example because it reaches the new primary or sees a changed table. */
+const RECONNECT_CLASSES = ['08', '0A', '25', '28', '3D', '42', '53', '57', '58', 'XX']
 
 /** Hints for the operator that are appended to error messages, by SQLSTATE code. */
 const advice: Readonly<Record<string, string>> = {
@@ -23,6 +25,9 @@ const advice: Readonly<Record<string, string>> = {
   '42501': 'grant INSERT on the table to the user',
 }
 
+/** The definitions whose table has been reported as unsuitable, so that a reconnect does not log it again. */
+const warned = new WeakSet<PostgresSink>()
+
 export async function open(
   sink: PostgresSink,
   context: DriverContext,
@@ -30,14 +35,6 @@ export async function open(
 ): Promise<Destination> {
   const client = new pg.Client(await clientConfig(sink, context))
   const name = `PostgreSQL at ${new URL(sink.url).host}`
-  const table = sink.table.split('.').map(pg.escapeIdentifier).join('.')
-  // In the select list, `unnest` streams its rows. In FROM, PostgreSQL would first copy each array into a temporary store.
-  const statement = `INSERT INTO ${table} (id, time, topic, payload, qos, retain, client_id, properties)
-    SELECT id, timestamptz 'epoch' + us * interval '1 microsecond', topic, payload, qos, retain, client_id, properties::jsonb
-    FROM (SELECT unnest($1::text[]), unnest($2::int8[]), unnest($3::text[]), unnest($4::bytea[]),
-                 unnest($5::int2[]), unnest($6::bool[]), unnest($7::text[]), unnest($8::text[]))
-      AS batch (id, us, topic, payload, qos, retain, client_id, properties)
-    ON CONFLICT DO NOTHING`
   // `end` destroys the socket if a query is in progress, so closing does not wait for a pending insert.
   const close = (): void => void client.end().catch(() => undefined)
   let isOpen = false
@@ -45,10 +42,21 @@ export async function open(
     if (isOpen) events.lost(`${name}: ${describe(error)}`)
   })
 
+  let inserter: Inserter
   try {
     await client.connect()
-    // Checks the table, its columns and the privileges without writing a row.
-    await client.query(statement, columnsOf([]))
+    inserter = await Inserter.prepare(client, sink)
+    const faults = inserter.table === undefined ? [] : faultsOf(inserter.table)
+    const error = `the table ${sink.table} is unsuitable: ${faults.join('; and ')}`
+    if (faults.length > 0 && context.isTest) throw new Error(error)
+    // A running sink goes on, because the table can store at least some messages.
+    if (faults.length > 0 && !warned.has(sink)) {
+      warned.add(sink)
+      context.logger.warn('the table of a PostgreSQL sink is unsuitable', {
+        event: 'connector.unsuitable-table',
+        error,
+      })
+    }
   } catch (error) {
     close()
     throw new Error(`${name}: ${describe(error)}`, { cause: error })
@@ -58,16 +66,23 @@ export async function open(
     limits,
     async send(batch) {
       try {
-        await client.query(statement, columnsOf(batch))
-        return 'accepted'
+        if (await inserter.store(batch)) return 'accepted'
+        const error = `${name}: a trigger or rule of the table ${sink.table} discarded the row`
+        // `refused` keeps the backlog if the trigger discards every row.
+        return batch.length === 1 ? [{ outcome: 'refused', error }] : { outcome: 'reject', error }
       } catch (cause) {
-        const error = `${name}: ${describe(cause)}`
-        if (isCausedByRow(cause)) return { outcome: 'reject', error }
-        throw new Error(error, { cause })
+        return failureOf(cause, `${name}: ${describe(cause)}`)
       }
     },
     close,
   }
+}
+
+function failureOf(cause: unknown, error: string): SendResult {
+  if (isCausedByRow(cause)) return { outcome: 'reject', error }
+  const code = cause instanceof pg.DatabaseError ? (cause.code ?? 'XX') : '08'
+  const outcome = RECONNECT_CLASSES.includes(code.slice(0, 2)) ? 'suspect' : 'failed'
+  return { outcome, error, isTimeout: code === QUERY_CANCELED }
 }
 
 /** Builds the client options. Host, user, password and the use of TLS come from the sink, not PG… variables or ~/.pgpass. */
@@ -86,53 +101,13 @@ async function clientConfig(sink: PostgresSink, context: DriverContext): Promise
     ssl: tls === undefined ? false : { ...(await readTls(tls, context)), host },
     application_name: `grapevine ${sink.name}`,
     connectionTimeoutMillis: timeoutMs,
-    // Server-side timeout. Without it, a statement waiting for a lock outlives its socket, and each retry leaves a server process behind.
-    statement_timeout: timeoutMs,
     // Client-side timeout. Without it, `open` would hang on a server that stops responding.
     query_timeout: 2 * timeoutMs,
     keepAlive: true,
   }
 }
 
-function columnsOf(batch: readonly ConnectorMessage[]): unknown[] {
-  const ids = batch.map(({ id }) => id)
-  const topics = batch.map(({ topic }) => topic)
-  const payloads = batch.map(({ payload }) => payload)
-  const properties = batch.map(message => (message.properties ? JSON.stringify(propertiesOf(message)) : null))
-  return [
-    binaryArray(TEXT_OID, ids),
-    `{${batch.map(({ enqueuedUs }) => enqueuedUs).join()}}`,
-    binaryArray(TEXT_OID, topics),
-    binaryArray(BYTEA_OID, payloads),
-    `{${batch.map(({ qos }) => qos).join()}}`,
-    `{${batch.map(({ retain }) => retain).join()}}`,
-    binaryArray(TEXT_OID, batch.map(clientIdOf)),
-    binaryArray(TEXT_OID, properties),
-  ]
-}
-
-/** Encodes an array in PostgreSQL's binary format, which needs no escaping and no hex digits. `pg` sends a Buffer as binary. */
-function binaryArray(elementOid: number, values: readonly (Uint8Array | string | null)[]): Buffer {
-  // Dimensions, whether there are nulls, element type, length, lower bound.
-  const header = [1, Number(values.includes(null)), elementOid, values.length, 1]
-  let size = 4 * header.length
-  for (const value of values) size += 4 + (value === null ? 0 : Buffer.byteLength(value))
-  const bytes = Buffer.allocUnsafe(size)
-  let at = header.reduce((offset, field) => bytes.writeInt32BE(field, offset), 0)
-  for (const value of values) {
-    if (value === null) at = bytes.writeInt32BE(-1, at)
-    else if (typeof value === 'string') {
-      const length = bytes.write(value, at + 4)
-      at = bytes.writeInt32BE(length, at) + length
-    } else {
-      bytes.set(value, at + 4)
-      at = bytes.writeInt32BE(value.length, at) + value.length
-    }
-  }
-  return bytes
-}
-
-/** True if the error is attributed to a row's content. Other errors, such as those that any row would cause, must be retried. */
+/** True if the error is attributed to a row's content. For other errors, the sender finds out whether a row is the cause. */
 function isCausedByRow(error: unknown): boolean {
   if (!(error instanceof pg.DatabaseError)) return false
   const { code = '', constraint, routine } = error

@@ -67,7 +67,7 @@ export interface ConnectorMessage {
  *   one verdict per message. Only later messages with the same topic wait.
  * - `failed`: an error that names no message, such as HTTP 500, on a connection that remains usable.
  * - `suspect`: like `failed`, but the sender reopens the destination. A timeout or a rejected promise counts as `suspect`.
- * - `throttled`: like `retry`, until a single message has been throttled for a minute, and from then on like `failed`.
+ * - `throttled`: like `retry`, until a single message has been throttled for 30 s, and from then on like `failed`.
  */
 export interface SendFailure {
   readonly outcome: 'retry' | 'unavailable' | 'reject' | 'refused' | 'failed' | 'suspect' | 'throttled'

@@ -9,6 +9,8 @@ export interface Entry {
   readonly bytes: number
   /** Size limit of a batch that contains this message. It is lowered when a batch fails, to find the message at fault. */
   batchMax: number
+  /** True once the message has been `refused` or `unavailable`. */
+  wasHeld: boolean
 }
 
 /** Messages that wait because an earlier message of their group has failed, while other groups are sent. Each group is in queue order. */

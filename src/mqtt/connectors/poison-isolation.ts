@@ -19,7 +19,7 @@ const FAILURES_MIN = 8
 const TIMEOUT_WEIGHT = 3
 /** Nor before it has failed for this long, unless another poison message was found within `RECENT_MS`. */
 const PATIENCE_MS = 5000
-/** Replaces `PATIENCE_MS` if two suspects were accepted within `RECENT_MS`, that is, if the destination fails at random. */
+/** Replaces `PATIENCE_MS` if two suspects were accepted within `RECENT_MS`. */
 const UNSTABLE_PATIENCE_MS = 15_000
 const RECENT_MS = 30_000
 const STRIKES_MIN = 4
@@ -106,6 +106,11 @@ export class PoisonIsolation {
     return this.#clock.now() - this.#rejectedAtMs < RECENT_MS
   }
 
+  /** True if the destination fails at random, or enforces a rate limit with an ordinary error. */
+  get isUnstable(): boolean {
+    return this.#clock.now() - this.#clearedAtMs[0] < RECENT_MS
+  }
+
   isSuspect(entry: Entry): boolean {
     return this.#find(entry) !== undefined
   }
@@ -186,7 +191,7 @@ export class PoisonIsolation {
       return 'poison'
     }
 
-    const isUrgent = this.expectsPoison && (isStrike || suspect.failures < FAILURES_MIN)
+    const isUrgent = this.expectsPoison && (isStrike || suspect.failures <= FAILURES_MIN)
     const delayMs = isUrgent ? 0 : Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** (suspect.failures - 1))
     suspect.dueMs = nowMs + delayMs
     if (this.#stalledSinceMs === undefined) {
@@ -242,7 +247,7 @@ export class PoisonIsolation {
 
   get #patienceMs(): number {
     if (this.expectsPoison) return 0
-    return this.#clock.now() - this.#clearedAtMs[0] < RECENT_MS ? UNSTABLE_PATIENCE_MS : PATIENCE_MS
+    return this.isUnstable ? UNSTABLE_PATIENCE_MS : PATIENCE_MS
   }
 
   #find(entry: Entry): Suspect | undefined {

@@ -5,6 +5,7 @@ const LIMIT_MAX = 4096
 const TIMEOUT_SHARE = 0.7
 /** Most rate limits refill within this time, so a batch that is throttled for longer is probably too large. */
 const REFILL_MS = 1000
+const REFILL_MS_MAX = 60_000
 
 export class SendLimit {
   readonly #timeoutMs: number
@@ -14,8 +15,8 @@ export class SendLimit {
   /** The next increase. It doubles each time, so the limit stays near its last reduction for a while, but recovers from an outage quickly. */
   #step = 1
   #throttledSinceMs: number | undefined
-  /** How long the previous period of throttling lasted. */
-  #lastThrottledMs = 0
+  /** How long the last two periods of throttling lasted. The shorter one counts, because the other may have been an outage. */
+  #periodsMs: [number, number] = [0, 0]
 
   constructor(timeoutMs: number) {
     this.#timeoutMs = this.#deadlineMs = timeoutMs
@@ -27,7 +28,8 @@ export class SendLimit {
 
   /** `load` is the number of messages that were in flight with the batch, including its own. */
   accepted(load: number, elapsedMs: number, nowMs: number): void {
-    if (this.#throttledSinceMs !== undefined) this.#lastThrottledMs = nowMs - this.#throttledSinceMs
+    if (this.#throttledSinceMs !== undefined)
+      this.#periodsMs = [this.#periodsMs[1], nowMs - this.#throttledSinceMs]
     this.#throttledSinceMs = undefined
     if (load < this.value) return
     // The response time may not depend on the load at all, so the limit keeps growing slowly beyond the estimate.
@@ -44,15 +46,14 @@ export class SendLimit {
     this.reduceTo(load / 8)
   }
 
-  /**
-   * Halves the limit once waiting has not helped. Halving at once would starve a destination that limits requests rather than messages.
-   * Returns the time in ms for which the destination has been throttling.
-   */
-  throttled(load: number, nowMs: number): number {
-    const forMs = nowMs - (this.#throttledSinceMs ??= nowMs)
-    if (forMs > Math.max(REFILL_MS, Math.min(2 * this.#lastThrottledMs, 60 * REFILL_MS)))
-      this.reduceTo(load / 2)
-    return forMs
+  /** Records a failure that may be caused by a rate limit. Returns the time since the first such failure after the last acceptance. */
+  throttledForMs(nowMs: number): number {
+    return nowMs - (this.#throttledSinceMs ??= nowMs)
+  }
+
+  /** False while a rate limit may still refill. Shrinking batches before then would starve a destination that limits requests. */
+  isTooLong(throttledMs: number): boolean {
+    return throttledMs > Math.max(REFILL_MS, Math.min(2 * Math.min(...this.#periodsMs), REFILL_MS_MAX))
   }
 
   reduceTo(limit: number): void {

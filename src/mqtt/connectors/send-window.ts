@@ -27,7 +27,7 @@ const BEHIND_SUSPECTS_MAX = 8192
 const HOLD_MS_MIN = 100
 const HOLD_MS_MAX = 10_000
 /** Once the destination has throttled for this long, a single message that is throttled may be the cause. */
-const THROTTLED_MS_MAX = 60_000
+const THROTTLED_MS_MAX = 30_000
 
 export interface WindowPorts {
   readonly clock: Clock
@@ -123,6 +123,7 @@ export class SendWindow {
       sequence: this.#sequence++,
       bytes: queuedBytes(delivery.publication),
       batchMax: Infinity,
+      wasHeld: false,
     }
     this.#size++
     this.#bytes += entry.bytes
@@ -242,6 +243,7 @@ export class SendWindow {
   #deliver(entry: Entry, verdict: 'accepted' | 'written'): void {
     this.#forget(entry)
     this.#ports.settle(entry.delivery, undefined)
+    if (entry.wasHeld) this.#holdBackoff.reset()
     if (verdict === 'written') return this.#isolation.remove(entry)
     this.#refusals.accepted(entry)
     if (this.#refused.count > 0) {
@@ -260,6 +262,7 @@ export class SendWindow {
 
   /** Holds a `refused` or `unavailable` message for a later attempt. Returns false if it is rejected instead. */
   #hold(entry: Entry, failure: SendFailure): boolean {
+    entry.wasHeld = true
     if (failure.outcome === 'unavailable') this.#unavailable.hold(entry)
     else if (!this.#refusals.isFinal(entry)) this.#refused.hold(entry)
     else {
@@ -280,18 +283,28 @@ export class SendWindow {
     const { outcome, isTimeout = false } = failure
     const nowMs = this.#ports.clock.now()
     const alone = failed.length === 1 && this.#inFlightCount === 0 ? failed[0] : undefined
-    const isThrottled = outcome === 'retry' || outcome === 'throttled'
-    const throttledMs = isThrottled ? this.#limit.throttled(batch.load, nowMs) : 0
-    const isAmbiguous =
-      outcome === 'throttled'
-        ? alone !== undefined && (batch.isIsolated || throttledMs > THROTTLED_MS_MAX)
-        : outcome !== 'retry' && outcome !== 'unavailable'
+    const throttledMs = this.#limit.throttledForMs(nowMs)
+    const hasWaited = this.#limit.isTooLong(throttledMs)
+    const isTooLarge = hasWaited && batch.load > 1 && (outcome === 'retry' || outcome === 'throttled')
+    if (isTooLarge) this.#limit.reduceTo(batch.load / 2)
+    let isAmbiguous = outcome !== 'retry' && outcome !== 'unavailable'
+    if (outcome === 'throttled')
+      isAmbiguous = alone !== undefined && (batch.isIsolated || throttledMs > THROTTLED_MS_MAX)
+    // Some rate limiters answer 503, for example. Splitting every batch at once would send them one message per request.
+    else if (
+      alone === undefined &&
+      this.#isolation.isUnstable &&
+      !hasWaited &&
+      !isTimeout &&
+      !this.#isPipelined
+    )
+      isAmbiguous = false
     reaction.mustReconnect = outcome === 'suspect'
     if (isTimeout) this.#limit.timedOut(batch.load, nowMs - batch.sentAtMs)
 
     if (!isAmbiguous) {
       this.#requeue(failed)
-      reaction.pause = 'backoff'
+      reaction.pause = isTooLarge ? 'brief' : 'backoff'
     } else if (alone === undefined) {
       this.#isolation.batchFailed()
       if (this.#isPipelined) this.#limit.reduceTo(1)
@@ -319,7 +332,7 @@ export class SendWindow {
   }
 
   #forget(entry: Entry): void {
-    if (--this.#size === 0) this.#holdBackoff.reset()
+    this.#size--
     this.#bytes -= entry.bytes
   }
 

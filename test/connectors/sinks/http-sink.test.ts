@@ -56,20 +56,78 @@ describe('HTTP sink', () => {
     })
   })
 
-  it('rejects messages on HTTP 400, 413 and 422, and fails the send on other errors so that it is retried', async () => {
+  it('rejects messages only on HTTP 400, 413 and 422, and reconnects only on 401 and 403', async () => {
     const sink = await connect()
-    for (const status of [301, 400, 403, 404, 413, 422, 429, 500]) {
-      server.answer = request => ({ status: isEmpty(request) ? 200 : status })
-      const result = await sink.send([message('1')]).catch(() => 'retried')
-      const error = `${server.url} responded with HTTP ${status}`
-      assert.deepEqual(result, [400, 413, 422].includes(status) ? { outcome: 'reject', error } : 'retried')
+    const outcomes = {
+      reject: [400, 413, 422],
+      suspect: [401, 403],
+      throttled: [429],
+      failed: [301, 404, 500, 503, 504],
+    }
+    for (const [outcome, statuses] of Object.entries(outcomes))
+      for (const status of statuses) {
+        server.answer = request => ({ status: isEmpty(request) ? 200 : status })
+        assert.partialDeepStrictEqual(await sink.send([message('1')]), {
+          outcome,
+          ...(status === 504 && { isTimeout: true }),
+        })
+      }
+  })
+
+  it('does not reject a single message if an empty batch also gets HTTP 400', async () => {
+    const sink = await connect()
+    server.answer = () => ({ status: 400 })
+    const error = `${server.url} responded to an empty batch with HTTP 400`
+    assert.deepEqual(await sink.send([message('1')]), { outcome: 'suspect', error })
+  })
+
+  it('confirms a rejection with one more request if the empty batch was throttled', async () => {
+    const sink = await connect()
+    server.answer = request => ({ status: isEmpty(request) ? 429 : 400 })
+    assert.partialDeepStrictEqual(await sink.send([message('1')]), { outcome: 'throttled' })
+    server.answer = request => ({ status: isEmpty(request) ? 200 : 429 })
+    assert.partialDeepStrictEqual(await sink.send([message('1')]), { outcome: 'reject' })
+  })
+
+  it('reads Retry-After in seconds and in each date format, also when it connects, and ignores other values', async () => {
+    const sink = await connect()
+    const date = 'Sun, 06 Nov 1994 08:49:30 GMT'
+    const answer = (value: string) => () => ({ status: 503, headers: { 'retry-after': value, date } })
+    for (const value of [
+      '7',
+      'Sun, 06 Nov 1994 08:49:37 GMT',
+      'Sunday, 06-Nov-94 08:49:37 GMT',
+      'Sun Nov  6 08:49:37 1994',
+    ]) {
+      server.answer = answer(value)
+      assert.partialDeepStrictEqual(await sink.send([message('1')]), {
+        outcome: 'throttled',
+        retryAfterMs: 7000,
+      })
+      await assert.rejects(connect(), { retryAfterMs: 7000 })
+    }
+    for (const value of ['soon', '-1', '']) {
+      server.answer = answer(value)
+      assert.deepEqual(await sink.send([message('1')]), {
+        outcome: 'failed',
+        error: `${server.url} responded with HTTP 503`,
+      })
     }
   })
 
-  it('fails the send instead of rejecting a single message if an empty batch also gets HTTP 400', async () => {
+  it('accepts a 2xx response whose body is large or never ends, and sends a User-Agent', async () => {
     const sink = await connect()
-    server.answer = () => ({ status: 400 })
-    await assert.rejects(sink.send([message('1')]), /empty batch with HTTP 400/)
+    for (const answer of [
+      { body: 'x'.repeat(3_000_000) },
+      { body: 'x', headers: { 'content-length': '2' } },
+    ]) {
+      server.answer = () => answer
+      assert.equal(await sink.send([message('1')]), 'accepted')
+    }
+    assert.deepEqual(
+      server.requests.map(({ headers }) => headers['user-agent']),
+      ['grapevine', 'grapevine', 'grapevine'],
+    )
   })
 
   it('aborts a request on close and does not repeat it', async () => {

@@ -113,7 +113,7 @@ describe('Kafka sink', function () {
     await server.createTopic('small')
     const sink = await connect('small')
     const result = await sink.send([message('large', { payload: Buffer.alloc(2_000_000) })])
-    assert.partialDeepStrictEqual(result, { outcome: 'reject' })
+    assert.partialDeepStrictEqual(result, [{ outcome: 'reject' }])
     assert.equal(await sink.send([message('next')]), 'accepted')
     assert.deepEqual(
       (await recordsOf(server, 'small')).map(({ value }) => value.toString()),

@@ -20,6 +20,12 @@ describe('PostgreSQL sink', function () {
       { type: 'postgres', url: server.urlOf('sink'), table, passwordFile: 'password', ...keys },
       { password: PASSWORD, ca, ...secrets },
     )
+  const test = (table: string) => open({ type: 'postgres', url: server.urlOf('admin'), table }, {}, true)
+  const idsOf = async (table: string) =>
+    (await server.query<{ id: string }>(`SELECT id FROM ${table} ORDER BY id`)).map(({ id }) => id)
+  const trigger = (table: string, body: string) =>
+    server.query(`CREATE FUNCTION ${table}() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN ${body} END $$;
+      CREATE TRIGGER own BEFORE INSERT ON ${table} FOR EACH ROW EXECUTE FUNCTION ${table}()`)
   const create = (table: string, columns = SINK_COLUMNS, rest = '') =>
     server.query(`CREATE TABLE "${table}" (${columns}) ${rest}; GRANT INSERT ON "${table}" TO sink`)
 
@@ -91,13 +97,97 @@ describe('PostgreSQL sink', function () {
     assert.deepEqual(await server.query('SELECT id FROM checked'), [{ id: '3' }])
   })
 
-  it('fails the send instead of rejecting messages on a dropped table, a missing partition or an extra NOT NULL column', async () => {
+  it('rejects no message because of a dropped table, a missing partition or an extra NOT NULL column', async () => {
     await create('dropped')
     await create('ranged', SINK_COLUMNS.replace(' PRIMARY KEY', ''), 'PARTITION BY RANGE (time)')
     await create('wide', `${SINK_COLUMNS}, site text NOT NULL`)
     const sinks = await Promise.all(['dropped', 'ranged', 'wide'].map(table => connect(table)))
     await server.query('DROP TABLE dropped')
-    for (const sink of sinks) await assert.rejects(sink.send([message('1')]), /SQLSTATE/)
+    assert.partialDeepStrictEqual(await Promise.all(sinks.map(sink => sink.send([message('1')]))), [
+      { outcome: 'suspect' },
+      { outcome: 'failed' },
+      { outcome: 'failed' },
+    ])
+  })
+
+  for (const privileges of ['INSERT', 'INSERT, SELECT'])
+    it(`tells a replay from a violation of another key, with ${privileges} on a partitioned table`, async () => {
+      const table = `keyed${privileges.length}`
+      const columns = `${SINK_COLUMNS.replace(' PRIMARY KEY', '')}, PRIMARY KEY (id, time)`
+      await create(table, columns, 'PARTITION BY RANGE (time)')
+      await server.query(
+        `CREATE TABLE ${table}_all PARTITION OF ${table} DEFAULT; GRANT ${privileges} ON ${table} TO sink`,
+      )
+      await test(table)
+      const sink = await connect(table)
+      assert.equal(await sink.send([message('1')]), 'accepted')
+      assert.equal(await sink.send([message('1'), message('2')]), 'accepted')
+      await server.query(`CREATE UNIQUE INDEX ON ${table}_all (payload)`)
+      const clash = message('3', { payload: Buffer.from('1') })
+      assert.equal(await sink.send([message('2')]), 'accepted')
+      for (const batch of [[clash], [message('2'), clash, message('4')]])
+        assert.partialDeepStrictEqual(await sink.send(batch), { outcome: 'reject' })
+      assert.deepEqual(await idsOf(table), ['1', '2'])
+    })
+
+  it('does not accept a row that a trigger discards', async () => {
+    await create('filtered', `${SINK_COLUMNS}, serial bigint GENERATED ALWAYS AS IDENTITY`)
+    await trigger('filtered', "IF NEW.topic = 'bad' THEN RETURN NULL; END IF; RETURN NEW;")
+    const sink = await connect('filtered')
+    const bad = message('2', { topic: 'bad' })
+    assert.partialDeepStrictEqual(await sink.send([bad]), [{ outcome: 'refused' }])
+    assert.partialDeepStrictEqual(await sink.send([message('1'), bad]), { outcome: 'reject' })
+    assert.deepEqual(await idsOf('filtered'), [])
+    for (const _ of ['first', 'replay']) assert.equal(await sink.send([message('1')]), 'accepted')
+    assert.deepEqual(await idsOf('filtered'), ['1'])
+  })
+
+  it('accepts rows that a trigger or a view stores in another table, and their replays', async () => {
+    for (const table of ['routed', 'target']) await create(table)
+    await trigger('routed', 'INSERT INTO target VALUES (NEW.*); RETURN NULL;')
+    await server.query('CREATE VIEW facade AS SELECT * FROM target; GRANT INSERT ON facade TO sink')
+    for (const table of ['routed', 'facade']) {
+      await test(table)
+      const sink = await connect(table)
+      assert.equal(await sink.send([message(`${table}1`), message(`${table}2`)]), 'accepted')
+      assert.equal(await sink.send([message(`${table}1`)]), 'accepted')
+    }
+    assert.deepEqual(await idsOf('target'), ['facade1', 'facade2', 'routed1', 'routed2'])
+  })
+
+  it('stores the payload unchanged in a text column, and rejects one that is not UTF-8', async () => {
+    await create('texts', SINK_COLUMNS.replace('bytea', 'varchar'))
+    const sink = await connect('texts')
+    assert.equal(await sink.send([message('ü\\x41')]), 'accepted')
+    assert.partialDeepStrictEqual(await sink.send([awkward]), { outcome: 'reject' })
+    assert.deepEqual(await server.query('SELECT payload FROM texts'), [{ payload: 'ü\\x41' }])
+  })
+
+  it('fails a connection test for an unsuitable table, which a running sink still opens', async () => {
+    const keyless = SINK_COLUMNS.replace(' PRIMARY KEY', '')
+    const faults = [
+      [keyless, /no primary key or unique index on id/],
+      [
+        `${keyless}, serial bigserial, PRIMARY KEY (id, serial), UNIQUE (topic)`,
+        /no primary key or unique index on id/,
+      ],
+      [`${SINK_COLUMNS}, site text NOT NULL`, /site is NOT NULL.*give it a default/],
+      [SINK_COLUMNS.replace('client_id text', 'client_id text NOT NULL'), /client_id is NOT NULL/],
+      [SINK_COLUMNS.replace('id text', 'id varchar(20)'), /id holds 20 characters/],
+      [SINK_COLUMNS.replace('timestamptz', 'date'), /time has the type date/],
+    ] as const
+    for (const [index, [columns, error]] of faults.entries()) {
+      await create(`unsuitable${index}`, columns)
+      await assert.rejects(test(`unsuitable${index}`), error)
+      await connect(`unsuitable${index}`)
+    }
+  })
+
+  it('has the server cancel a statement that exceeds timeoutMs', async () => {
+    await create('sleepy')
+    await trigger('sleepy', 'PERFORM pg_sleep(600); RETURN NEW;')
+    const sink = await connect('sleepy', { timeoutMs: 2000 })
+    assert.partialDeepStrictEqual(await sink.send([message('1')]), { outcome: 'suspect', isTimeout: true })
   })
 
   it('reports the loss of an idle connection', async () => {

@@ -4,16 +4,22 @@ import { connectorSchema, connectorTypes } from '../../../src/connectors/connect
 import type { ConnectorMessage, Destination, DriverContext } from '../../../src/core/ports/connectors.ts'
 import { propertyBlock } from '../../../src/mqtt/wire/properties.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
+import { silentLogger } from '../../support/silent-logger.ts'
 
 /** Call inside `describe`. Returns a function that opens a sink. Open sinks are closed after each test. */
 export function sinkOpener() {
   const opened: Destination[] = []
   afterEach(() => opened.splice(0).forEach(destination => destination.close()))
 
-  return async (keys: { type: string } & Record<string, unknown>, secrets: Record<string, string> = {}) => {
+  return async (
+    keys: { type: string } & Record<string, unknown>,
+    secrets: Record<string, string> = {},
+    isTest = false,
+  ) => {
     const definition = connectorSchema.parse({ name: 'out', filters: ['#'], ...keys })
     const context = {
       ...{ cluster: 'plant', clock: new SystemClock(), random: new SeededRandom(1) },
+      ...{ logger: silentLogger, isTest },
       readSecret: file => Promise.resolve(secrets[file] ?? ''),
     } satisfies Partial<DriverContext>
     const driver = await connectorTypes

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { NumericMap, produceV11 } from '@platformatic/kafka'
 import fc from 'fast-check'
-import { encodeRequest } from '../../../src/connectors/sinks/kafka-producer.ts'
+import { encodeRequest } from '../../../src/connectors/sinks/kafka-encoder.ts'
 
 const bytes = fc
   .oneof(fc.uint8Array(), fc.uint8Array({ minLength: 60, maxLength: 70 }))
