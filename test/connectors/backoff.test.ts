@@ -22,6 +22,7 @@ describe('A sender whose destination is down for an hour', () => {
           return Promise.resolve({ limits, send: () => Promise.resolve('accepted'), close: () => undefined })
         },
         messageOf: () => ({}) as ConnectorMessage,
+        requestMore: () => undefined,
         settle: ({ position }, outcome) => settled.push(`${position} ${outcome}`),
       },
       { timeoutMs: 1000, publishesPerSecond: undefined },

@@ -69,6 +69,7 @@ export class ScriptedSender {
         },
         messageOf: ({ position, publication }) =>
           ({ id: String(position), topic: publication.topic }) as ConnectorMessage,
+        requestMore: () => this.#feed(),
         settle: ({ position }, outcome) => {
           this.#settledCount++
           this.#feed()

@@ -73,6 +73,7 @@ export class RunningConnector {
         messageOf: delivery => this.#messageOf(delivery),
         discards: delivery => this.#discards(delivery),
         settle: (delivery, outcome) => dispatcher.settle(this.#consumer, delivery, outcome),
+        requestMore: () => dispatcher.flush(),
         redact: text => this.loader.redact(text),
       },
       { timeoutMs, publishesPerSecond: rate && rate / count },

@@ -68,6 +68,8 @@ export class SendWindow {
   readonly #holdBackoff: Backoff
   /** When `#refused` and `#unavailable` are sent again. */
   #releaseAtMs = Infinity
+  /** True if a message was accepted since they were last released. */
+  #hasAccepted = false
   /** In queue order. */
   #waiting: Entry[] = []
   /** Not a `Set`, whose old tables would make the garbage collector promote every message (see inflight-table.ts). */
@@ -103,7 +105,7 @@ export class SendWindow {
     if (this.heldCount === 0) return Infinity
     const nowMs = this.#ports.clock.now()
     const atMs = Math.min(this.#releaseAtMs, this.#isolation.nextRetry()?.atMs ?? Infinity)
-    return atMs > nowMs ? atMs - nowMs : this.#inFlightCount > 0 ? Infinity : 1
+    return atMs > nowMs ? atMs - nowMs : this.#inFlightCount > 0 ? Infinity : HOLD_MS_MIN
   }
 
   /**
@@ -144,7 +146,8 @@ export class SendWindow {
     if (this.#inFlight.length >= limits.batchesMax || this.#inFlight[0]?.isIsolated === true) return undefined
     this.#isPipelined = limits.batchesMax > 1
     const nowMs = this.#ports.clock.now()
-    if (nowMs >= this.#releaseAtMs) this.#releaseHeld()
+    // Until something is accepted, retries would only keep the messages behind them from being tried.
+    if (nowMs >= this.#releaseAtMs && (this.#hasAccepted || this.#waiting.length === 0)) this.#releaseHeld()
     const retry = this.#isolation.nextRetry()
     const due = retry !== undefined && retry.atMs <= nowMs ? retry : undefined
     if (due?.isFirst !== true) {
@@ -245,6 +248,7 @@ export class SendWindow {
     this.#ports.settle(entry.delivery, undefined)
     if (entry.wasHeld) this.#holdBackoff.reset()
     if (verdict === 'written') return this.#isolation.remove(entry)
+    this.#hasAccepted = true
     this.#refusals.accepted(entry)
     if (this.#refused.count > 0) {
       this.#holdBackoff.reset()
@@ -275,6 +279,7 @@ export class SendWindow {
 
   #releaseHeld(): void {
     this.#releaseAtMs = Infinity
+    this.#hasAccepted = false
     this.#requeue([...this.#refused.releaseAll(), ...this.#unavailable.releaseAll()])
   }
 

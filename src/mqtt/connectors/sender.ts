@@ -42,6 +42,8 @@ export interface SenderPorts {
   /** Settles a message that must no longer be sent, such as an expired one, and returns true for it. */
   readonly discards: (delivery: Delivery) => boolean
   settle(delivery: Delivery, outcome: 'done' | 'reject'): void
+  /** Asks the queue for messages. Settling a message does that too. */
+  requestMore(): void
   /** Redacts secrets and escapes control characters in an error text, for logs and the admin API. */
   redact(text: string): string
 }
@@ -154,6 +156,7 @@ export class Sender {
       void this.#send(connection, destination, batch)
     }
     if (this.#window.size === 0 && this.#connection === connection) this.#setHealthy()
+    if (this.#window.heldCount > 0 && this.hasRoom) this.#ports.requestMore()
     const { wakeInMs } = this.#window
     this.#wake?.cancel()
     this.#wake =
