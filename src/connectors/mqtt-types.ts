@@ -1,8 +1,8 @@
 /** The connector types `mqtt` (bridges) and `link`. Their drivers are in src/mqtt/bridges. */
 import { z } from 'zod'
 import { limits } from '../core/limits.ts'
-import type { BridgeTopic, Dial } from '../core/ports/bridges.ts'
-import { hasWildcard, topicFilterFault } from '../core/topic.ts'
+import { bridgeStateTopic, type BridgeTopic, type Dial } from '../core/ports/bridges.ts'
+import { hasWildcard, isReservedTopic, topicFilterFault, topicNameFault } from '../core/topic.ts'
 import { commonKeys, defineConnectorType, passwordFile, tlsFiles } from './common-keys.ts'
 
 const mqttString = z
@@ -57,6 +57,15 @@ const prefix = z
   .refine(text => !hasWildcard(text), 'expected no wildcards')
   .default('')
 
+/** Local topics that have a meaning in this broker, and therefore do not reach a connector's queue as ordinary messages. */
+export const BROKER_TOPIC = /^\$(SYS|share|queue|stream)(\/|$)/
+const BROKER_TOPIC_FAULT = 'must not begin with $SYS, $share, $queue or $stream'
+
+export function isStateTopic(topic: string): boolean {
+  const isOwn = topic.startsWith('$SYS') ? isReservedTopic(topic) : BROKER_TOPIC.test(topic)
+  return !isOwn && topicNameFault(topic, limits.queueFilterLevelsMax) === undefined
+}
+
 const bridgeTopic = z
   .strictObject({
     filter: z.string().max(1024).describe('topic filter, without the prefixes'),
@@ -69,7 +78,7 @@ const bridgeTopic = z
     const fault =
       topicFilterFault(localPrefix + filter, limits.queueFilterLevelsMax) ??
       topicFilterFault(remotePrefix + filter, Infinity) ??
-      (direction !== 'in' && (localPrefix + filter).startsWith('$') ? 'must not begin with $' : undefined)
+      (direction !== 'in' && BROKER_TOPIC.test(localPrefix + filter) ? BROKER_TOPIC_FAULT : undefined)
     if (fault !== undefined)
       context.addIssue({ code: 'custom', path: ['filter'], message: `with its prefix, the filter ${fault}` })
   })
@@ -112,6 +121,34 @@ const bridgeSchema = z
       .max(268_435_455)
       .optional()
       .describe('larger outbound messages are rejected (default: the limit in CONNACK)'),
+    // The keys below have no default values, so that a definition without them equals the one that version 0.2.0 stored.
+    relay: z
+      .boolean()
+      .optional()
+      .describe('true also sends the messages that arrived through another bridge (default: false)'),
+    queueWhileOffline: z
+      .enum(['all', 'qos1', 'none'])
+      .optional()
+      .describe(
+        'outbound messages that are kept while the bridge is disconnected; qos1 discards those published or bridged at QoS 0 (default: all)',
+      ),
+    preferFirstUrl: z
+      .boolean()
+      .optional()
+      .describe('true returns to the first of urls as soon as it accepts connections (default: false)'),
+    notifications: z
+      .strictObject({
+        topic: mqttString
+          .refine(isStateTopic, 'expected a topic without wildcards that clients may publish to')
+          .optional()
+          .describe('topic of the state (default: $SYS/broker/connection/CLIENT-ID/state)'),
+        localOnly: z
+          .boolean()
+          .optional()
+          .describe('true does not publish the state on the remote broker (default: false)'),
+      })
+      .optional()
+      .describe('publishes the retained state 1 while the bridge is connected, and 0 otherwise'),
   })
   .superRefine((bridge, context) => {
     checkRemote(bridge, context)
@@ -119,6 +156,9 @@ const bridgeSchema = z
       context.addIssue({ code: 'custom', path: [key], message })
     if (bridge.partitions > 1 && bridge.topics.some(({ direction }) => direction !== 'out'))
       refuse('partitions', 'a bridge with inbound topics has one partition')
+    const { notifications, clientId = bridge.name } = bridge
+    if (notifications && notifications.topic === undefined && !isStateTopic(bridgeStateTopic(clientId)))
+      refuse('notifications', 'a clientId with /, + or # cannot be part of the default topic; set topic')
     const derived = outboundFilters(bridge.topics)
     if (bridge.filters.some(filter => !derived.includes(filter)))
       refuse('filters', 'a bridge derives its filters from topics; remove this key')

@@ -80,3 +80,14 @@ export function levelsMatch(filter: readonly string[], topic: readonly string[])
   }
   return filter.length === topic.length
 }
+
+/** True if some topic may match both valid filters. Ignores that a leading wildcard does not match `$`. */
+export function filtersOverlap(one: string, other: string): boolean {
+  const [a, b] = [one.split('/'), other.split('/')]
+  for (let i = 0; i < Math.max(a.length, b.length); i++) {
+    if (a[i] === '#' || b[i] === '#') return true
+    if (a[i] === undefined || b[i] === undefined) return false
+    if (a[i] !== b[i] && a[i] !== '+' && b[i] !== '+') return false
+  }
+  return true
+}

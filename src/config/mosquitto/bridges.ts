@@ -1,12 +1,17 @@
 /** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it causes a warning, not an error. */
 import { connectorSchema } from '../../connectors/connector-types.ts'
+import { isStateTopic } from '../../connectors/mqtt-types.ts'
 import { errorMessage } from '../../core/errors.ts'
+import { bridgeStateTopic } from '../../core/ports/bridges.ts'
+import { bridgeTopics } from './bridge-topics.ts'
 import type { Values } from './listener-keys.ts'
-import type { ConfBridge, Directive } from './parse-conf.ts'
+import type { Conf, ConfBridge, Directive } from './parse-conf.ts'
 import type { Report } from './report.ts'
-import { boolean, integer, oneOf, words } from './value-syntax.ts'
+import { boolean, integer, oneOf, withoutComment, words, type Value } from './value-syntax.ts'
 
 const SECRETS_DIR = './grapevine-secrets'
+
+const NAME_LENGTH_MAX = 64
 
 const ALIASES: Readonly<Record<string, string>> = {
   addresses: 'address',
@@ -18,12 +23,15 @@ const ALIASES: Readonly<Record<string, string>> = {
 /** Options without an equivalent. Ignoring them would make the bridge less secure, or unable to connect. */
 const UNSUPPORTED = ['bridge_psk', 'bridge_identity', 'bridge_ciphers', 'bridge_ciphers_tls1.3']
 
-export function setBridges(values: Values, bridges: readonly ConfBridge[], report: Report): void {
+export function setBridges(values: Values, { bridges, global }: Conf, report: Report): void {
+  const qos0Option = global.options.get('queue_qos0_messages')
+  const queuesQos0 = qos0Option?.value === true
+  if (qos0Option !== undefined) report.note(qos0Option, 'ignored for clients; it applies to bridges only')
   const connectors = new Map<string, object>()
   for (const bridge of bridges) {
     try {
       const converter = new BridgeConverter(bridge)
-      const connector = converter.convert(values.has('auth.aclFile'))
+      const connector = converter.convert(values.has('auth.aclFile'), queuesQos0)
       const [issue] = connectorSchema.safeParse(connector).error?.issues ?? []
       if (issue !== undefined) throw new Error(`${issue.path.join('.')}: ${issue.message}`)
       if (connectors.has(converter.name)) throw new Error('another bridge has the same name')
@@ -48,13 +56,16 @@ class BridgeConverter {
 
   constructor({ at, options }: ConfBridge) {
     this.#at = at
-    this.name = String(at.value).replace(/[^\w.-]/g, '-')
+    this.name = withoutComment(String(at.value))
+      .replace(/[^\w.-]/g, '-')
+      .replace(/^[_.-]/, 'bridge$&')
+      .slice(0, NAME_LENGTH_MAX)
     this.#topics = options.filter(({ name }) => name === 'topic')
     this.#options = new Map(options.map(option => [ALIASES[option.name] ?? option.name, option]))
     this.#options.delete('topic')
   }
 
-  convert(hasAcl: boolean): object {
+  convert(hasAcl: boolean, queuesQos0: boolean): object {
     const unsupported = UNSUPPORTED.find(name => this.#options.has(name))
     if (unsupported !== undefined) throw new Error(`${unsupported} has no equivalent`)
     if (this.#take('bridge_require_ocsp', boolean) === true) throw new Error('Grapevine does not check OCSP')
@@ -66,15 +77,22 @@ class BridgeConverter {
     const isClean = this.#take('cleansession', boolean) === true
     const expiry = this.#take('bridge_session_expiry_interval', integer(0, 0xffff_ffff))
     const { isTls, tls } = this.#tls()
-    const addresses = this.#take('address', words)
+    const addresses = this.#take('address', text => words(withoutComment(text)))
     if (addresses === undefined) throw new Error('it has no address')
+    const isRoundRobin = this.#take('round_robin', boolean) === true
+    const isLocalClean = this.#take('local_cleansession', boolean) ?? isClean
+    const isLazy = this.#startType() === 'lazy'
+    const clientId = this.#take('remote_clientid', String)
+    const topics = bridgeTopics(this.#topics, (at, text) => this.notes.push([at, text]))
+    const queues = isLocalClean ? 'none' : queuesQos0 || isLazy ? undefined : 'qos1'
     const connector = {
       name: this.name,
       type: 'mqtt',
       urls: addresses.map(address => urlOf(address, isTls)),
+      preferFirstUrl: addresses.length > 1 && !isRoundRobin ? true : undefined,
       protocolVersion: isVersion5 ? '5' : '3.1.1',
       bridgeFlag: isPrivate && !isVersion5 ? true : undefined,
-      clientId: this.#take('remote_clientid', String),
+      clientId,
       username: this.#take('remote_username', String),
       passwordFile: this.#secret('remote_password', 'password', 'write the password to'),
       tls,
@@ -82,17 +100,47 @@ class BridgeConverter {
       sessionExpiryInterval: isClean ? 0 : expiry,
       forwardRetain: this.#take('bridge_outgoing_retain', boolean),
       packetBytesMax: this.#take('bridge_max_packet_size', integer(0)) || undefined,
-      topics: this.#topics.map(topic => this.#topic(topic)),
+      relay: true,
+      queueWhileOffline: queues,
+      notifications: this.#notifications(clientId),
+      topics,
     }
     // Mosquitto's default client id is HOSTNAME.NAME, although its man page says name.hostname.
     if (connector.clientId === undefined)
       this.notes.push([
         this.#at,
-        'the client id changes; set clientId to HOSTNAME.NAME to keep the remote session',
+        'the client id changes; set clientId to HOSTNAME.NAME to keep the remote session and the state topic',
+      ])
+    const isExporting = topics.some(({ direction }) => direction !== 'in')
+    if (isExporting && !isLocalClean)
+      this.notes.push([
+        this.#at,
+        'unsent messages are limited by maxBytes (1 GiB), not by max_queued_messages',
       ])
     for (const option of this.#options.values())
       this.notes.push([option, 'ignored; Grapevine has no such setting'])
     return JSON.parse(JSON.stringify(connector)) as object // drops the undefined keys
+  }
+
+  #startType(): Value | undefined {
+    const directive = this.#options.get('start_type')
+    const type = this.#take('start_type', oneOf('automatic', 'lazy', 'once'))
+    if (directive !== undefined && type !== 'automatic')
+      this.notes.push([directive, 'the bridge stays connected and always reconnects, as with automatic'])
+    return type
+  }
+
+  #notifications(clientId: string | undefined): object | undefined {
+    const isOn = this.#take('notifications', boolean) ?? true
+    const localOnly = this.#take('notifications_local_only', boolean) || undefined
+    const directive = this.#options.get('notification_topic')
+    const topic = this.#take('notification_topic', String)
+    if (!isOn) return undefined
+    if (isStateTopic(topic ?? bridgeStateTopic(clientId ?? this.name))) return { topic, localOnly }
+    const text =
+      'the bridge publishes no state, because clients may not publish to its topic; set notifications.topic'
+    this.notes.push([directive ?? this.#at, text])
+    return undefined
   }
 
   #tls(): { isTls: boolean; tls: object | undefined } {
@@ -117,17 +165,6 @@ class BridgeConverter {
       alpn: this.#take('bridge_alpn', String),
     }
     return { isTls: true, tls: Object.values(tls).some(Boolean) ? tls : undefined }
-  }
-
-  #topic(directive: Directive): object {
-    const fields = words(String(directive.value).replace(/ #.*/, '')).map(word => (word === '""' ? '' : word))
-    const [filter, direction = 'out', qos = '0', localPrefix, remotePrefix] = fields
-    if (!/^[012]$/.test(qos)) throw new Error(`line ${directive.line}: expected QoS 0, 1 or 2`)
-    if (qos === '2') this.notes.push([directive, 'QoS 2 becomes QoS 1'])
-    return {
-      ...{ filter, direction: direction.toLowerCase(), qos: qos === '0' ? 0 : 1 },
-      ...{ localPrefix: localPrefix || undefined, remotePrefix: remotePrefix || undefined },
-    }
   }
 
   #take<T>(name: string, parse: (text: string) => T): T | undefined {

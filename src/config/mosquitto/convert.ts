@@ -48,7 +48,7 @@ export async function convertConf(file: ConfFile): Promise<Conversion> {
   }
   setListeners(values, endpoints, report)
   setLimits(values, conf.global.options, endpoints, report)
-  setBridges(values, conf.bridges, report)
+  setBridges(values, conf, report)
   report.throwFaults()
   report.note(
     undefined,

@@ -63,7 +63,7 @@ export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
   ...converted('global', integer(20), 'max_packet_size'),
   ...converted('global', integer(0, 268_435_455), 'message_size_limit'),
   ...converted('global', duration, 'persistent_client_expiration'),
-  ...converted('global', boolean, 'retain_available check_retain_source'),
+  ...converted('global', boolean, 'retain_available check_retain_source queue_qos0_messages'),
 
   ...harmless(boolean, 'connection_messages log_timestamp', LOGGING),
   ...harmless(text, 'log_dest log_facility log_timestamp_format log_type websockets_log_level', LOGGING),
@@ -78,7 +78,7 @@ export const DIRECTIVES: ReadonlyMap<string, Rule> = new Map([
   ...harmless(text, 'http_dir', 'Grapevine serves no static files'),
   ...harmless(boolean, 'enable_control_api', 'use the admin API'),
   ...harmless(boolean, 'disable_client_cert_date_checks', 'Grapevine always refuses expired certificates'),
-  ...harmless(boolean, 'allow_duplicate_messages queue_qos0_messages upgrade_outgoing_qos', TUNING),
+  ...harmless(boolean, 'allow_duplicate_messages upgrade_outgoing_qos', TUNING),
   ...harmless(boolean, 'set_tcp_nodelay auth_plugin_deny_special_chars', TUNING),
   ...harmless(text, 'dhparamfile max_inflight_bytes max_topic_alias_broker packet_buffer_size', TUNING),
   ...harmless(text, 'retain_expiry_interval retry_interval websockets_headers_size', TUNING),

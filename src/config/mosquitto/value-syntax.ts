@@ -19,6 +19,11 @@ export function words(rest: string): string[] {
   return rest.split(' ').filter(word => word !== '')
 }
 
+/** Cuts a value at a word, other than the first, that begins with `#`. Only some directives allow such a comment. */
+export function withoutComment(value: string): string {
+  return value.replace(/ #.*/, '').trimEnd()
+}
+
 /** Returns the whole rest of the line: `#` does not start a comment here. */
 export function text(rest: string): string {
   if (rest.trim() === '') throw new Error('the value is missing')

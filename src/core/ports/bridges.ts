@@ -33,6 +33,26 @@ export interface BridgeDefinition extends RemoteDefinition {
   /** In seconds. */
   readonly sessionExpiryInterval: number
   readonly packetBytesMax?: number | undefined
+  /** True also sends the messages that arrived through another bridge. */
+  readonly relay?: boolean | undefined
+  /** Which outbound messages outlast a lost connection; `all` if absent. */
+  readonly queueWhileOffline?: 'all' | 'qos1' | 'none' | undefined
+  readonly preferFirstUrl?: boolean | undefined
+  readonly notifications?: BridgeNotifications | undefined
+}
+
+interface BridgeNotifications {
+  readonly topic?: string | undefined
+  readonly localOnly?: boolean | undefined
+}
+
+export function isBridge(definition: ConnectorDefinition | undefined): definition is BridgeDefinition {
+  return definition?.type === 'mqtt'
+}
+
+/** Returns the topic on which a bridge with this client id reports its state by default. */
+export function bridgeStateTopic(clientId: string): string {
+  return `$SYS/broker/connection/${clientId}/state`
 }
 
 /** Maps between `localPrefix + filter` in this cluster and `remotePrefix + filter` on the remote broker. */

@@ -125,6 +125,10 @@ export interface ConnectorDriver {
   open(events: DestinationEvents): Promise<Destination>
   /** Returns false to keep a newly published message out of the queue. Must not keep a reference to `publication`. */
   wants?(publication: Publication): boolean
+  /** Returns true if a queued message must no longer be sent. It then counts as expired. */
+  readonly isObsolete?: (message: ConnectorMessage) => boolean
+  /** A current fault that does not stop the sending, such as a refused subscription. It is reported as the latest error. */
+  readonly warning?: SenderStatus['lastError']
   /** Sends the partition's retained messages again, for `grapevine connectors resync`. */
   resync?(): void
   /** Present if the driver can also bring messages into this cluster. */
@@ -142,6 +146,8 @@ export interface ImportCounters {
 export interface DriverContext {
   readonly nodeId: NodeId
   readonly cluster: string
+  /** The id of the connector's queue, which is unique across clusters. */
+  readonly connectorId: string
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

@@ -11,11 +11,11 @@ import type { DriverContext, ImportCounters } from '../../core/ports/connectors.
 import type { Publication } from '../../core/publication.ts'
 import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
 import { InProcessClient } from '../in-process/in-process-client.ts'
+import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { property, walkProperties } from '../wire/properties.ts'
 import { PublishEncoder } from '../wire/publish-encoder.ts'
-import { markCrossed } from './loop-marker.ts'
 import { describeReason } from './remote-error.ts'
 
 /** Backlog above which QoS 0 messages are dropped. Pausing reads instead would block the remote broker's PUBACKs. */
@@ -27,8 +27,8 @@ const OVERHEAD_BYTES = 500
 
 interface ImporterOwner {
   readonly counters: ImportCounters
-  /** Returns undefined if no inbound topic matches. */
-  localTopicOf(remoteTopic: string): string | undefined
+  /** Returns the properties, with loop markers, that the message has on its local topic. */
+  propertiesOf(message: Publication, localTopic: string): Uint8Array
   setPaused(isPaused: boolean): void
   /** Must close the remote connection, so that the remote broker resends the unacknowledged messages. */
   onLost(error: string): void
@@ -43,6 +43,8 @@ export class BridgeImporter {
   /** Resolves once the latest QoS 1 message has been handled. */
   #last: Promise<void> = Promise.resolve()
   #waitingBytes = 0
+  /** The latest retained message that waits for this cluster to accept it, by local topic. */
+  readonly #waitingValues = new Map<string | undefined, Publication>()
 
   constructor(context: DriverContext, owner: ImporterOwner) {
     this.#context = context
@@ -65,24 +67,46 @@ export class BridgeImporter {
     return this.#local.isClosed
   }
 
-  import(message: Publication, acknowledge: () => void): void {
+  /** True if no message waits for this cluster to accept it. */
+  get isIdle(): boolean {
+    return this.#waitingBytes === 0
+  }
+
+  /** True if no import is about to change the topic's retained value. */
+  isSettled(localTopic: string): boolean {
+    return !this.#waitingValues.has(localTopic)
+  }
+
+  /** Deletes a retained message, as if the remote broker had sent the deletion. */
+  delete(localTopic: string): void {
+    this.import(brokerMessage(localTopic, '', 1, true), localTopic, () => undefined)
+  }
+
+  /** Acknowledges a message in its turn, without publishing it. With `fault`, it is counted and logged as dropped. */
+  skip(acknowledge: () => void, fault?: string): void {
+    if (fault !== undefined) this.#drop(fault)
+    this.#last = this.#last.then(acknowledge)
+  }
+
+  /** `localTopic` is undefined if no inbound topic matches. */
+  import(message: Publication, localTopic: string | undefined, acknowledge: () => void): void {
     const { qos } = message
-    const packet = this.#encode(message)
-    if (typeof packet === 'string') {
-      this.#drop(message, packet)
-      if (qos > 0) this.#last = this.#last.then(acknowledge)
-      return
-    }
+    const packet = this.#encode(message, localTopic)
+    if (typeof packet === 'string') return this.skip(acknowledge, describe(message, packet))
     const byteCount = packet.bytes.length + OVERHEAD_BYTES
     this.#addWaiting(byteCount)
+    if (message.retain) this.#waitingValues.set(localTopic, message)
     const previous = this.#last
     const settled = this.#local.publish({ ...packet, qos }).then(
-      async code => {
+      async first => {
+        const isRetainRefused = first === reason.quotaExceeded && message.retain
+        const code = isRetainRefused ? await this.#publishUnretained(message, localTopic) : first
         this.#addWaiting(-byteCount)
+        if (this.#waitingValues.get(localTopic) === message) this.#waitingValues.delete(localTopic)
         if (code === reason.quotaExceeded)
           return this.#owner.onLost('this node lacks the disk space or memory for an inbound message')
         if (code >= reason.unspecifiedError)
-          this.#drop(message, `it was refused with ${describeReason(code)}`)
+          this.#drop(describe(message, `it was refused with ${describeReason(code)}`))
         else this.#owner.counters.imported++
         // Keep PUBACKs in order [MQTT-4.6.0-2]: the PUBACK of a message dropped just before may not have been sent yet.
         if (qos > 0) await previous
@@ -97,21 +121,31 @@ export class BridgeImporter {
     void this.#local.close('the bridge has disconnected')
   }
 
+  /** A limit on retained messages is lasting, so waiting for space would block every other message. */
+  async #publishUnretained(message: Publication, localTopic: string | undefined): Promise<number> {
+    this.#dropped.note(describe(message, 'it was delivered but not retained, for lack of space'))
+    const packet = this.#encode({ ...message, retain: false }, localTopic)
+    if (typeof packet === 'string') return reason.quotaExceeded
+    return await this.#local.publish({ ...packet, qos: message.qos }).catch(() => reason.quotaExceeded)
+  }
+
   /**
    * Returns the local PUBLISH, or the reason to drop the message. An invalid PUBLISH could close the local and remote connections, and the
    * remote broker would then resend a QoS 1 message endlessly.
    */
-  #encode(message: Publication): { bytes: Buffer; packetIdOffset: number } | string {
+  #encode(
+    message: Publication,
+    topic: string | undefined,
+  ): { bytes: Buffer; packetIdOffset: number } | string {
     const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#context.broker.options
     if (message.qos === 0 && this.#waitingBytes > DROP_BYTES) return 'too many messages are waiting'
-    const topic = this.#owner.localTopicOf(message.topic)
     if (topic === undefined) return 'no inbound topic matches; the remote session has an older subscription'
     const fault = topicNameFault(topic, topicLevelsMax)
     if (fault !== undefined) return `the local topic ${fault}`
     if (isReservedTopic(topic)) return 'the local topic is below $SYS; set a localPrefix'
     if (declaresUtf8(message) && !isUtf8(message.payload))
       return 'the payload is declared as UTF-8, but is not'
-    const local = { ...message, topic, properties: markCrossed('bridge', message, topic) }
+    const local = { ...message, topic, properties: this.#owner.propertiesOf(message, topic) }
     const byteCount = this.#encoder.measure(local, 5, message.qos)
     if (byteCount > packetBytesMax) return `its ${byteCount} bytes exceed mqtt.packetBytesMax`
     const bytes = Buffer.allocUnsafe(byteCount)
@@ -125,10 +159,14 @@ export class BridgeImporter {
     this.#owner.setPaused(this.#waitingBytes > PAUSE_BYTES)
   }
 
-  #drop({ topic }: Publication, why: string): void {
+  #drop(detail: string): void {
     this.#owner.counters.importsDropped++
-    this.#dropped.note(`${printable(topic, limits.loggedNameLengthMax)}: ${why}`)
+    this.#dropped.note(detail)
   }
+}
+
+function describe({ topic }: Publication, fault: string): string {
+  return `${printable(topic, limits.loggedNameLengthMax)}: ${fault}`
 }
 
 function declaresUtf8({ properties = new Uint8Array(0) }: Publication): boolean {

@@ -61,19 +61,22 @@ export class LinkSender implements ConnectorDriver {
   async open(events: DestinationEvents): Promise<Destination> {
     const { name, maxAgeMs } = this.#definition
     const { cluster } = this.#context
-    const client = await this.#remote.connect(
-      {
-        ...{ version: 5, clientId: `grapevine-link-${cluster}`, sessionExpirySeconds: 0 },
-        userProperties: { [LINK_PROPERTY]: greeting(cluster, name) },
-      },
-      {
-        onMessage: (message, acknowledge) => {
-          if (message.topic === INTEREST_TOPIC && this.#definition.interest)
-            this.#interest = InterestSummary.decode(message.payload)
-          acknowledge()
+    const client = await this.#remote.withNextUrl(url =>
+      this.#remote.connect(
+        url,
+        {
+          ...{ version: 5, clientId: `grapevine-link-${cluster}`, sessionExpirySeconds: 0 },
+          userProperties: { [LINK_PROPERTY]: greeting(cluster, name) },
         },
-        onLost: error => events.lost(error.message),
-      },
+        {
+          onMessage: (message, acknowledge) => {
+            if (message.topic === INTEREST_TOPIC && this.#definition.interest)
+              this.#interest = InterestSummary.decode(message.payload)
+            acknowledge()
+          },
+          onLost: error => events.lost(error.message),
+        },
+      ),
     )
     const { userProperties } = await client.connected
     if (userProperties?.[LINK_PROPERTY] !== greeting(name, cluster)) {

@@ -1,10 +1,17 @@
 /**
- * A QoS 0 and 1 client of another broker, for MQTT 3.1.1 and 5. One instance is one connection: it never reconnects or retransmits.
+ * A client of another broker, for MQTT 3.1.1 and 5. One instance is one connection: it never reconnects or retransmits. It publishes at
+ * QoS 0 and 1. An inherited session may deliver QoS 2, which is received at least once.
  *
  * Invariants: messages are written in call order; PUBACKs are read while incoming messages wait for their acknowledgement, unless
  * reading is paused; every `publish` is settled exactly once; pending ones are settled before `onLost`.
  */
-import { parser, type IConnackPacket, type ISubscription, type Packet } from 'mqtt-packet'
+import {
+  parser,
+  type IConnackPacket,
+  type IConnectPacket,
+  type ISubscription,
+  type Packet,
+} from 'mqtt-packet'
 import generate from 'mqtt-packet/generate.js'
 import { printable } from '../../core/logging/printable.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
@@ -16,7 +23,7 @@ import { reason } from '../reason-codes.ts'
 import { writeAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { PacketFramer, type SinkAction } from '../wire/packet-framer.ts'
 import { ANY_PACKET_BYTES, packetType } from '../wire/packet-types.ts'
-import { uint16 } from '../wire/properties.ts'
+import { prefixedEnd, uint16 } from '../wire/properties.ts'
 import { PublishDecoder } from '../wire/publish-decoder.ts'
 import { PublishEncoder } from '../wire/publish-encoder.ts'
 import { asBuffer } from '../wire/utf8.ts'
@@ -51,11 +58,15 @@ export interface RemoteOptions {
   /** The connection is closed if a response is outstanding and the remote broker sends nothing for this long, unless reading is paused. */
   readonly timeoutMs: number
   readonly userProperties?: Record<string, string>
+  /** With a will, `close` sends no DISCONNECT, so that the remote broker publishes the will however the connection ends. */
+  readonly will?: IConnectPacket['will'] | undefined
 }
 
 export interface RemoteListener {
   /** The message's `expiresAtMs` is a `Clock.now` time. Messages must be acknowledged in order of arrival. */
   onMessage(message: Publication, acknowledge: () => void): void
+  /** Called instead of `onMessage` for a PUBLISH whose content is invalid. Without it, such a message is acknowledged and ignored. */
+  onMalformed?(detail: string, acknowledge: () => void): void
   /** Called at most once, when an established connection ends other than by `close`. */
   onLost(error: RemoteError): void
 }
@@ -63,13 +74,15 @@ export interface RemoteListener {
 /** A message to send. Its `expiresAtMs` is a `Clock.now` time. */
 export interface OutgoingMessage extends Publication {
   /** Receives PUBACK's reason code, 0x95 Packet too large, or the error that ended the connection. A QoS 0 message gets 0 once buffered. */
-  settle(result: number | RemoteError): void
+  settle(result: number | RemoteError, isUnacknowledged?: boolean): void
 }
 
 export class RemoteClient {
   readonly #connack = Promise.withResolvers<NonNullable<IConnackPacket['properties']>>()
   /** Resolves with the properties of CONNACK; rejects with a `RemoteError`. */
   readonly connected = this.#connack.promise
+  /** Session Present in CONNACK. */
+  isSessionPresent = false
   readonly #stream: ByteStream
   readonly #clock: Clock
   readonly #options: RemoteOptions
@@ -88,10 +101,13 @@ export class RemoteClient {
   /** Messages that wait for the in-flight window, from index `#queueStart` on. */
   #queue: OutgoingMessage[] = []
   #queueStart = 0
-  #suback: PromiseWithResolvers<readonly number[]> | undefined
+  /** Pending SUBSCRIBE and UNSUBSCRIBE packets, by packet identifier. */
+  readonly #requests = new Map<number, PromiseWithResolvers<readonly number[]>>()
+  /** For each unanswered PINGREQ, the callbacks of `afterRoundTrip` that its PINGRESP completes. */
+  readonly #pings: (() => void)[][] = []
+  #awaitingPing: (() => void)[] = []
   #isFlushDue = false
   #isPaused = false
-  #isPinging = false
   #sentAtMs = 0
   #receivedAtMs: number
   /** Start of the current wait for a response. */
@@ -125,12 +141,22 @@ export class RemoteClient {
       ...(username !== undefined && { username }),
       ...(password !== undefined && { password: Buffer.from(password) }),
       ...(version === 5 && { properties }),
+      ...(options.will && { will: options.will }),
     })
   }
 
   /** Maximum number of unacknowledged outgoing messages, as negotiated; 0 before CONNACK. */
   get inflightMax(): number {
     return this.#limits?.inflightMax ?? 0
+  }
+
+  /** Retain Available in CONNACK. */
+  get canRetain(): boolean {
+    return this.#limits?.canRetain === true
+  }
+
+  get isClosed(): boolean {
+    return this.#error !== undefined
   }
 
   /**
@@ -143,12 +169,19 @@ export class RemoteClient {
     this.#flushSoon()
   }
 
-  /** Resolves with the reason codes of SUBACK. Only one call may be pending. */
+  /** Resolves with the reason codes of SUBACK. */
   subscribe(subscriptions: ISubscription[]): Promise<readonly number[]> {
-    if (this.#error !== undefined) return Promise.reject(this.#error)
-    this.#suback = Promise.withResolvers()
-    this.#send({ cmd: 'subscribe', messageId: this.#nextPacketId(), subscriptions })
-    return this.#suback.promise
+    return this.#request({ cmd: 'subscribe', subscriptions })
+  }
+
+  async unsubscribe(filter: string): Promise<void> {
+    await this.#request({ cmd: 'unsubscribe', unsubscriptions: [filter] })
+  }
+
+  /** Calls `done` once the remote broker has read everything written so far; never, if the connection ends first. */
+  afterRoundTrip(done: () => void): void {
+    this.#awaitingPing.push(done)
+    this.#flushSoon()
   }
 
   /** Pauses or resumes reading. The response timeout does not apply while reading is paused. */
@@ -164,11 +197,21 @@ export class RemoteClient {
     if (this.#error !== undefined) return
     // Discard buffered output: it must not reach the remote broker after the next connection has sent newer messages.
     if (this.#stream.pendingBytes > 0 || this.#limits === undefined) this.#stream.destroy()
+    else if (this.#options.will !== undefined) this.#stream.end()
     else {
       this.#stream.write(generate({ cmd: 'disconnect' }, { protocolVersion: this.#options.version }))
       this.#stream.end()
     }
     this.#fail(new RemoteError('the connection was closed locally'))
+  }
+
+  #request(packet: Packet): Promise<readonly number[]> {
+    if (this.#error !== undefined) return Promise.reject(this.#error)
+    const response = Promise.withResolvers<readonly number[]>()
+    const messageId = this.#nextPacketId()
+    this.#requests.set(messageId, response)
+    this.#send({ ...packet, messageId })
+    return response.promise
   }
 
   #onData(chunk: Uint8Array): void {
@@ -198,27 +241,46 @@ export class RemoteClient {
   #onPublish(bytes: Uint8Array, start: number, bodyStart: number, end: number): void {
     const decoder = this.#decoder
     const fault = decoder.decode(bytes, start, bodyStart, end, this.#options.version)
-    if (fault !== undefined) return this.#violation(fault.detail)
+    if (fault !== undefined) return this.#onMalformed(bytes, start, bodyStart, end, fault.detail)
     const { topic, payload, qos, retain, properties, packetId, messageExpirySeconds } = decoder
-    if (qos === 2) return this.#violation('a message has QoS 2, but the subscriptions have QoS 1 or less')
     const expiresAtMs =
       messageExpirySeconds === undefined ? undefined : this.#receivedAtMs + messageExpirySeconds * 1000
-    this.#listener.onMessage({ topic, payload, qos, retain, properties, expiresAtMs, publisher: '' }, () => {
-      if (qos === 0 || this.#error !== undefined) return
-      const at = this.#output.length
-      writeAcknowledgement(this.#output.reserve(4), at, 4, packetType.puback, packetId, reason.success)
-      this.#flushSoon()
-    })
+    this.#listener.onMessage(
+      { topic, payload, qos: qos === 0 ? 0 : 1, retain, properties, expiresAtMs, publisher: '' },
+      () => this.#acknowledge(qos, packetId),
+    )
+  }
+
+  /** Brokers pass on content that they did not validate. Disconnecting would only make the broker send the message again. */
+  #onMalformed(bytes: Uint8Array, start: number, bodyStart: number, end: number, detail: string): void {
+    const qos = ((bytes[start] as number) >> 1) & 3
+    const topicEnd = prefixedEnd(bytes, bodyStart, end)
+    if (qos === 3 || topicEnd === -1 || (qos > 0 && topicEnd + 2 > end)) return this.#violation(detail)
+    const packetId = qos === 0 ? 0 : uint16(bytes, topicEnd)
+    const acknowledge = (): void => this.#acknowledge(qos, packetId)
+    if (this.#listener.onMalformed === undefined) return acknowledge()
+    const topic = asBuffer(bytes).toString('utf8', bodyStart + 2, topicEnd)
+    this.#listener.onMalformed(`${printable(topic, REASON_LENGTH_MAX)}: ${detail}`, acknowledge)
+  }
+
+  #acknowledge(qos: number, packetId: number): void {
+    if (packetId === 0 || this.#error !== undefined) return
+    const type = qos === 1 ? packetType.puback : packetType.pubrec
+    const at = this.#output.length
+    writeAcknowledgement(this.#output.reserve(4), at, 4, type, packetId, reason.success)
+    this.#flushSoon()
   }
 
   #onControlPacket(packet: Packet): void {
+    const { messageId = 0 } = packet
     if (packet.cmd === 'connack' && this.#limits === undefined) this.#onConnack(packet)
-    else if (packet.cmd === 'pingresp') this.#isPinging = false
+    else if (packet.cmd === 'pingresp') this.#pings.shift()?.forEach(done => done())
+    else if (packet.cmd === 'pubrel') this.#send({ cmd: 'pubcomp', messageId })
     else if (packet.cmd === 'disconnect')
       this.#lose(RemoteError.disconnected(packet.reasonCode ?? 0, reasonStringOf(packet)))
-    else if (packet.cmd === 'suback') {
-      this.#suback?.resolve(packet.granted as number[])
-      this.#suback = undefined
+    else if (packet.cmd === 'suback' || packet.cmd === 'unsuback') {
+      this.#requests.get(messageId)?.resolve(packet.granted as number[])
+      this.#requests.delete(messageId)
     } else this.#violation(`unexpected ${packet.cmd.toUpperCase()}`)
   }
 
@@ -233,6 +295,7 @@ export class RemoteClient {
       canRetain: properties.retainAvailable !== false,
     }
     if (properties.serverKeepAlive) this.#keepAliveMs = properties.serverKeepAlive * 1000
+    this.isSessionPresent = packet.sessionPresent
     this.#connack.resolve(properties)
   }
 
@@ -248,6 +311,7 @@ export class RemoteClient {
   #flush(): void {
     const limits = this.#limits
     if (limits === undefined || this.#error !== undefined) return
+    if (this.#awaitingPing.length > 0 && this.#pings.length === 0) this.#ping()
     const { version } = this.#options
     const nowMs = this.#clock.now()
     const slotsNeeded = Math.min(
@@ -269,7 +333,7 @@ export class RemoteClient {
       const buffer = this.#output.reserve(byteCount)
       const retain = message.retain && limits.canRetain
       const packetIdAt = this.#encoder.write(buffer, at, message, version, qos, retain, nowMs)
-      if (qos === 0) message.settle(reason.success)
+      if (qos === 0) message.settle(reason.success, true)
       else {
         buffer.writeUInt16BE(this.#nextPacketId(), packetIdAt)
         this.#inflight.set(this.#lastPacketId, message)
@@ -285,8 +349,14 @@ export class RemoteClient {
 
   #nextPacketId(): number {
     do this.#lastPacketId = (this.#lastPacketId % PACKET_ID_MAX) + 1
-    while (this.#inflight.get(this.#lastPacketId) !== undefined)
+    while (this.#inflight.get(this.#lastPacketId) !== undefined || this.#requests.has(this.#lastPacketId))
     return this.#lastPacketId
+  }
+
+  #ping(): void {
+    this.#pings.push(this.#awaitingPing)
+    this.#awaitingPing = []
+    this.#send({ cmd: 'pingreq' })
   }
 
   #send(packet: Packet): void {
@@ -307,13 +377,11 @@ export class RemoteClient {
   #checkLiveness(): void {
     const nowMs = this.#clock.now()
     const isIdleSince = (ms: number): boolean => nowMs - ms >= this.#keepAliveMs - CHECK_INTERVAL_MS
-    const isPingDue = isIdleSince(this.#sentAtMs) || (!this.#isPinging && isIdleSince(this.#receivedAtMs))
-    if (isPingDue && this.#limits !== undefined) {
-      this.#isPinging = true
-      this.#send({ cmd: 'pingreq' })
-    }
+    const isPingDue =
+      isIdleSince(this.#sentAtMs) || (this.#pings.length === 0 && isIdleSince(this.#receivedAtMs))
+    if (isPingDue && this.#limits !== undefined) this.#ping()
     const isAwaiting =
-      this.#limits === undefined || this.#isPinging || this.#inflight.size > 0 || this.#suback !== undefined
+      this.#limits === undefined || this.#pings.length + this.#inflight.size + this.#requests.size > 0
     if (!isAwaiting || this.#isPaused) return
     const { timeoutMs } = this.#options
     if (nowMs - (this.#awaitingSinceMs ??= nowMs) >= timeoutMs)
@@ -336,7 +404,7 @@ export class RemoteClient {
     this.#timer.cancel()
     this.#output.discard()
     this.#connack.reject(error)
-    this.#suback?.reject(error)
+    for (const request of this.#requests.values()) request.reject(error)
     for (const message of this.#inflight.values()) message.settle(error)
     this.#inflight.clear()
     const unsent = new RemoteError(error.message)

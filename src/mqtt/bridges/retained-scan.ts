@@ -22,7 +22,9 @@ const BACKLOG_SHARE_MAX = 0.1
 interface ScanOptions {
   readonly withTombstones: boolean
   /** Returns the properties with which a message is enqueued; by default its own. */
-  readonly propertiesOf?: (message: Publication) => Uint8Array
+  readonly propertiesOf?: (message: Publication) => Uint8Array | undefined
+  /** Called for every entry, even outside the connector's filters. Returning false leaves the entry out. */
+  readonly examine?: (entry: RetainedEntry) => boolean
 }
 
 export class RetainedScan {
@@ -58,6 +60,16 @@ export class RetainedScan {
     this.#timer ??= this.#context.clock.repeat(STEP_INTERVAL_MS, () => this.#step())
   }
 
+  get isRunning(): boolean {
+    return this.#timer !== undefined
+  }
+
+  /** Visits one topic. */
+  requestTopic(topic: string): void {
+    this.#topics.push(topic)
+    this.#timer ??= this.#context.clock.repeat(STEP_INTERVAL_MS, () => this.#step())
+  }
+
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -90,6 +102,7 @@ export class RetainedScan {
 
   #isWanted(entry: RetainedEntry): boolean {
     if (isTombstone(entry) && !this.#options.withTombstones) return false
+    if (this.#options.examine?.(entry) === false) return false
     if (!this.#includesRemote && hasCrossed('link', entry)) return false
     const levels = entry.topic.split('/')
     return this.#filters.some(filter => levelsMatch(filter, levels)) && this.#context.isInPartition(entry)

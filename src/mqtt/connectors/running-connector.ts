@@ -1,5 +1,6 @@
 /** Runs a connector on one partition that is open on this node, by wiring up the queue, the sender and the driver. */
 import { SENDER_MESSAGES_MAX } from '../../core/connector-queue.ts'
+import { isBridge } from '../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
   ConnectorDefinition,
@@ -10,7 +11,7 @@ import type { Delivery, QueueConsumer, QueueDeclaration } from '../../core/ports
 import type { Publication } from '../../core/publication.ts'
 import { publishedTopic } from '../../core/queue-names.ts'
 import type { Timeline } from '../../core/timeline.ts'
-import { hasCrossed } from '../bridges/loop-marker.ts'
+import { bridgeIdOf, hasCrossed, mayBridge } from '../bridges/loop-marker.ts'
 import { isInPartition } from '../queues/key-order.ts'
 import { publishedExpiryOf } from '../queues/message-metadata.ts'
 import { QueuedConnectorMessage } from '../queues/message-origin.ts'
@@ -21,7 +22,7 @@ import { Sender } from './sender.ts'
 /** The parts of a driver's context that are the same for all partitions of a node. */
 export type NodeContext = Omit<
   DriverContext,
-  'partition' | 'isTest' | 'readSecret' | 'isInPartition' | 'enqueue' | 'backlog'
+  'connectorId' | 'partition' | 'isTest' | 'readSecret' | 'isInPartition' | 'enqueue' | 'backlog'
 >
 
 export interface ConnectorPorts {
@@ -37,6 +38,7 @@ export class RunningConnector {
   readonly loader: DriverLoader
   readonly #ports: ConnectorPorts
   readonly #consumer: QueueConsumer
+  readonly #bridgeId: string
   #isStopped = false
 
   constructor(
@@ -50,8 +52,11 @@ export class RunningConnector {
     this.#ports = ports
     const { session } = dispatcher
     const { index = 0, count = 1, label = '0' } = declaration.part ?? {}
+    const connectorId = (declaration.part?.of ?? declaration).id
+    this.#bridgeId = bridgeIdOf(connectorId)
     const context = {
       ...ports.context,
+      connectorId,
       logger: ports.context.logger.child({ connector: definition.name, partition: label }),
       partition: { index, count, label },
       isTest: false,
@@ -93,25 +98,29 @@ export class RunningConnector {
   }
 
   stop(): void {
-    this.#isStopped = true
     this.dispatcher.session.wants = undefined
+    // While its destination closes, the driver still counts as the owner, so that a bridge can publish its last state.
     this.sender.stop()
+    this.#isStopped = true
     this.loader.stop()
     this.dispatcher.detach(this.#consumer)
   }
 
-  /** Prevents loops. False if the message crossed a link (unless `includeRemote`), or if it crossed a bridge and this is a bridge too. */
+  /** Prevents loops. False if the message crossed a link (unless `includeRemote`), or if this is a bridge that must not relay it. */
   #exports({ topic, properties }: Publication): boolean {
-    const { name, type, includeRemote = false } = this.definition
+    const { definition } = this
+    const { name, includeRemote = false } = definition
     const message = { topic: publishedTopic(topic, name), properties }
     if (!includeRemote && hasCrossed('link', message)) return false
-    return type !== 'mqtt' || !hasCrossed('bridge', message)
+    return !isBridge(definition) || mayBridge(this.#bridgeId, definition.relay === true, message)
   }
 
   /** Settles a message that is expired, no longer queued or no longer exported, and returns true for it. */
   #discards(delivery: Delivery): boolean {
     const { dispatcher } = this
-    const isExpired = dispatcher.session.isExpired(delivery.publication)
+    const isExpired =
+      dispatcher.session.isExpired(delivery.publication) ||
+      this.loader.driver?.isObsolete?.(this.#messageOf(delivery)) === true
     if (!isExpired && dispatcher.holds(delivery) && this.#exports(delivery.publication)) return false
     dispatcher.settle(this.#consumer, delivery, isExpired ? 'expired' : 'done')
     return true

@@ -58,9 +58,10 @@ export class BrokerConnectors implements ConnectorControl {
       const queue = this.#queues.statusOf(name)
       const { maxBytes = 0 } = this.#queues.records.parts.get(name) ?? {}
       const imports = running?.loader.driver?.imports ?? { imported: 0, importsDropped: 0 }
-      return queue === undefined
-        ? []
-        : [{ ...(running?.sender.status() ?? STOPPED), ...imports, queue, maxBytes }]
+      const status = running?.sender.status() ?? STOPPED
+      const warning = status.state === 'connected' ? running?.loader.driver?.warning : undefined
+      const lastError = warning ?? status.lastError
+      return queue === undefined ? [] : [{ ...status, lastError, ...imports, queue, maxBytes }]
     })
   }
 
@@ -92,6 +93,7 @@ export class BrokerConnectors implements ConnectorControl {
       ...context,
       ...{ partition: { index: 0, count: 1, label: 'test' }, isTest: true, isOwner: () => true },
       ...{
+        connectorId: 'test',
         isInPartition: () => false,
         enqueue: () => false,
         backlog: () => ({ messages: 0, bytes: 0, dropped: 0 }),

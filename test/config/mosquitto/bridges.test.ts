@@ -11,12 +11,13 @@ async function convert(lines: string) {
 }
 
 describe('bridges converted from a mosquitto.conf', () => {
-  it('keep Mosquitto’s defaults for port, protocol version, try_private, keep-alive, direction and QoS', async () => {
+  it('keep Mosquitto’s defaults for every option', async () => {
     const { connectors } = await convert('connection up|address cloud ::1:1884|topic a/#')
     assert.deepEqual(connectors, [
       {
         ...{ name: 'up', type: 'mqtt', urls: ['mqtt://cloud:1883', 'mqtt://[::1]:1884'] },
         ...{ protocolVersion: '3.1.1', bridgeFlag: true, keepAlive: 60 },
+        ...{ preferFirstUrl: true, relay: true, queueWhileOffline: 'qos1', notifications: {} },
         topics: [{ filter: 'a/#', direction: 'out', qos: 0 }],
       },
     ])
@@ -31,13 +32,13 @@ describe('bridges converted from a mosquitto.conf', () => {
     const { connectors, values, notes } = await convert(
       'connection aws iot|address iot.example:8883|bridge_protocol_version mqttv50|cleansession true|clientid plant-7|' +
         'bridge_cafile /ca|bridge_certfile /crt|bridge_keyfile /key|bridge_alpn x|bridge_outgoing_retain false|' +
-        'bridge_max_packet_size 131072|notifications false|topic # both 2 "" p/|topic "" in 1 here there # a comment',
+        'bridge_max_packet_size 131072|notifications false|restart_timeout 5|topic # both 2 "" p/|topic "" in 1 here there # a comment',
     )
     assert.deepEqual(connectors, [
       {
         ...{ name: 'aws-iot', type: 'mqtt', urls: ['mqtts://iot.example:8883'], protocolVersion: '5' },
         ...{ clientId: 'plant-7', keepAlive: 60, sessionExpiryInterval: 0, forwardRetain: false },
-        packetBytesMax: 131_072,
+        ...{ packetBytesMax: 131_072, relay: true, queueWhileOffline: 'none' },
         tls: {
           caFile: 'aws-iot.ca.pem',
           certFile: 'aws-iot.cert.pem',
@@ -53,10 +54,52 @@ describe('bridges converted from a mosquitto.conf', () => {
     assert.equal(values.get('node.secretsDir'), './grapevine-secrets')
     for (const note of [
       /bridge_keyfile: copy .*aws-iot\.key\.pem/,
-      /notifications: ignored/,
+      /restart_timeout: ignored/,
       /QoS 2 becomes QoS 1/,
     ])
       assert.match(notes, note)
+  })
+
+  for (const [lines, expected] of [
+    ['address a b # the head office', { urls: ['mqtt://a:1883', 'mqtt://b:1883'] }],
+    ['address a b|round_robin true', { preferFirstUrl: undefined }],
+    ['address a|cleansession true|local_cleansession false', { queueWhileOffline: 'qos1' }],
+    ['address a|local_cleansession true', { queueWhileOffline: 'none', sessionExpiryInterval: undefined }],
+    ['address a|queue_qos0_messages true', { queueWhileOffline: undefined }],
+    ['address a|start_type lazy', { queueWhileOffline: undefined }],
+    [
+      'address a|notification_topic s|notifications_local_only true',
+      { notifications: { topic: 's', localOnly: true } },
+    ],
+    ['address a|remote_clientid a/b', { notifications: undefined }],
+  ] as const)
+    it(`convert ${lines}`, async () => {
+      const [connector] = (await convert(`connection _up # comment|topic t|${lines}`)).connectors as object[]
+      for (const [key, value] of Object.entries({ name: 'bridge_up', ...expected }))
+        assert.deepEqual(Reflect.get(connector ?? {}, key), value)
+    })
+
+  it('put the topic lines with a prefix first, and point out overlapping outbound lines', async () => {
+    const { connectors, notes } = await convert(
+      'connection up|address h|topic a/# out 1|topic a/b out 0 "" p/',
+    )
+    assert.partialDeepStrictEqual(connectors, [{ topics: [{ filter: 'a/b' }, { filter: 'a/#' }] }])
+    assert.match(notes, /line 3: topic: a message that also matches line 4 is sent once/)
+  })
+
+  it('lose only the topic lines that are reserved here, with a note for each', async () => {
+    const { connectors, notes } = await convert(
+      'connection up|address h|topic $SYS/# both|topic $iothub/twin/# out|topic $SYS/# in 0 far/|topic $SYS/broker/connection/+/state both',
+    )
+    const [{ topics }] = connectors as [{ topics: { filter: string; direction: string }[] }]
+    assert.deepEqual(
+      topics.map(({ filter, direction }) => `${filter} ${direction}`),
+      ['$SYS/# in', '$iothub/twin/# out', '$SYS/broker/connection/+/state in'],
+    )
+    assert.match(
+      notes,
+      /line 3: topic: this line is left out[^]*line 6: topic: the outbound direction is left out/,
+    )
   })
 
   for (const [lines, why] of [
@@ -94,7 +137,18 @@ describe('the definition of a bridge', () => {
     assert.deepEqual(connectorSchema.parse(parsed), parsed)
   })
 
+  it('gains no key that version 0.2.0 did not store, unless the key is given', () => {
+    const added = ['relay', 'queueWhileOffline', 'preferFirstUrl', 'notifications']
+    assert.deepEqual(
+      added.filter(key => key in connectorSchema.parse(bridge)),
+      [],
+    )
+  })
+
   for (const [change, message] of [
+    [{ notifications: { topic: '$SYS/state' } }, /clients may publish to/],
+    [{ notifications: {}, clientId: 'a/b' }, /set topic/],
+    [{ topics: [{ filter: '$queue/jobs' }] }, /must not begin with/],
     [{ urls: ['mqtt://user:secret@h'] }, /credentials belong in/],
     [{ urls: ['http://h'] }, /expected mqtt:/],
     [{ tls: {} }, /mqtts:/],

@@ -181,11 +181,16 @@ describe('a bridge in a simulated cluster', () => {
     await regions.until(() => local.messages.length === 100 && remote.messages.length === 1100)
   })
 
-  it('exports existing retained messages only on resync', async () => {
+  it('exports existing retained messages when it connects, and again on resync', async () => {
     await start({ topics: [{ filter: 'other' }] })
     ;(await plant.client()).publish('fleet/a', 1, { retain: true })
     await plant.apply({ name: 'up', type: 'mqtt', urls: cloud.urls, topics: BOTH })
     await regions.pass(3)
+    assert.deepEqual(cloud.retained(), [['fleet/a=1']])
+    await plant.apply({ name: 'up', type: 'mqtt', urls: cloud.urls, topics: [{ filter: 'fleet/#' }] })
+    await regions.pass(3)
+    ;(await cloud.client()).publish('fleet/a', '', { retain: true })
+    await regions.pass(1)
     assert.deepEqual(cloud.retained(), [[]])
     assert.equal(plant.brokers[0]?.connectors.resync('up'), 1)
     await regions.pass(2)

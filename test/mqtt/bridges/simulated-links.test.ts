@@ -68,11 +68,14 @@ describe('links between simulated clusters', () => {
     assert.equal(await crosses('fleet/unwanted'), false)
     publisher.publish('fleet/a', 1, RETAIN)
     await regions.pass(1)
+    await us.apply({ ...bridge, keepAlive: 20 }) // reconnects, which sends the retained messages
+    await regions.pass(3)
+    assert.equal(subscriber.received.length, 0)
     await us.apply({ ...bridge, includeRemote: true })
     await regions.pass(3)
     publisher.publish('fleet/a', 2)
     await regions.pass(1)
-    assert.deepEqual(subscriber.received, ['fleet/a=2'])
+    assert.deepEqual(subscriber.received, ['fleet/a=1', 'fleet/a=2'])
   })
 
   describe('are refused', () => {
