@@ -372,12 +372,11 @@ function mergePerSubscriber(matched: readonly FilterSubscriptions[]): readonly L
 }
 
 function merge(a: LocalMatch, b: LocalMatch): LocalMatch {
-  const best = a.qos >= b.qos ? a : b
   return {
     subscriber: a.subscriber,
-    qos: best.qos,
+    qos: a.qos >= b.qos ? a.qos : b.qos,
     noLocal: a.noLocal && b.noLocal,
-    retainAsPublished: best.retainAsPublished,
+    retainAsPublished: a.retainAsPublished || b.retainAsPublished,
     subscriptionIdentifiers: [...a.subscriptionIdentifiers, ...b.subscriptionIdentifiers],
   }
 }

@@ -105,6 +105,17 @@ describe('TrieLocalIndex', () => {
     topic,
   })
 
+  it('keeps RETAIN if any of the overlapping subscriptions has Retain As Published, whatever their order and QoS', () => {
+    const reader = subscriber('reader')
+    const keeping = { ...subscription(reader, 'a/+', 0), retainAsPublished: true }
+    for (const plain of [subscription(reader, 'a/b', 0), subscription(reader, 'a/#', 2)]) {
+      const index = new TrieLocalIndex()
+      index.add(plain)
+      index.add(keeping)
+      assert.equal(index.match('a/b')[0]?.retainAsPublished, true)
+    }
+  })
+
   it('returns each matching subscriber once, at its highest QoS, and never a stale result', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 40 }), changes => {

@@ -10,7 +10,7 @@ export interface LocalMatch {
   readonly qos: QoS
   /** True if every matching subscription has No Local. */
   readonly noLocal: boolean
-  /** Taken from the subscription with the highest QoS. */
+  /** True if any matching subscription has Retain As Published. */
   readonly retainAsPublished: boolean
   /** Identifiers of all matching subscriptions [MQTT-3.3.4-3]; often empty. */
   readonly subscriptionIdentifiers: readonly number[]
