@@ -39,6 +39,9 @@ describe('RetainedDelivery', () => {
     delivery = new RetainedDelivery(session as never, { complete, publishedBy })
   })
 
+  const add = (messages: Publication[], options: LocalMatch): void =>
+    delivery.release(delivery.hold(messages, options), true)
+
   const come = (topic: string, payload?: string): void => {
     asked.get(topic)?.(
       payload === undefined ? undefined : { ...message(topic), payload: Buffer.from(payload) },
@@ -48,16 +51,16 @@ describe('RetainedDelivery', () => {
   it("[MQTT-3.8.3-3] omits the client's own messages with No Local, including those whose payload is fetched first", () => {
     const own = { ...message('own'), payload: Buffer.from('own') }
     const messages = (): Publication[] => [own, message('a', 2000), message('b')]
-    delivery.add(messages(), { ...match, noLocal: true })
+    add(messages(), { ...match, noLocal: true })
     come('a', 'own')
     assert.deepEqual(delivered, ['b: here'])
-    delivery.add(messages(), match)
+    add(messages(), match)
     come('a', 'own')
     assert.deepEqual(delivered, ['b: here', 'own: own', 'a: own', 'b: here'])
   })
 
   it('holds later messages while a payload is being fetched, and skips one that cannot be found', () => {
-    delivery.add([message('a'), message('b', 2000), message('c'), message('d', 2000), message('e')], match)
+    add([message('a'), message('b', 2000), message('c'), message('d', 2000), message('e')], match)
     assert.deepEqual(delivered, ['a: here'])
     come('d')
     assert.deepEqual(delivered, ['a: here'])
@@ -69,7 +72,7 @@ describe('RetainedDelivery', () => {
   it('skips a message whose payload was not fetched because the ACL denied it, even if the ACL allows it later', () => {
     room = 1
     denied = 'b'
-    delivery.add([message('a'), message('b', 2000), message('c')], match)
+    add([message('a'), message('b', 2000), message('c')], match)
     denied = undefined
     room = Infinity
     delivery.pump()
@@ -79,7 +82,7 @@ describe('RetainedDelivery', () => {
 
   it('prefetches up to eight payloads from other nodes, and fetches a large one only when it is next', () => {
     const many = Array.from({ length: 20 }, (_, i) => message(`t/${i}`, 2000))
-    delivery.add([...many, message('big', 100_000), message('behind', 2000)], match)
+    add([...many, message('big', 100_000), message('behind', 2000)], match)
     assert.equal(asked.size, 8)
     for (let i = 0; i < 19; i++) come(`t/${i}`, 'x')
     assert.equal(delivered.length, 19)
@@ -90,7 +93,7 @@ describe('RetainedDelivery', () => {
 
   it('fetches nothing while the client is blocked, and delivers nothing after close()', () => {
     room = 0
-    delivery.add([message('a', 2000), message('b', 2000)], match)
+    add([message('a', 2000), message('b', 2000)], match)
     assert.equal(asked.size, 0)
     room = 10
     delivery.pump()

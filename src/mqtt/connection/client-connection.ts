@@ -12,8 +12,6 @@ import { limits } from '../../core/limits.ts'
 import type { Grant } from '../../core/ports/access-policy.ts'
 import type { ByteStream, ByteStreamListener } from '../../core/ports/byte-stream.ts'
 import type { Timer } from '../../core/ports/clock.ts'
-import type { LocalMatch } from '../../core/ports/routing.ts'
-import type { Publication } from '../../core/publication.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
 import { AcknowledgementQueue, type AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ClientAuthentication } from './client-authentication.ts'
@@ -108,7 +106,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   /** Input that was read ahead while processing was paused (read-ahead.ts). Dropped once processing has caught up. */
   backlog: InputBacklog | undefined
   #sender: PublishSender | undefined
-  #retained: RetainedDelivery | undefined
+  pendingRetained: RetainedDelivery | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
   #framer: PacketFramer | undefined
   /** Exists only while output is pending or the stream may still be using its buffers. */
@@ -264,14 +262,12 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   /** Resumes deliveries after the client has read or acknowledged earlier ones. */
   continueSending(): void {
     this.session?.pump()
-    this.#retained?.pump()
+    this.pendingRetained?.pump()
   }
 
-  /** Queues retained messages for a new subscription; they are sent as fast as the client accepts them. */
-  deliverRetained(messages: Publication[], match: LocalMatch): void {
-    if (this.session === undefined || messages.length === 0) return
-    this.#retained ??= new RetainedDelivery(this.session, this.services.retained)
-    this.#retained.add(messages, match)
+  /** Returns the sender of new subscriptions' retained messages, creating it on first use. */
+  retainedDelivery(session: Session): RetainedDelivery {
+    return (this.pendingRetained ??= new RetainedDelivery(session, this.services.retained))
   }
 
   /** Resumes reading when a node-wide condition clears: the node begins to serve, a suspension ends, or forwarding queues have space. */
@@ -352,7 +348,7 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
       this.session?.pump()
     }
     this.#sendOutput()
-    if (this.#retained?.isDone === false) this.#retained.pump()
+    if (this.pendingRetained?.isDone === false) this.pendingRetained.pump()
     if (!this.#isReading) this.#readAhead()
   }
 
@@ -460,8 +456,8 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
     this.backlog?.clear()
     this.#inputEnd?.deadline?.cancel()
     this.#output?.discard()
-    this.#retained?.close()
-    this.#retained = undefined
+    this.pendingRetained?.close()
+    this.pendingRetained = undefined
     this.services.scheduler.forget(this)
     // A session migration must wait until all destinations have accepted this connection's publishes.
     if ((this.#acknowledgements?.unsettledCount ?? 0) > 0) this.session?.publications.awaitSettlement(this)

@@ -28,6 +28,7 @@ export interface PacketOutput {
   readonly remote: string
   readonly username: string | undefined
   readonly isLimited: boolean
+  readonly pendingRetained: SessionClient['pendingRetained']
   readonly version: ProtocolVersion
   readonly packetBytesMax: number
   /** Reserves `byteCount` bytes at `outputLength` and returns the buffer. */
@@ -71,6 +72,10 @@ export class PublishSender implements SessionClient {
     this.#topicAliasMax = topicAliasMax
     this.#output = output
     this.#services = services
+  }
+
+  get pendingRetained(): SessionClient['pendingRetained'] {
+    return this.#output.pendingRetained
   }
 
   get remote(): string {

@@ -1,7 +1,6 @@
 import { limits } from '../../core/limits.ts'
-import type { LocalMatch, LocalSubscription } from '../../core/ports/routing.ts'
+import type { LocalSubscription } from '../../core/ports/routing.ts'
 import type { SubscriptionRecord } from '../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { isQueueFilter } from '../../core/queue-names.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault } from '../../core/topic.ts'
@@ -9,6 +8,7 @@ import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
+import type { Pending } from '../retained/retained-delivery.ts'
 import type { Session } from '../session/session.ts'
 import { isMalformedFilter, parseFilter } from '../session/shared-filter.ts'
 import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
@@ -20,11 +20,6 @@ import { userPropertiesNamed } from '../wire/properties.ts'
 /** The Retain Handling value that requests retained messages only if the subscription is new (MQTT 5 section 3.8.3.1). */
 const SEND_IF_NEW = 1
 const DO_NOT_SEND = 2
-
-interface RetainedToSend {
-  readonly messages: Publication[]
-  readonly match: LocalMatch
-}
 
 interface CreatedSubscription {
   readonly index: number
@@ -38,8 +33,8 @@ interface Subscribed {
   readonly slot: AcknowledgementSlot
   readonly codes: number[]
   readonly created: readonly CreatedSubscription[]
-  /** Starts the new queue consumers. Runs after SUBACK is written, even if the propagation barrier timed out. */
-  readonly begin: (() => void) | undefined
+  /** Starts the new queue consumers and, unless the subscriptions were rolled back, their retained messages. Runs after SUBACK. */
+  readonly begin: ((isGranted?: boolean) => void) | undefined
 }
 
 /**
@@ -70,8 +65,8 @@ export function handleSubscribe(
   }
   const asked = userPropertiesNamed(BARRIER_PROPERTY, properties, packetType.subscribe)
   const barrier = barrierLevelOf(asked, services.options.subackBarrier)
-  const begin = queues?.holdConsumers(session)
-  const retained: RetainedToSend[] = []
+  const startConsumers = queues?.holdConsumers(session)
+  const retained: Pending[] = []
   const created: CreatedSubscription[] = []
   const codes = subscriptions.map((requested, i) => {
     if (barrier === undefined) return reason.implementationSpecificError
@@ -93,19 +88,22 @@ export function handleSubscribe(
     if (!isQueue) created.push({ index: i, text: topic, subscription, before })
     emitChange(connection, session, topic, qos)
     if (shouldSendRetained(requested, subscription, before === undefined)) {
-      retained.push({ messages: services.retained.match(subscription.filter), match: subscription })
+      const messages = services.retained.match(subscription.filter)
+      if (messages.length > 0)
+        retained.push(connection.retainedDelivery(session).hold(messages, subscription))
     }
     return isQueue ? 1 : qos
   })
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
+  const begin =
+    retained.length === 0
+      ? startConsumers
+      : (isGranted = true): void => {
+          startConsumers?.()
+          for (const pending of retained) connection.pendingRetained?.release(pending, isGranted)
+        }
   slot.afterwards = begin
-  if (retained.length > 0) {
-    slot.afterwards = () => {
-      begin?.()
-      for (const { messages, match } of retained) connection.deliverRetained(messages, match)
-    }
-  }
   if (barrier === undefined || barrier === 'local' || created.length === 0) connection.slotReady()
   else awaitBarrier(connection, session, barrier, { slot, codes, created, begin })
   return 'continue'
@@ -145,7 +143,7 @@ function awaitBarrier(
         emitChange(connection, session, text, before?.qos)
       }
       slot.bytes = encodeSuback(version, slot.packetId, codes)
-      slot.afterwards = begin
+      slot.afterwards = () => begin?.(false)
       if (session.isJournaled) slot.requireCommitted(services.journal.appended)
     }
     slot.settle()

@@ -296,7 +296,10 @@ export class Session implements LocalDelivery {
       if (this.#history?.takes(publication, match, from, mayLack) === false) return
       if (match.group === undefined && !this.recordWill(publication)) return
     }
-    this.#deliver(publication, match, match.retainAsPublished && publication.retain)
+    const retained = this.#client?.pendingRetained
+    retained?.beforeLive(publication)
+    if (this.#deliver(publication, match, match.retainAsPublished && publication.retain))
+      retained?.afterLive(publication)
   }
 
   /**
@@ -520,20 +523,22 @@ export class Session implements LocalDelivery {
     else queue.insert({ ...record, duplicate: false, storeSequence })
   }
 
-  #deliver(publication: Publication, match: LocalMatch, retain: boolean): void {
-    if (this.#isEnded) return // the session ended while this publication was being delivered to other sessions
+  /** Returns false if the message is dropped. */
+  #deliver(publication: Publication, match: LocalMatch, retain: boolean): boolean {
+    if (this.#isEnded) return false // the session ended while this publication was being delivered to other sessions
     const qos = Math.min(publication.qos, match.qos) as QoS
     if (qos > 0) {
-      this.#enqueue(publication, match, qos, retain)
+      const byteCount = queuedBytes(publication)
+      if (!this.#makeRoom(this.#messages(), byteCount)) return false
+      this.#enqueue(publication, match, qos, retain, byteCount)
     } else if (this.client?.sendUnacknowledged(publication, retain, match) === true) {
       this.#services.stats.publishesSent++
-    }
+    } else return false
+    return true
   }
 
-  #enqueue(publication: Publication, match: LocalMatch, qos: QoS, retain: boolean): void {
+  #enqueue(publication: Publication, match: LocalMatch, qos: QoS, retain: boolean, byteCount: number): void {
     const queue = this.#messages()
-    const byteCount = queuedBytes(publication)
-    if (!this.#makeRoom(queue, byteCount)) return
     const { subscriptionIdentifiers, group, filter } = match
     const { journal } = this.#services
     const position = queue.nextPosition
