@@ -5,20 +5,20 @@
  * or new node) is found by comparing the overall checksum, then bucket checksums, then the versions in the buckets that
  * differ. The newer entry is sent to the other side; `RetainedPlacement` handles large payloads. A *pass* is one
  * comparison, requested by the node that noticed the difference.
- * `RetainedReplica` decides which entry wins. Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
+ * `RetainedReplica` decides which entry wins, and `PeerCoverage` whether an entry that one side lacks was deleted there.
+ * Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Member } from '../../src/core/ports/membership.ts'
-import type { PeerAddress, PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../src/core/ports/retained.ts'
 import { STAMP_AHEAD_MS_MAX } from '../../src/core/hybrid-clock.ts'
 import { limits } from '../../src/core/limits.ts'
 import { RateLimit } from '../../src/core/rate-limit.ts'
-import { payloadBytesOf, withoutPayload } from '../../src/core/retained-entry.ts'
+import { compareStamps, isTombstone } from '../../src/core/retained-entry.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
-import { decodePublish, encodePublish, stampPublish } from '../wire/forward-codec.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import {
   decodeRetainedFrame,
@@ -26,11 +26,17 @@ import {
   type RetainedFrame,
   type RetainedVersion,
 } from '../wire/retained-frame-codec.ts'
+import { decodeEntry, entryFrames } from './entry-frames.ts'
+import { assumedCoverage, PeerCoverage } from './peer-coverage.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
 
 interface Peer {
   readonly incarnation: number
+  readonly startedAtMs: number
   readonly pump: FramePump
+  readonly coverage: PeerCoverage
+  /** Entries discarded since the last pass ended, because the peer knows better. */
+  discarded: number
   /** Rate limit on the anti-entropy passes that the peer requests. */
   readonly passes: RateLimit
   /** Rate limit on the anti-entropy passes that this node requests: half of what the peer allows. */
@@ -52,7 +58,6 @@ interface Peer {
 /** Maximum buckets compared entry by entry in one anti-entropy pass. The next pass handles the rest. */
 const BUCKETS_PER_PASS = 1024
 const FRAME_BYTES = 32 * 1024
-const READ_AHEAD = 256
 /** An anti-entropy pass without progress for this long is abandoned when a differing digest arrives, so that another can start. */
 const PASS_TIMEOUT_MS = 10_000
 /** A peer's report that this node's clock is ahead expires after this many digest intervals. */
@@ -73,11 +78,11 @@ export class RetainedSync {
   readonly #replica: RetainedReplica
   readonly #placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
   readonly #clock: Clock
-  readonly #timeline: Pick<Timeline, 'now'>
+  readonly #timeline: Pick<Timeline, 'now' | 'downtimeMs'>
   readonly #logger: Logger
   readonly #digestIntervalMs: number
   readonly #peers = new Map<NodeId, Peer>()
-  readonly #links = new Map<NodeId, number>()
+  readonly #links = new Map<NodeId, { readonly incarnation: number; readonly features: number }>()
   readonly #listeners: (() => void)[] = []
   #timer: Timer | undefined
 
@@ -87,7 +92,7 @@ export class RetainedSync {
       replica: RetainedReplica
       placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
       clock: Clock
-      timeline: Pick<Timeline, 'now'>
+      timeline: Pick<Timeline, 'now' | 'downtimeMs'>
       logger: Logger
     },
     options: { readonly digestIntervalMs: number },
@@ -105,13 +110,14 @@ export class RetainedSync {
       if (channel === 'retained') this.#peers.get(nodeId)?.pump.pump()
     })
     transport.addPeerListener({
-      onPeerUp: peer => this.#onPeerUp(peer),
+      onPeerUp: (peer, features) => this.#onPeerUp(peer, features),
       onPeerDown: peer => this.#onPeerDown(peer),
     })
   }
 
   start(): void {
     this.#timer = this.#clock.repeat(this.#digestIntervalMs, () => {
+      this.#replica.coverage.current()
       if (this.#replica.isShort) return
       for (const [nodeId, { isLinkUp }] of this.#peers) if (isLinkUp) this.#sendDigest(nodeId)
     })
@@ -130,17 +136,18 @@ export class RetainedSync {
       peer.pump.clear()
       this.#peers.delete(nodeId)
     }
-    for (const { nodeId, incarnation } of members) {
+    for (const { nodeId, incarnation, startedAtMs } of members) {
       if (this.#peers.has(nodeId)) continue
       const pump = new FramePump(this.#transport, nodeId, 'retained')
-      const isLinkUp = this.#links.get(nodeId) === incarnation
+      const isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
       const { retainedPassesPerSecondMax: perSecond, retainedPassesBurstMax: burst } = limits
       const passes = new RateLimit(this.#clock, perSecond, burst)
       const asked = new RateLimit(this.#clock, perSecond / 2, burst / 2)
       const fresh = { passes, asked, isAnswering: false, isCompared: false, passProgressMs: undefined }
       const named = new Set<string>()
       this.#peers.set(nodeId, {
-        ...{ incarnation, pump, isLinkUp, named },
+        ...{ incarnation, startedAtMs, pump, isLinkUp, named },
+        ...{ coverage: new PeerCoverage(this.#replica.coverage), discarded: 0 },
         ...fresh,
         ...{ clockAheadMs: 0, complaintAtMs: 0 },
       })
@@ -149,9 +156,14 @@ export class RetainedSync {
     this.#changed()
   }
 
-  /** True if there are no peers, or the retained messages have been compared with at least one peer's over its current link. */
+  /**
+   * True if there are no peers, or the retained messages have been compared with at least one peer's over its current link, and with
+   * those of every linked peer that knows of deletions which this node may have missed.
+   */
   get isSynchronized(): boolean {
-    return this.#peers.size === 0 || [...this.#peers.values()].some(({ isCompared }) => isCompared)
+    const peers = [...this.#peers.values()]
+    if (peers.some(peer => peer.isLinkUp && !peer.isCompared && peer.coverage.knowsBetter)) return false
+    return peers.length === 0 || peers.some(({ isCompared }) => isCompared)
   }
 
   onSynchronizedChanged(listener: () => void): void {
@@ -166,8 +178,8 @@ export class RetainedSync {
       .map(([nodeId, { clockAheadMs }]) => ({ nodeId, aheadMs: clockAheadMs }))
   }
 
-  #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
-    this.#links.set(nodeId, incarnation)
+  #onPeerUp({ nodeId, incarnation }: PeerAddress, features: number): void {
+    this.#links.set(nodeId, { incarnation, features })
     const peer = this.#peers.get(nodeId)
     if (peer?.incarnation !== incarnation) return
     peer.isLinkUp = true
@@ -175,18 +187,33 @@ export class RetainedSync {
   }
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
-    if (this.#links.get(nodeId) === incarnation) this.#links.delete(nodeId)
+    if (this.#links.get(nodeId)?.incarnation === incarnation) this.#links.delete(nodeId)
     const peer = this.#peers.get(nodeId)
     if (peer?.incarnation !== incarnation) return
     peer.isLinkUp = peer.isCompared = peer.isAnswering = false
     peer.passProgressMs = undefined
     peer.pump.clear()
+    this.#changed()
+  }
+
+  #announcesCoverage(nodeId: NodeId): boolean {
+    return ((this.#links.get(nodeId)?.features ?? 0) & peerFeatures.retainedCoverage) !== 0
+  }
+
+  /** Returns the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
+  #coverageFrames(nodeId: NodeId): Uint8Array[] {
+    if (!this.#announcesCoverage(nodeId)) return []
+    return [encodeRetainedFrame({ type: 'coverage', coverage: this.#replica.coverage.current() })]
+  }
+
+  #sendWithCoverage(nodeId: NodeId, frame: RetainedFrame): boolean {
+    const frames = [...this.#coverageFrames(nodeId), encodeRetainedFrame(frame)]
+    return frames.every(bytes => this.#transport.send(nodeId, 'retained', bytes))
   }
 
   #sendDigest(nodeId: NodeId): void {
     const { checksum, entryCount: count } = this.#replica
-    const frame = encodeRetainedFrame({ type: 'digest', checksum, count, wallMs: this.#clock.wallNow() })
-    this.#transport.send(nodeId, 'retained', frame)
+    this.#sendWithCoverage(nodeId, { type: 'digest', checksum, count, wallMs: this.#clock.wallNow() })
   }
 
   #onFrame(from: PeerAddress, bytes: Uint8Array): void {
@@ -214,22 +241,28 @@ export class RetainedSync {
       case 'digest':
         this.#onDigest(nodeId, peer, frame.checksum, frame.wallMs)
         return true
+      case 'coverage':
+        peer.coverage.announced(frame.coverage, this.#clock.wallNow())
+        return true
       case 'buckets':
+        this.#assumeCoverage(nodeId, peer)
         if (frame.checksums.length !== this.#replica.bucketCount) return false
         // Answer one request at a time. A later pass covers a request that is ignored here.
         if (peer.isAnswering) return true
         peer.isAnswering = true
-        peer.pump.add(this.#answerBuckets(peer, frame.checksums), byteCount)
+        peer.pump.add(this.#answerBuckets(nodeId, peer, frame.checksums), byteCount)
         return true
       case 'have':
         return this.#onHave(peer, frame.bucket, frame.isLast, frame.versions)
-      case 'want':
-        peer.pump.add(this.#entries(peer, frame.topics), byteCount)
+      case 'want': {
+        // The peer may lack these because it deleted them. This node's own pass decides that, and sends those that remain.
+        const topics = frame.topics.filter(topic => !this.#isInDoubt(peer, topic))
+        peer.pump.add(this.#entries(peer, topics), byteCount)
         return true
+      }
       case 'entry':
-        return this.#onEntry(peer, frame.publish)
       case 'large':
-        return this.#onEntry(peer, frame.publish, frame.payloadBytes)
+        return this.#onEntry(peer, decodeEntry(frame, this.#timeline.now()))
       case 'mark':
         this.#onMark(nodeId, peer, frame.step)
         return true
@@ -250,7 +283,9 @@ export class RetainedSync {
     } else if (aheadMs > -STAMP_AHEAD_MS_MAX) {
       this.#replica.clockConfirmed()
     }
+    this.#assumeCoverage(nodeId, peer)
     if (checksum === this.#replica.checksum) {
+      peer.coverage.foundEqual()
       this.#setCompared(peer)
       return
     }
@@ -260,6 +295,17 @@ export class RetainedSync {
     this.#beginPass(nodeId, peer)
   }
 
+  /** Substitutes for the COVERAGE frame of a peer that sends none. */
+  #assumeCoverage(nodeId: NodeId, { coverage, startedAtMs }: Peer): void {
+    if (this.#announcesCoverage(nodeId)) return
+    const nowMs = this.#clock.wallNow()
+    const forgottenMs = nowMs - this.#replica.tombstoneTtlMs
+    coverage.announced(
+      assumedCoverage(this.#replica.coverage.current(), { startedAtMs, nowMs, forgottenMs }),
+      nowMs,
+    )
+  }
+
   #beginPass(nodeId: NodeId, peer: Peer): void {
     peer.passProgressMs = undefined
     if (!peer.asked.take(1)) return // the next digest retries
@@ -267,14 +313,15 @@ export class RetainedSync {
     const checksums = Uint32Array.from({ length: bucketCount }, (_, bucket) =>
       this.#replica.checksumOf(bucket),
     )
-    if (!this.#transport.send(nodeId, 'retained', encodeRetainedFrame({ type: 'buckets', checksums }))) return
+    if (!this.#sendWithCoverage(nodeId, { type: 'buckets', checksums })) return
+    peer.coverage.beginPass()
     peer.passProgressMs = this.#clock.now()
     peer.named.clear()
     this.stats.passes++
   }
 
   /** Yields this node's versions in the buckets that differ from the requester's. */
-  *#answerBuckets(peer: Peer, theirs: Uint32Array): Iterable<Uint8Array> {
+  *#answerBuckets(nodeId: NodeId, peer: Peer, theirs: Uint32Array): Iterable<Uint8Array> {
     let compared = 0
     for (let bucket = 0; bucket < theirs.length; bucket++) {
       if (theirs[bucket] === this.#replica.checksumOf(bucket)) continue
@@ -298,6 +345,7 @@ export class RetainedSync {
       yield encodeRetainedFrame({ type: 'have', bucket, isLast: true, versions })
     }
     peer.isAnswering = false
+    yield* this.#coverageFrames(nodeId)
     yield encodeRetainedFrame({ type: 'mark', step: STEP_LISTED_ALL })
   }
 
@@ -309,12 +357,20 @@ export class RetainedSync {
     for (const { topic, stamp } of versions) {
       peer.named.add(topic)
       const mine = this.#replica.entryOf(topic)?.stamp
-      const difference = mine ? stamp.time - mine.time || stamp.origin - mine.origin : 1
-      if (difference > 0) wanted.push(topic)
-      else if (difference < 0) newerHere.push(topic)
+      const difference = mine ? compareStamps(stamp, mine) : 1
+      if (difference < 0) newerHere.push(topic)
+      if (difference <= 0) continue
+      wanted.push(topic)
+      // The peer may drop its expired tombstone before it is asked for it.
+      if (this.#isInDoubt(peer, topic) && !peer.coverage.isDeletedIfUnknownHere(stamp))
+        this.#replica.discard(topic)
     }
     if (isLast) {
-      for (const topic of this.#replica.topicsOf(bucket)) if (!peer.named.has(topic)) newerHere.push(topic)
+      for (const topic of this.#replica.topicsOf(bucket)) {
+        if (peer.named.has(topic)) continue
+        if (this.#isInDoubt(peer, topic)) this.#discard(peer, topic)
+        else newerHere.push(topic)
+      }
       peer.named.clear()
     }
     if (wanted.length > 0) {
@@ -325,61 +381,32 @@ export class RetainedSync {
     return true
   }
 
-  *#entries(peer: Peer, topics: readonly string[]): Iterable<Uint8Array | undefined> {
-    for (let first = 0; first < topics.length; first += READ_AHEAD) {
-      const read: RetainedEntry[] = []
-      let pendingReads = 0
-      let isWaiting = false
-      for (const topic of topics.slice(first, first + READ_AHEAD)) {
-        const entry = this.#replica.entryOf(topic)
-        if (entry === undefined) continue
-        if (entry.storedBytes === undefined || this.#placement.isLarge(entry)) {
-          read.push(entry)
-          continue
-        }
-        pendingReads++
-        this.#replica.read(entry, whole => {
-          // Skip a version that is unreadable or no longer in the journal. If it was replaced, a later pass covers the new version.
-          if (whole !== undefined) read.push(whole)
-          if (--pendingReads === 0 && isWaiting) peer.pump.pump()
-        })
-      }
-      isWaiting = true
-      while (pendingReads > 0) yield undefined
-      yield* this.#framesOf(read)
-    }
+  /** True if the topic's message was deleted, provided that the peer lacks it. */
+  #isInDoubt({ coverage }: Peer, topic: string): boolean {
+    const entry = coverage.knowsBetter ? this.#replica.entryOf(topic) : undefined
+    return entry !== undefined && !isTombstone(entry) && coverage.isDeletedIfPeerLacks(entry.stamp)
   }
 
-  *#framesOf(entries: readonly RetainedEntry[]): Iterable<Uint8Array> {
-    for (const entry of entries) {
-      const { expiresAtMs } = entry
-      const remainingMs = expiresAtMs === undefined ? 0 : expiresAtMs - this.#timeline.now()
-      if (remainingMs < 0) continue
-      const isLarge = this.#placement.isLarge(entry)
-      const publish = encodePublish(isLarge ? withoutPayload(entry) : entry)
-      // The frame's sequence number is unused here, but the decoder requires it to be nonzero at QoS ≥ 1.
-      stampPublish(publish, entry.qos === 0 ? 0 : 1, Math.floor(remainingMs))
-      yield encodeRetainedFrame(
-        isLarge
-          ? { type: 'large', payloadBytes: payloadBytesOf(entry), publish }
-          : { type: 'entry', publish },
-      )
-    }
+  #discard(peer: Peer, topic: string): void {
+    this.#replica.discard(topic)
+    peer.discarded++
   }
 
-  /** Applies an ENTRY or LARGE frame; returns false if it is invalid. LARGE has `payloadBytes` instead of a payload. */
-  #onEntry(peer: Peer, publish: Uint8Array, payloadBytes?: number): boolean {
+  #entries(peer: Peer, topics: readonly string[]): Iterable<Uint8Array | undefined> {
+    const source = { replica: this.#replica, placement: this.#placement, timeline: this.#timeline }
+    return entryFrames(source, topics, () => peer.pump.pump())
+  }
+
+  /** Applies the entry of an ENTRY or LARGE frame; returns false if the frame was invalid. */
+  #onEntry(peer: Peer, entry: RetainedEntry | undefined): boolean {
+    if (entry === undefined) return false
     if (peer.passProgressMs !== undefined) peer.passProgressMs = this.#clock.now()
-    const publication = decodePublish(publish, this.#timeline.now())?.publication
-    if (publication?.stamp === undefined) return false
-    const { stamp } = publication
-    let entry: RetainedEntry = { ...publication, stamp }
-    if (payloadBytes !== undefined) {
-      const isPossible = payloadBytes > 0 && payloadBytes <= limits.packetBytesMax
-      if (!isPossible || publication.payload.length > 0) return false
-      entry = { ...entry, absentBytes: payloadBytes }
-    }
-    if (this.#replica.apply(entry)) this.stats.repaired++
+    const isNew = !isTombstone(entry) && this.#replica.entryOf(entry.topic) === undefined
+    if (isNew && peer.coverage.isDeletedIfUnknownHere(entry.stamp)) return true
+    if (!this.#replica.apply(entry)) return true
+    this.stats.repaired++
+    for (const other of this.#peers.values())
+      if (other !== peer) other.coverage.storedFromElsewhere(entry.stamp)
     return true
   }
 
@@ -394,11 +421,25 @@ export class RetainedSync {
     } else if (step === STEP_DONE && peer.passProgressMs !== undefined) {
       peer.passProgressMs = undefined
       this.#logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })
+      peer.coverage.endPass()
+      this.#logDiscarded(nodeId, peer)
       this.#setCompared(peer)
     }
   }
 
+  #logDiscarded(nodeId: NodeId, peer: Peer): void {
+    if (peer.discarded === 0) return
+    this.#logger.info('discarded retained messages that were deleted while this node was offline', {
+      event: 'retained.resyncing',
+      peer: nodeId,
+      count: peer.discarded,
+      awayHours: Math.round(this.#timeline.downtimeMs / 3_600_000),
+    })
+    peer.discarded = 0
+  }
+
   #setCompared(peer: Peer): void {
+    for (const { coverage } of this.#peers.values()) coverage.compare()
     if (peer.isCompared) return
     peer.isCompared = true
     this.#changed()

@@ -1,11 +1,12 @@
 /** Encodes and decodes the frames of the "retained" channel (WIRE.md). Input is untrusted: every length is checked. */
 import type { RetainedStamp } from '../../src/core/publication.ts'
+import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../src/core/retained-coverage.ts'
 import { decodeText } from './forward-codec.ts'
 
 const VERSION = 1
 const kind = {
   ...{ digest: 1, buckets: 2, have: 3, want: 4, entry: 5, mark: 6, clock: 7 },
-  ...{ large: 8, fetch: 9, payload: 10, offer: 11, held: 12 },
+  ...{ large: 8, fetch: 9, payload: 10, offer: 11, held: 12, coverage: 13 },
 } as const
 
 /** Identifies one version of a topic's entry. */
@@ -22,6 +23,7 @@ export type RetainedFrame =
       /** The sender's wall clock, ms. */
       readonly wallMs: number
     }
+  | { readonly type: 'coverage'; readonly coverage: RetainedCoverage }
   | { readonly type: 'buckets'; readonly checksums: Uint32Array }
   | {
       readonly type: 'have'
@@ -50,6 +52,12 @@ export function encodeRetainedFrame(frame: RetainedFrame): Uint8Array {
       view.setUint32(2, frame.checksum)
       view.setUint32(6, frame.count)
       view.setFloat64(10, frame.wallMs)
+      return bytes
+    }
+    case 'coverage': {
+      const body = encodeCoverage(frame.coverage)
+      const [bytes] = begin(kind.coverage, body.length)
+      bytes.set(body, 2)
       return bytes
     }
     case 'buckets': {
@@ -123,6 +131,10 @@ export function decodeRetainedFrame(bytes: Uint8Array): RetainedFrame | undefine
         count: view.getUint32(6),
         wallMs: view.getFloat64(10),
       }
+    case kind.coverage: {
+      const coverage = decodeCoverage(bytes.subarray(2))
+      return coverage && { type: 'coverage', coverage }
+    }
     case kind.buckets:
       if (bodyBytes % 4 !== 0) return undefined
       return {

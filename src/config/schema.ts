@@ -304,12 +304,12 @@ export const configSchema = z.strictObject({
       messagesMax: integer(0, 100_000_000)
         .default(1_000_000)
         .describe(
-          'maximum retained messages; beyond it, messages on new topics are not retained and are counted',
+          'maximum retained messages; beyond it, messages on new topics are delivered but not retained, which is counted and logged',
         ),
       bytesMax: integer(0, 2 ** 40)
         .default(1_073_741_824)
         .describe(
-          'maximum bytes of retained messages per node; beyond it, messages are not retained and are counted',
+          'maximum bytes of retained messages per node; beyond it, messages on new topics are delivered but not retained, and a topic keeps its message instead of a larger one (MQTT 5 publishers get 0x97 Quota exceeded)',
         ),
       inlineBytesMax: integer(0, limits.packetBytesMax)
         .default(1024)
@@ -319,7 +319,7 @@ export const configSchema = z.strictObject({
       tombstoneTtlMs: milliseconds
         .default(86_400_000)
         .describe(
-          'how long the tombstone of a deleted retained message is kept; a node that was offline for longer replaces its retained messages with those of the cluster',
+          'how long the tombstone of a deleted retained message is kept; a node that was offline for longer discards the messages that its peers once had and now lack',
         ),
       digestIntervalMs: milliseconds
         .default(5000)

@@ -156,7 +156,7 @@ export const limits = {
   changeLogEntriesMax: 4096,
   /** Message ids that `SeenJournal` keeps on disk, and as many for shared subscriptions. A restart forgets older ids. */
   seenIdsKeptMax: 65_536,
-  /** Tombstones of retained messages; beyond it the oldest are dropped, and the messages that they deleted may reappear. */
+  /** Tombstones of retained messages; beyond it the oldest are dropped as if they had expired (PROTOCOL 10.2). */
   retainedDeletionsMax: 1_000_000,
   /** Size of the LRU cache for payloads of large retained messages that other nodes store. */
   retainedCacheBytesMax: 64 * 1024 * 1024,

@@ -1,5 +1,5 @@
 import type { RetainedEntry } from './ports/retained.ts'
-import type { Publication } from './publication.ts'
+import type { Publication, RetainedStamp } from './publication.ts'
 
 /** A large retained message whose payload is stored on other nodes. */
 export type AbsentEntry = RetainedEntry & { readonly absentBytes: number }
@@ -48,6 +48,17 @@ export function withoutPayload({ storedBytes, whole: _, ...entry }: RetainedEntr
 
 export function withPayload({ absentBytes: _, ...entry }: AbsentEntry, payload: Uint8Array): RetainedEntry {
   return { ...entry, payload }
+}
+
+/** Returns the tombstone that takes the place of an expired entry. It has the same stamp, so checksums do not change. */
+export function tombstoneOf({ topic, qos, stamp }: RetainedEntry): RetainedEntry {
+  const empty = { payload: NO_PAYLOAD, properties: undefined, expiresAtMs: undefined }
+  return { topic, qos, retain: true, publisher: '', stamp, ...empty }
+}
+
+/** Positive when `a` wins over `b`. */
+export function compareStamps(a: RetainedStamp, b: RetainedStamp): number {
+  return a.time - b.time || a.origin - b.origin
 }
 
 const NO_PAYLOAD = new Uint8Array(0)

@@ -12,7 +12,7 @@ import type { EpochMark } from '../core/ports/storage/epoch-memory.ts'
 import type { StorePage } from '../core/ports/storage/store.ts'
 import { queueNameOf } from '../core/queue-names.ts'
 import { queueOfPartition } from '../core/queue-partitions.ts'
-import { WALL_CLOCK_GAP_MS_MAX } from '../core/timeline.ts'
+import { IMPORTED_COVERAGE } from '../core/retained-coverage.ts'
 import { dataDirId } from '../node/data-dir.ts'
 import { storeJournals } from '../storage/store-journals.ts'
 import { planSettings, writeSettings, type SettingsPlan } from './cluster-settings.ts'
@@ -116,10 +116,7 @@ async function registerWorker(
 ): Promise<Incarnation> {
   const state = await readMember(context, worker.member)
   context.checkMember(state, worker)
-  const hasPeers = (await context.store.range(context.keys.members)).entries.length > 0
-  // Keep the retained messages however long the downtime, unless this is a former member whose running peers know which were deleted since.
-  if (context.isStandalone || state.last === undefined || !hasPeers)
-    await preserveRetainedMessages(context, worker)
+  if (state.last === undefined || context.isStandalone) await importRetainedMessages(context, worker)
   return registerDirectory(context, state, { dataDirId: await dataDirId(worker.dir), epoch })
 }
 
@@ -195,19 +192,15 @@ async function settleEpoch(
 }
 
 /**
- * Moves the saved timeline to now, which hides the downtime: after a long one, a node with peers discards its retained messages
- * (PROTOCOL 10.2).
+ * Erases the worker's coverage if the cluster has other nodes, whose retained messages may have another history. Each side would
+ * otherwise take the messages that the other lacks for deleted ones (PROTOCOL 10.2).
  */
-async function preserveRetainedMessages(
-  { clock, logger }: ImportContext,
-  { store }: WorkerStore,
-): Promise<void> {
-  const { timelineMemory } = storeJournals(store, logger)
-  const mark = await timelineMemory.load()
-  if (mark === undefined) return
-  const downtimeMs = Math.max(0, clock.wallNow() - mark.wallMs)
-  const atMs = mark.atMs + Math.min(downtimeMs, WALL_CLOCK_GAP_MS_MAX)
-  timelineMemory.save({ atMs, wallMs: mark.wallMs + downtimeMs })
+async function importRetainedMessages(context: ImportContext, { store }: WorkerStore): Promise<void> {
+  const { keys, workers, logger } = context
+  const own = new Set(workers.map(({ member }) => keys.incarnation(member)))
+  const { entries } = await context.store.range(keys.incarnations)
+  if (entries.every(({ key }) => own.has(key))) return
+  storeJournals(store, logger).retainedJournal.saveCoverage(IMPORTED_COVERAGE)
   await store.flush()
 }
 

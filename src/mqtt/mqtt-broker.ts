@@ -2,7 +2,6 @@
 import { ConnectionEndLog } from '../core/logging/connection-end-log.ts'
 import { GrapevineError } from '../core/errors.ts'
 import { ThrottledLog } from '../core/logging/throttled-log.ts'
-import type { Incarnation } from '../core/ids.ts'
 import { limits } from '../core/limits.ts'
 import type { Timer } from '../core/ports/clock.ts'
 import type { AccessPolicy } from '../core/ports/access-policy.ts'
@@ -174,10 +173,7 @@ export class MqttBroker {
    */
   async restore(): Promise<readonly MessageId[]> {
     const delivered: MessageId[] = []
-    for await (const entry of this.#ports.retainedJournal.load()) {
-      this.#assertFits()
-      this.retained.restore(entry)
-    }
+    await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
     const { queueWindow, inflightMax } = this.#options
     for await (const stored of this.#ports.journal.load(Math.max(queueWindow, inflightMax))) {
@@ -199,26 +195,6 @@ export class MqttBroker {
       'the stored data does not fit in the heap, so the node cannot start; no data is lost: ' +
         'add memory or raise the heap limit, for example with NODE_OPTIONS=--max-old-space-size=4096 (MiB)',
     )
-  }
-
-  /**
-   * Called once the node has joined; retained messages are stamped with `incarnation` from now on. If the node has
-   * peers and was offline for longer than the tombstone TTL, its retained messages are discarded.
-   */
-  startRetained(incarnation: Incarnation, hasPeers: boolean): void {
-    this.retained.start(incarnation)
-    const { logger, timeline } = this.#ports
-    const mayHaveMissedDeletions = hasPeers && timeline.downtimeMs > this.#options.retainedTombstoneTtlMs
-    if (mayHaveMissedDeletions && this.retained.entryCount > 0) {
-      logger.info(
-        'this node was offline for longer than retained.tombstoneTtlMs; discarding its retained messages and resyncing from peers',
-        {
-          event: 'retained.resyncing',
-          awayHours: Math.round(timeline.downtimeMs / 3_600_000),
-        },
-      )
-      this.retained.clear()
-    }
   }
 
   /** Starts accepting waiting and future CONNECTs. `version` is the Grapevine version, published under `$SYS`. */

@@ -180,7 +180,10 @@ export class BrokerNode implements NodeStatusSource {
     await interestLoaded
     transport.start(this.#options.nodeId, incarnation)
     this.router.start(incarnation)
-    this.mqtt.startRetained(incarnation, this.#peers().length > 0)
+    this.mqtt.retained.start(incarnation, {
+      isReceiving: () => this.#receivesChanges(),
+      pauseMsMin: 3 * this.#options.retained.digestIntervalMs,
+    })
     this.retainedSync.start()
     this.retainedPlacement.start()
     this.interest.start(this.#options.nodeId, incarnation)
@@ -390,6 +393,12 @@ export class BrokerNode implements NodeStatusSource {
     const sessions = held.clientCount
     this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
     this.coordinator.setHealth(this.#ports.room.shortage)
+  }
+
+  /** True while this node serves and is linked with at least half of the members, itself included. */
+  #receivesChanges(): boolean {
+    if (this.#phase !== 'serving' || !this.coordinator.mayAcknowledge()) return false
+    return 2 * this.unlinked.length <= this.coordinator.members.length
   }
 
   #peers(): readonly Member[] {

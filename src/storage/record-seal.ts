@@ -32,6 +32,7 @@ const kinds = {
   'large retained entry': 14,
   'coordination mark': 15,
   'changed keys': 16,
+  'retained coverage': 17,
 } as const
 type Kind = keyof typeof kinds
 

@@ -1,4 +1,5 @@
 import type { RetainedEntry, RetainedJournal } from '../core/ports/retained.ts'
+import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../core/retained-coverage.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import {
   PUBLICATION_BYTES_MIN,
@@ -6,7 +7,7 @@ import {
   readPublication,
   writePublication,
 } from './publication-codec.ts'
-import { allocate, corrupt, isKind, seal, unseal } from './record-seal.ts'
+import { allocate, BODY_AT, bodyEnd, corrupt, isKind, seal, unseal } from './record-seal.ts'
 
 /**
  * The key is this prefix and the unescaped topic. The body is the `RetainedStamp`'s time (8) and origin (8), both doubles, and
@@ -14,6 +15,8 @@ import { allocate, corrupt, isKind, seal, unseal } from './record-seal.ts'
  * payload length (4) and the publication without payload. A 'retained message', written by early builds, has no stamp.
  */
 const RETAINED_PREFIX = 'retained/'
+/** The body is that of `encodeCoverage`. Releases before 0.3.0 ignore this row. */
+const COVERAGE_KEY = 'retained-coverage'
 const STAMP_BYTES = 16
 const LENGTH_BYTES = 4
 
@@ -58,6 +61,22 @@ export class StoreRetainedJournal implements RetainedJournal {
       if (RETAINED_PREFIX + entry.topic !== key) throw corrupt(key, 'its topic does not match its key')
       yield entry
     }
+  }
+
+  saveCoverage(coverage: RetainedCoverage): void {
+    const body = encodeCoverage(coverage)
+    const bytes = allocate('retained coverage', body.length)
+    bytes.set(body, BODY_AT)
+    this.#writer.put(COVERAGE_KEY, seal(COVERAGE_KEY, bytes))
+  }
+
+  async loadCoverage(): Promise<RetainedCoverage | undefined> {
+    const value = await this.#writer.get(COVERAGE_KEY)
+    if (value === undefined) return undefined
+    const bytes = unseal(COVERAGE_KEY, value, 'retained coverage', 0)
+    const coverage = decodeCoverage(bytes.subarray(BODY_AT, bodyEnd(bytes)))
+    if (coverage === undefined) throw corrupt(COVERAGE_KEY, 'its periods are inconsistent')
+    return coverage
   }
 }
 

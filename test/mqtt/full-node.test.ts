@@ -73,7 +73,7 @@ describe('a node that is out of space', () => {
     publisher = await harness.connect('durable', durable)
     await retain('a', '1', { qos: 2 })
     harness.room.isFull = true
-    harness.broker.retained.clear()
+    harness.broker.retained.discard('a')
     publisher.send({ cmd: 'publish', topic: 'a', payload: '1', messageId, qos: 2, dup: true, retain: true })
     await harness.settle()
     assert.deepEqual(

@@ -42,6 +42,8 @@ export const peerFeatures = {
   publisher: 256,
   /** The node reads the client's identity in the snapshot of a migrating session (coordination/WIRE.md). */
   identity: 512,
+  /** The node announces what it knows of the retained messages' history (COVERAGE in routing/WIRE.md). */
+  retainedCoverage: 4096,
 } as const
 
 export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)

@@ -1,4 +1,5 @@
 import type { Publication, RetainedStamp } from '../publication.ts'
+import type { RetainedCoverage } from '../retained-coverage.ts'
 
 /**
  * A replicated retained message. An entry whose payload size (`payloadBytesOf`) is 0 is a tombstone, kept for a while so that a delayed
@@ -29,6 +30,19 @@ export interface RetainedJournal {
   read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]>
   /** Yields every stored entry, in no particular order. For a corrupt row, throws `GrapevineError` STORE_CORRUPT naming the key. */
   load(): AsyncIterable<RetainedEntry>
+  saveCoverage(coverage: RetainedCoverage): void
+  /** Resolves to undefined for a new store, and for one written by a release before 0.3.0. Throws like `load`. */
+  loadCoverage(): Promise<RetainedCoverage | undefined>
+}
+
+/** This node's `RetainedCoverage`. */
+export interface OwnCoverage {
+  /** Extends the current period to now, and returns the coverage. Call it at least once per digest interval. */
+  current(): RetainedCoverage
+  /** Adopts the coverage of a peer whose entries this node has. */
+  merge(other: RetainedCoverage): void
+  /** Number of entries from peers that the node had no space for. */
+  readonly rejections: number
 }
 
 /** In-memory index of retained messages that matches a filter without scanning every topic. */
@@ -61,6 +75,8 @@ export interface RetainedIndex {
  */
 export interface RetainedReplica {
   readonly bucketCount: number
+  readonly coverage: OwnCoverage
+  readonly tombstoneTtlMs: number
   /** Number of entries, including tombstones. */
   readonly entryCount: number
   /** True if entries were rejected for lack of space and space is still short, so anti-entropy would not help. */
@@ -80,10 +96,12 @@ export interface RetainedReplica {
   read(entry: RetainedEntry, done: (whole: RetainedEntry | undefined) => void): void
   /**
    * Applies a remote entry if it is newer than the local one, or supplies a missing payload that belongs on this node. Returns false if
-   * neither applies. Also rejects a newer entry that is an expired message, an expired tombstone for an unknown topic, or stamped in the
-   * future, or for which there is no space. In the last case, the superseded local entry is removed.
+   * neither applies. An expired message is applied as a tombstone. Also rejects a newer entry that is an expired tombstone for an unknown
+   * topic, or stamped in the future, or for which there is no space. In the last case, the superseded local entry is removed.
    */
   apply(entry: RetainedEntry): boolean
+  /** Removes the topic's entry, which a peer has shown to be deleted or replaced. */
+  discard(topic: string): void
   /** Stores the missing payload of the topic's entry. Returns false if no payload is missing, or if the stamp or length differs. */
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean
   /** Drops the local payload, which other nodes store, if the topic's entry has this stamp. */

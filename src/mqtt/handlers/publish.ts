@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer'
+import { isInProcessId } from '../../core/in-process.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isReservedTopic, type TopicFault } from '../../core/topic.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
@@ -205,13 +206,19 @@ function takeAcknowledged(connection: ClientConnection, topic: string, refusal: 
 }
 
 /**
- * True if a retained publish must be refused because it exceeds the node's capacity. A QoS 2 retransmission is never
- * refused. MQTT 3 has no way to refuse, so its message is routed without being retained.
+ * True if a retained publish must be refused: it exceeds the node's capacity, or a limit would leave its topic with an older message. A
+ * QoS 2 retransmission is never refused. MQTT 3 has no way to refuse, so its message is routed without being retained.
  */
-function isRetainRefused({ version, services, session }: ClientConnection, topic: string): boolean {
+function isRetainRefused({ version, services, session, link }: ClientConnection, topic: string): boolean {
   const { decoder, retained } = services
-  if (!decoder.retain || version < 5 || !retained.exceedsCapacity(topic, decoder.payload.length)) return false
-  return !isRetransmission(decoder, session)
+  if (!decoder.retain || version < 5 || isRetransmission(decoder, session)) return false
+  const payloadBytes = decoder.payloadEnd - decoder.payloadStart
+  if (retained.limits.exceedsCapacity(topic, payloadBytes)) return true
+  // Links and bridges retry a refused message, which would hold up all others until an operator raises the limit.
+  if (link !== undefined || isInProcessId(session?.clientId ?? '')) return false
+  if (!retained.limits.blocksUpdate(topic, payloadBytes, decoder.properties?.length ?? 0)) return false
+  retained.limits.report(topic)
+  return true
 }
 
 function route(connection: ClientConnection, publication: Publication, slot: AcknowledgementSlot): void {

@@ -19,16 +19,21 @@ import type {
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
 import { RETAINED_BUCKETS } from '../../core/retained-buckets.ts'
+import { NO_COVERAGE, type RetainedCoverage } from '../../core/retained-coverage.ts'
 import { publisherKeyOf, RetainedOrigins } from '../../core/retained-origin.ts'
 import {
+  compareStamps,
   isAbsent,
   isTombstone,
   payloadBytesOf,
+  tombstoneOf,
   withoutPayload,
   wholeOf,
   withPayload,
 } from '../../core/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { CoverageTracker, type Reception } from './coverage-tracker.ts'
+import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
 import { RetainedChecksums } from './retained-checksums.ts'
 import { StoredPayloads } from './stored-payloads.ts'
@@ -37,11 +42,10 @@ type RetainedServices = Pick<MqttServices, 'clock' | 'timeline' | 'room' | 'stat
   readonly journal: Pick<SessionJournal, 'committed' | 'onCommitted'>
 }
 
-/** While the node's heap or disk is nearly full, a message may exceed the one it replaces by at most this many bytes. */
-const GROWTH_BYTES = 4096
-
 export class RetainedMessages implements RetainedReplica {
   readonly bucketCount = RETAINED_BUCKETS
+  readonly coverage: CoverageTracker
+  readonly limits: RetainedLimits
   readonly #index: RetainedIndex
   readonly #journal: RetainedJournal
   readonly #payloads: RetainedPayloads
@@ -77,6 +81,12 @@ export class RetainedMessages implements RetainedReplica {
       },
     })
     this.#hybridClock = new HybridClock(services.clock)
+    this.coverage = new CoverageTracker(services.clock, journal)
+    this.limits = new RetainedLimits(index, services)
+  }
+
+  get tombstoneTtlMs(): number {
+    return this.#services.options.retainedTombstoneTtlMs
   }
 
   get count(): number {
@@ -101,75 +111,97 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   /** Called once the node has joined. Later changes are stamped with this incarnation. */
-  start(incarnation: Incarnation): void {
+  start(incarnation: Incarnation, reception: Reception): void {
     this.#incarnation = incarnation
+    this.coverage.start(reception)
   }
 
-  restore(entry: RetainedEntry): void {
-    this.#hybridClock.restore(entry.stamp.time)
-    this.#set(
-      isTombstone(entry) ? this.#withTombstoneExpiry(entry, entry.expiresAtMs) : this.#stored.restore(entry),
-    )
+  /** Loads the journal. Calls `onEntry`, which may throw, before each entry. */
+  async restore(onEntry: () => void): Promise<void> {
+    let [oldestMs, newestMs] = [Infinity, 0]
+    for await (const entry of this.#journal.load()) {
+      onEntry()
+      this.#hybridClock.restore(entry.stamp.time)
+      this.#set(
+        isTombstone(entry)
+          ? this.#withTombstoneExpiry(entry, entry.expiresAtMs)
+          : this.#stored.restore(entry),
+      )
+      oldestMs = Math.min(oldestMs, wallMsOf(entry.stamp.time))
+      newestMs = Math.max(newestMs, wallMsOf(entry.stamp.time))
+    }
+    const saved = await this.#journal.loadCoverage()
+    this.coverage.restore(saved ?? this.#estimatedCoverage(oldestMs, newestMs), newestMs)
+  }
+
+  /** Returns the coverage of a store from a release that saved none: from its oldest entry until it was last used. */
+  #estimatedCoverage(oldestMs: number, newestMs: number): RetainedCoverage {
+    if (this.entryCount === 0) return NO_COVERAGE
+    const { clock, timeline } = this.#services
+    const stoppedMs = Math.max(newestMs, clock.wallNow() - timeline.downtimeMs)
+    const forgottenMs = Math.max(0, stoppedMs - this.tombstoneTtlMs)
+    return { ...NO_COVERAGE, periods: [[oldestMs, stoppedMs]], forgottenMs }
   }
 
   /**
    * Handles a PUBLISH with RETAIN: replaces the topic's message, or deletes it if the payload is empty [MQTT-3.3.1-6],
-   * and stamps the publication so that peers do the same. If a limit prevents storing it, deletes the old message and
-   * returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this node
-   * until its assigned nodes have it.
+   * and stamps the publication so that peers do the same. If a limit prevents storing it, keeps the old message, reports
+   * that and returns false. The caller must wait for the journal commit before acknowledging. A large payload stays on this
+   * node until its assigned nodes have it.
    */
   publish(publication: Publication): boolean {
+    if (!this.hasRoomFor(publication.topic, publication.payload.length, publication.properties?.length)) {
+      this.limits.report(publication.topic)
+      return false
+    }
     const origin = this.#origins.originOf(publication.publisher, this.#incarnation)
     const stamp = { time: this.#hybridClock.next(), origin }
-    if (this.hasRoomFor(publication.topic, publication.payload.length)) {
-      stampWith(publication, stamp)
-      this.#store(entryOf(publication, stamp))
-      return true
-    }
-    // A stale message is worse than none, so delete it. Peers learn of the deletion through anti-entropy.
-    this.#services.stats.retainedRefused++
-    if (this.#index.get(publication.topic) !== undefined) {
-      this.#store(entryOf({ ...publication, payload: new Uint8Array(0), properties: undefined }, stamp))
-    }
-    return false
+    stampWith(publication, stamp)
+    this.#store(entryOf(publication, stamp))
+    return true
   }
 
   /** True if `publish` would succeed. A deletion (empty payload) always does. */
-  hasRoomFor(topic: string, payloadBytes: number): boolean {
-    if (payloadBytes === 0) return true
-    if (this.exceedsCapacity(topic, payloadBytes)) return false
-    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
-    const isNew = this.#index.get(topic) === undefined
-    return (!isNew || this.#index.size < retainedMessagesMax) && this.#index.byteCount < retainedBytesMax
+  hasRoomFor(topic: string, payloadBytes: number, propertyBytes = 0): boolean {
+    return this.limits.hasRoomFor(topic, payloadBytes, propertyBytes)
   }
 
-  /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
-  exceedsCapacity(topic: string, payloadBytes: number): boolean {
-    if (payloadBytes === 0 || !this.#services.room.isFull) return false
-    const known = this.#index.get(topic)
-    return known === undefined || payloadBytes > payloadBytesOf(known as RetainedEntry) + GROWTH_BYTES
+  /**
+   * Like `apply`, for a message that a peer forwarded. An outbox may deliver it after a deletion whose tombstone is gone. If this node
+   * was offline when the message was published, anti-entropy decides instead, because the sender still has the message or knows better.
+   */
+  applyForwarded(entry: RetainedEntry): boolean {
+    const stampMs = wallMsOf(entry.stamp.time)
+    const forgottenMs = Math.max(
+      this.coverage.forgottenMs,
+      this.#services.clock.wallNow() - this.tombstoneTtlMs,
+    )
+    const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
+    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry)
   }
 
-  apply(entry: RetainedEntry): boolean {
-    const { topic, stamp } = entry
+  apply(received: RetainedEntry): boolean {
+    const { topic, stamp } = received
     const known = this.#stampOf(topic)
     const difference = known === undefined ? 1 : compareStamps(stamp, known)
+    const entry = this.#isExpired(received) ? tombstoneOf(received) : received
     const isKeptHere = this.#payloads.keepsHere(topic, payloadBytesOf(entry))
     if (difference === 0 && isKeptHere && !isAbsent(entry)) return this.hold(topic, stamp, entry.payload)
     if (difference <= 0) return false
     // A tombstone for an unknown topic is needed only until it expires.
-    const isObsolete = isTombstone(entry)
-      ? known === undefined && this.#isExpired(this.#withTombstoneExpiry(entry))
-      : this.#isExpired(entry)
-    if (isObsolete) return false
+    if (known === undefined && isTombstone(entry) && this.#isExpired(this.#withTombstoneExpiry(entry))) {
+      this.coverage.forgot(wallMsOf(stamp.time))
+      return false
+    }
     if (!this.#hybridClock.observe(stamp.time)) {
       this.#services.stats.retainedFromFuture++
       return false
     }
-    if (this.exceedsCapacity(topic, payloadBytesOf(entry))) {
-      this.#services.stats.retainedRefused++
+    if (this.limits.exceedsCapacity(topic, payloadBytesOf(entry))) {
+      this.limits.report(topic)
+      this.coverage.rejected(Math.min(wallMsOf(stamp.time), wallMsOf((known ?? stamp).time)))
       this.#hasRejectedEntries = true
-      // Delete the superseded message, because a stale retained message is worse than none.
+      // Remove the superseded message. Other nodes have the new one, and anti-entropy brings it here once there is space.
       if (known !== undefined) this.#remove(topic)
       return false
     }
@@ -181,6 +213,10 @@ export class RetainedMessages implements RetainedReplica {
       this.#payloads.passing(kept)
     }
     return true
+  }
+
+  discard(topic: string): void {
+    this.#remove(topic)
   }
 
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean {
@@ -273,14 +309,22 @@ export class RetainedMessages implements RetainedReplica {
     return message !== undefined && isEntry(message) ? message : this.#tombstones.get(topic)
   }
 
-  /** Removes expired messages and tombstones. */
+  /** Removes expired tombstones. An expired message becomes a tombstone, or a node with the topic's previous message would restore that. */
   sweep(): void {
-    const gone = [...this.#index.expiredAt(this.#services.timeline.now())]
-    for (const topic of this.#tombstones.topics()) {
-      const entry = this.#tombstones.get(topic)
-      if (entry !== undefined && this.#isExpired(entry)) gone.push(topic)
+    for (const topic of this.#index.expiredAt(this.#services.timeline.now())) {
+      const entry = this.entryOf(topic)
+      if (entry === undefined) this.#remove(topic)
+      else this.#store(tombstoneOf(entry))
     }
-    for (const topic of gone) this.#remove(topic)
+    this.#forgetTombstones([...this.#tombstones.values()].filter(entry => this.#isExpired(entry)))
+  }
+
+  #forgetTombstones(tombstones: readonly RetainedEntry[]): void {
+    if (tombstones.length === 0) return
+    for (const { stamp } of tombstones) this.coverage.forgot(wallMsOf(stamp.time))
+    // Saved first, so that no crash leaves a deletion without either record of it.
+    this.coverage.save()
+    for (const { topic } of tombstones) this.#remove(topic)
   }
 
   clockConfirmed(): void {
@@ -301,11 +345,6 @@ export class RetainedMessages implements RetainedReplica {
     this.#store({ ...whole, stamp: { ...whole.stamp, time: Math.max(1, whole.stamp.time - excess) } })
   }
 
-  /** Removes every entry. Used when the replica is too stale to be reconciled with its peers. */
-  clear(): void {
-    for (const topic of this.#topics()) this.#remove(topic)
-  }
-
   /** Returns the topics of all entries, including tombstones. */
   #topics(): readonly string[] {
     const topics: string[] = []
@@ -316,15 +355,14 @@ export class RetainedMessages implements RetainedReplica {
 
   #store(given: RetainedEntry): void {
     const whole = isTombstone(given) ? this.#withTombstoneExpiry(given) : given
+    this.coverage.changing()
     const entry = this.#stored.keep(whole, this.#journal.put(whole))
     this.#set(entry)
     if (!isTombstone(entry)) this.#payloads.changed(entry)
     if (this.#tombstones.size <= limits.retainedDeletionsMax) return
     // Evict the oldest tombstones in a batch, down to 99.9 % of the limit, because finding a Map's oldest entry is slow after deletions.
-    for (const oldest of this.#tombstones.topics()) {
-      if (this.#tombstones.size <= limits.retainedDeletionsMax * 0.999) return
-      this.#remove(oldest)
-    }
+    const count = Math.ceil(this.#tombstones.size - limits.retainedDeletionsMax * 0.999)
+    this.#forgetTombstones(this.#tombstones.oldest(count))
   }
 
   #set(entry: RetainedEntry): void {
@@ -373,11 +411,6 @@ export class RetainedMessages implements RetainedReplica {
     const endsAtMs = timeline.pastAt(wallMsOf(deletion.stamp.time)) + ttlMs
     return { ...deletion, expiresAtMs: Math.min(Math.max(endsAtMs, untilMs), timeline.now() + ttlMs) }
   }
-}
-
-/** Positive when `a` wins over `b`. */
-function compareStamps(a: RetainedStamp, b: RetainedStamp): number {
-  return a.time - b.time || a.origin - b.origin
 }
 
 function isEntry(publication: Publication): publication is RetainedEntry {

@@ -18,6 +18,16 @@ export class RetainedTombstones {
     return this.#entries.keys()
   }
 
+  values(): IterableIterator<RetainedEntry> {
+    return this.#entries.values()
+  }
+
+  oldest(count: number): RetainedEntry[] {
+    const oldest: RetainedEntry[] = []
+    for (const entry of this.#entries.values()) if (oldest.push(entry) >= count) break
+    return oldest
+  }
+
   topicsOf(bucket: number): Iterable<string> {
     return this.#buckets[bucket] ?? []
   }

@@ -76,7 +76,7 @@ export function assembleMqtt(
   events.presence = mqtt.presence
   retainedPlacement.serve(mqtt.retained)
   coordinator.serve(mqtt.sessions)
-  forwarder.retainIn(mqtt.retained)
+  forwarder.retainIn({ apply: entry => mqtt.retained.applyForwarded(entry) })
   forwarder.waitFor(mqtt.slow)
   const retainedSync = new RetainedSync(
     { transport, replica: mqtt.retained, placement: retainedPlacement, clock, timeline, logger },

@@ -44,7 +44,7 @@ export function retainedMetrics({
     fetches('missing'),
     counter(
       'refused',
-      'Messages from clients of this node that were not retained because of a limit (retained.messagesMax, bytesMax).',
+      'Messages that this node did not retain because of a limit (retained.messagesMax, bytesMax) or a shortage of space.',
       () => clients.retainedRefused,
     ),
     counter(

@@ -161,9 +161,24 @@ describe('retained message synchronization', () => {
     const [, b] = start(1) as [Node, Node]
     await advance(5 * DIGEST_MS)
     assert.ok(b.sync.isSynchronized)
-    assert.deepEqual([a.messages.entryCount, b.messages.entryCount], [1, 0])
+    assert.deepEqual([a.messages.count, b.messages.count], [1, 0])
     assert.deepEqual(b.contents, {})
   })
+
+  for (const isSwept of [false, true]) {
+    it(`does not restore the predecessor of an expired message ${isSwept ? 'after' : 'before'} the sweep`, async () => {
+      const [a, b] = start(2) as [Node, Node]
+      a.publish('x', 'old', undefined, [b])
+      meet([a])
+      meet([b])
+      a.publish('x', 'short', NOW_MS + clock.now() + 2000)
+      await advance(3000)
+      if (isSwept) a.messages.sweep()
+      meet(nodes)
+      await until({ advance }, 'equal copies', isEqual)
+      assert.deepEqual([a.contents, b.contents], [{}, {}])
+    })
+  }
 })
 
 describe('frames of the retained channel', () => {

@@ -9,6 +9,7 @@ import { unlimitedCapacity } from '../../../src/core/ports/capacity.ts'
 import type { Publication } from '../../../src/core/publication.ts'
 import { isAbsent, isTombstone } from '../../../src/core/retained-entry.ts'
 import { Timeline } from '../../../src/core/timeline.ts'
+import type { MqttOptions } from '../../../src/mqtt/mqtt-services.ts'
 import { RetainedMessages } from '../../../src/mqtt/retained/retained-messages.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
@@ -25,6 +26,7 @@ export const INLINE_BYTES_MAX = 100
 export class RetainedNode {
   readonly nodeId: string
   readonly incarnation: number
+  readonly startedAtMs: number
   readonly transport: SimPeerTransport
   readonly messages: RetainedMessages
   readonly placement: RetainedPlacement
@@ -32,7 +34,7 @@ export class RetainedNode {
   readonly room = { ...unlimitedCapacity }
   readonly stats = { retainedRefused: 0, retainedFromFuture: 0 }
   readonly warnings: { readonly message: string; readonly fields: LogFields | undefined }[] = []
-  readonly #journal: StoreRetainedJournal
+  #isRunning = true
   /** The node's stored data, which survives a restart. */
   readonly disk: Map<string, Uint8Array>
   skewMs = 0
@@ -44,9 +46,11 @@ export class RetainedNode {
     nodeId: string,
     incarnation: number,
     disk = new Map<string, Uint8Array>(),
+    options: Partial<MqttOptions> = {},
   ) {
     this.disk = disk
     this.nodeId = nodeId
+    this.startedAtMs = NOW_MS + time.now()
     this.incarnation = incarnation
     const clock: Clock = {
       now: () => time.now(),
@@ -69,18 +73,22 @@ export class RetainedNode {
       { transport, journal, clock, logger },
       { nodeId, cluster: 'test', inlineBytesMax: INLINE_BYTES_MAX, intervalMs: DIGEST_MS },
     )
-    this.#journal = new StoreRetainedJournal(writer)
-    this.messages = new RetainedMessages(new TopicTreeRetainedIndex(), this.#journal, this.placement, {
-      clock,
-      timeline,
-      room: this.room,
-      logger,
-      journal,
-      stats: this.stats as never,
-      options: { ...defaultOptions, retainedMessagesMax: 10_000 },
-    })
+    this.messages = new RetainedMessages(
+      new TopicTreeRetainedIndex(),
+      new StoreRetainedJournal(writer),
+      this.placement,
+      {
+        clock,
+        timeline,
+        room: this.room,
+        logger,
+        journal,
+        stats: this.stats as never,
+        options: { ...defaultOptions, retainedMessagesMax: 10_000, ...options },
+      },
+    )
     this.placement.serve(this.messages)
-    this.messages.start(incarnation)
+    this.messages.start(incarnation, { isReceiving: () => this.#isRunning, pauseMsMin: 3 * DIGEST_MS })
     this.sync = new RetainedSync(
       { transport, replica: this.messages, placement: this.placement, clock, timeline, logger },
       { digestIntervalMs: DIGEST_MS },
@@ -92,7 +100,7 @@ export class RetainedNode {
 
   /** Restores the retained messages from `disk`. Call it before `meet`. */
   async restore(): Promise<void> {
-    for await (const entry of this.#journal.load()) this.messages.restore(entry)
+    await this.messages.restore(() => undefined)
   }
 
   /** Retains the message here and on the nodes in `reached`. */
@@ -137,6 +145,7 @@ export class RetainedNode {
   }
 
   kill(): void {
+    this.#isRunning = false
     this.sync.stop()
     this.placement.stop()
     void this.transport.close()
@@ -148,7 +157,12 @@ export function meet(members: readonly RetainedNode[]): void {
   for (const node of members) {
     const peers = members
       .filter(other => other !== node)
-      .map(({ nodeId, incarnation, transport }) => ({ nodeId, incarnation, ...transport.self }))
+      .map(({ nodeId, incarnation, startedAtMs, transport }) => ({
+        nodeId,
+        incarnation,
+        startedAtMs,
+        ...transport.self,
+      }))
     node.transport.setMembers(peers)
     node.placement.setMembers(members.map(({ nodeId }) => ({ nodeId, state: 'ready' })))
     node.sync.setMembers(peers as never)

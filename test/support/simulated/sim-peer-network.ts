@@ -82,7 +82,8 @@ class SimLinkEnd {
   goUp(): void {
     if (this.#state !== 'opening') return
     this.#state = 'up'
-    for (const listener of this.owner.peerListeners) listener.onPeerUp(this.peer, ownFeatures)
+    const features = this.#other?.owner.features ?? ownFeatures
+    for (const listener of this.owner.peerListeners) listener.onPeerUp(this.peer, features)
   }
 
   send(channel: PeerChannel, frame: Uint8Array): boolean {
@@ -142,6 +143,8 @@ class SimLinkEnd {
 
 /** One node's transport on a `SimPeerNetwork`. Fields and methods that `PeerTransport` lacks are for the network and tests. */
 export class SimPeerTransport implements PeerTransport {
+  /** The `peerFeatures` that this node announces. */
+  features = ownFeatures
   readonly self: { readonly peerId: string; readonly addresses: readonly string[] }
   readonly ends = new Map<string, SimLinkEnd>()
   readonly peerListeners: PeerListener[] = []

@@ -1,0 +1,73 @@
+/** Converts between retained entries and the ENTRY and LARGE frames of anti-entropy. */
+import { limits } from '../../src/core/limits.ts'
+import type { RetainedEntry, RetainedReplica } from '../../src/core/ports/retained.ts'
+import { payloadBytesOf, tombstoneOf, withoutPayload } from '../../src/core/retained-entry.ts'
+import type { Timeline } from '../../src/core/timeline.ts'
+import { decodePublish, encodePublish, stampPublish } from '../wire/forward-codec.ts'
+import { encodeRetainedFrame } from '../wire/retained-frame-codec.ts'
+import type { RetainedPlacement } from './retained-placement.ts'
+
+export interface EntrySource {
+  readonly replica: RetainedReplica
+  readonly placement: Pick<RetainedPlacement, 'isLarge'>
+  readonly timeline: Pick<Timeline, 'now'>
+}
+
+const READ_AHEAD = 256
+
+/** Yields a frame for each topic that has an entry. Yields undefined while payloads are read from disk, and then calls `onRead`. */
+export function* entryFrames(
+  source: EntrySource,
+  topics: readonly string[],
+  onRead: () => void,
+): Iterable<Uint8Array | undefined> {
+  const { replica, placement } = source
+  for (let first = 0; first < topics.length; first += READ_AHEAD) {
+    const read: RetainedEntry[] = []
+    let pendingReads = 0
+    let isWaiting = false
+    for (const topic of topics.slice(first, first + READ_AHEAD)) {
+      const entry = replica.entryOf(topic)
+      if (entry === undefined) continue
+      if (entry.storedBytes === undefined || placement.isLarge(entry)) {
+        read.push(entry)
+        continue
+      }
+      pendingReads++
+      replica.read(entry, whole => {
+        // Skip a version that is unreadable or no longer in the journal. If it was replaced, a later pass covers the new version.
+        if (whole !== undefined) read.push(whole)
+        if (--pendingReads === 0 && isWaiting) onRead()
+      })
+    }
+    isWaiting = true
+    while (pendingReads > 0) yield undefined
+    for (const entry of read) yield frameOf(source, entry)
+  }
+}
+
+function frameOf({ placement, timeline }: EntrySource, stored: RetainedEntry): Uint8Array {
+  const remainingMs = stored.expiresAtMs === undefined ? 0 : stored.expiresAtMs - timeline.now()
+  // An expired entry still supersedes the peer's older message.
+  const entry = remainingMs < 0 ? tombstoneOf(stored) : stored
+  const isLarge = placement.isLarge(entry)
+  const publish = encodePublish(isLarge ? withoutPayload(entry) : entry)
+  // The frame's sequence number is unused here, but the decoder requires it to be nonzero at QoS ≥ 1.
+  stampPublish(publish, entry.qos === 0 ? 0 : 1, Math.max(0, Math.floor(remainingMs)))
+  return encodeRetainedFrame(
+    isLarge ? { type: 'large', payloadBytes: payloadBytesOf(entry), publish } : { type: 'entry', publish },
+  )
+}
+
+/** Returns the entry of an ENTRY or LARGE frame, or undefined if it is invalid. LARGE has `payloadBytes` instead of a payload. */
+export function decodeEntry(
+  { publish, payloadBytes }: { readonly publish: Uint8Array; readonly payloadBytes?: number },
+  nowMs: number,
+): RetainedEntry | undefined {
+  const publication = decodePublish(publish, nowMs)?.publication
+  if (publication?.stamp === undefined) return undefined
+  const entry: RetainedEntry = { ...publication, stamp: publication.stamp }
+  if (payloadBytes === undefined) return entry
+  const isPossible = payloadBytes > 0 && payloadBytes <= limits.packetBytesMax
+  return isPossible && publication.payload.length === 0 ? { ...entry, absentBytes: payloadBytes } : undefined
+}

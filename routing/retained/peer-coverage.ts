@@ -1,0 +1,93 @@
+/**
+ * Compares this node's `RetainedCoverage` with one peer's, over one link (PROTOCOL 10.2).
+ *
+ * Invariant: this node adopts the peer's coverage only when it has the peer's messages and has discarded those that the peer deleted.
+ */
+import { wallMsOf } from '../../src/core/hybrid-clock.ts'
+import type { OwnCoverage } from '../../src/core/ports/retained.ts'
+import type { RetainedStamp } from '../../src/core/publication.ts'
+import {
+  coverageUntil,
+  MissedDeletions,
+  NO_COVERAGE,
+  union,
+  type RetainedCoverage,
+} from '../../src/core/retained-coverage.ts'
+
+export class PeerCoverage {
+  readonly #own: OwnCoverage
+  #announced = NO_COVERAGE
+  #missedHere = new MissedDeletions(NO_COVERAGE, NO_COVERAGE)
+  #missedThere = this.#missedHere
+  /** The coverage to adopt when the running pass ends; undefined if none is running, or if it no longer proves anything. */
+  #pending: { readonly coverage: RetainedCoverage; readonly rejections: number } | undefined
+
+  constructor(own: OwnCoverage) {
+    this.#own = own
+  }
+
+  /** True if the peer has forgotten deletions that this node may have missed. */
+  get knowsBetter(): boolean {
+    return this.#missedHere.untilMs > 0
+  }
+
+  /** Takes the peer's coverage. Its part after `nowMs` comes from a wrong clock. */
+  announced(coverage: RetainedCoverage, nowMs: number): void {
+    const beforeMs = this.#missedHere.untilMs
+    this.#announced = coverageUntil(coverage, nowMs)
+    this.compare()
+    // The peer may have dropped a tombstone before it listed that bucket, and the pass then kept the deleted message.
+    if (beforeMs === 0 && this.knowsBetter) this.#pending = undefined
+  }
+
+  /** Call when this node's coverage has changed. */
+  compare(): void {
+    const own = this.#own.current()
+    this.#missedHere = new MissedDeletions(own, this.#announced)
+    // The peer's current period has grown since its announcement, which is harmless: a refused message is offered again.
+    this.#missedThere = new MissedDeletions(this.#announced, own)
+  }
+
+  /** True if this node's message was deleted, provided that the peer lacks it. */
+  isDeletedIfPeerLacks({ time }: RetainedStamp): boolean {
+    return this.#missedHere.mayInclude(wallMsOf(time))
+  }
+
+  /** True if the peer's message was deleted, provided that this node lacks it. */
+  isDeletedIfUnknownHere({ time }: RetainedStamp): boolean {
+    return this.#missedThere.mayInclude(wallMsOf(time))
+  }
+
+  /** Called for a message from another peer. The running pass may already have compared its bucket. */
+  storedFromElsewhere(stamp: RetainedStamp): void {
+    if (this.isDeletedIfPeerLacks(stamp)) this.#pending = undefined
+  }
+
+  beginPass(): void {
+    this.#pending = { coverage: this.#announced, rejections: this.#own.rejections }
+  }
+
+  endPass(): void {
+    if (this.#pending?.rejections === this.#own.rejections) this.#own.merge(this.#pending.coverage)
+    this.#pending = undefined
+  }
+
+  /** Called when both nodes have the same messages. */
+  foundEqual(): void {
+    this.#own.merge(this.#announced)
+  }
+}
+
+/**
+ * Returns the coverage of a peer whose release announces none. It has received all changes since its start. If it was already running
+ * in one of this node's periods before `forgottenMs`, it also has what this node had then. It cannot be told to discard
+ * anything, so its messages are accepted like those of an imported node.
+ */
+export function assumedCoverage(
+  own: RetainedCoverage,
+  { startedAtMs, nowMs, forgottenMs }: Record<'startedAtMs' | 'nowMs' | 'forgottenMs', number>,
+): RetainedCoverage {
+  const ranTogether = own.periods.some(([, toMs]) => startedAtMs <= toMs && toMs <= forgottenMs)
+  const periods = union(ranTogether ? own.periods : [], startedAtMs <= nowMs ? [[startedAtMs, nowMs]] : [])
+  return { periods, forgottenMs: forgottenMs > startedAtMs ? forgottenMs : 0, joinedMs: Infinity }
+}

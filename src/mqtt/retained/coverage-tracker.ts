@@ -1,0 +1,123 @@
+/**
+ * Maintains this node's `RetainedCoverage` and keeps it in the journal (PROTOCOL 10.2).
+ *
+ * The current period grows while the node receives the cluster's changes. Invariant: every change that the node stored in that period is
+ * stamped at most `SAVE_INTERVAL_MS` after the period's end on disk. A node without changes therefore writes nothing.
+ */
+import type { Clock } from '../../core/ports/clock.ts'
+import type { OwnCoverage, RetainedJournal } from '../../core/ports/retained.ts'
+import {
+  coverageUntil,
+  covers,
+  NO_COVERAGE,
+  union,
+  type RetainedCoverage,
+} from '../../core/retained-coverage.ts'
+
+const SAVE_INTERVAL_MS = 5000
+
+export interface Reception {
+  /** True while the cluster's changes reach this node. */
+  isReceiving(): boolean
+  /** A longer time between two calls of `current` means that the process was paused or the clock was set. */
+  readonly pauseMsMin: number
+}
+
+export class CoverageTracker implements OwnCoverage {
+  rejections = 0
+  readonly #clock: Clock
+  readonly #journal: Pick<RetainedJournal, 'saveCoverage'>
+  #coverage = NO_COVERAGE
+  /** The coverage with which this process started, and the time of that start. */
+  #atStart = { periods: NO_COVERAGE.periods, wallMs: 0 }
+  #reception: Reception | undefined
+  /** End of the current period; undefined if there is none. */
+  #receivedUntilMs: number | undefined
+  #saveDueMs = 0
+
+  constructor(clock: Clock, journal: Pick<RetainedJournal, 'saveCoverage'>) {
+    this.#clock = clock
+    this.#journal = journal
+  }
+
+  /** `newestMs` is the latest stamp time in the journal. */
+  restore(saved: RetainedCoverage, newestMs: number): void {
+    const savedUntilMs = saved.periods.at(-1)?.[1] ?? Infinity
+    const isExtended = newestMs > savedUntilMs && newestMs <= savedUntilMs + SAVE_INTERVAL_MS
+    const periods = union(saved.periods, isExtended ? [[savedUntilMs, newestMs]] : [])
+    this.#coverage = { ...saved, periods }
+    this.#atStart = { periods, wallMs: this.#clock.wallNow() }
+    this.save()
+  }
+
+  start(reception: Reception): void {
+    this.#reception = reception
+  }
+
+  current(): RetainedCoverage {
+    if (this.#reception?.isReceiving() !== true) {
+      this.#receivedUntilMs = undefined
+      return this.#coverage
+    }
+    const nowMs = this.#clock.wallNow()
+    const sinceMs = nowMs - (this.#receivedUntilMs ?? Infinity)
+    const isContinued = sinceMs >= 0 && sinceMs < this.#reception.pauseMsMin
+    const { periods, forgottenMs, joinedMs } = this.#coverage
+    this.#receivedUntilMs = nowMs
+    this.#coverage = {
+      periods: union(periods, [[isContinued ? nowMs - sinceMs : nowMs, nowMs]]),
+      forgottenMs,
+      joinedMs: Math.min(joinedMs, nowMs),
+    }
+    if (!isContinued) this.#saveDueMs = 0
+    if (joinedMs > nowMs) this.#journal.saveCoverage(this.#coverage)
+    return this.#coverage
+  }
+
+  merge(other: RetainedCoverage): void {
+    const before = this.current()
+    const periods = union(before.periods, other.periods)
+    const forgottenMs = Math.max(before.forgottenMs, other.forgottenMs)
+    this.#coverage = { ...before, periods, forgottenMs }
+    const isNews = other.periods.some(([fromMs, toMs]) => !isWithin(before, fromMs, toMs))
+    if (isNews || forgottenMs > before.forgottenMs) this.save()
+  }
+
+  /** Call before a change is written to the journal. */
+  changing(): void {
+    if (this.#clock.now() >= this.#saveDueMs) this.save()
+  }
+
+  /** Records that the tombstone with this stamp time is gone. Call `save` afterwards. */
+  forgot(stampMs: number): void {
+    const forgottenMs = Math.min(stampMs, this.#clock.wallNow())
+    if (forgottenMs > this.#coverage.forgottenMs) this.#coverage = { ...this.#coverage, forgottenMs }
+  }
+
+  /** Records that the node could not store a change, so that it no longer vouches for that time or any later one. */
+  rejected(stampMs: number): void {
+    this.rejections++
+    this.#receivedUntilMs = undefined
+    if (!covers(this.#coverage.periods, stampMs)) return
+    this.#coverage = { ...this.#coverage, periods: coverageUntil(this.#coverage, stampMs - 1).periods }
+    this.#journal.saveCoverage(this.#coverage)
+  }
+
+  get forgottenMs(): number {
+    return this.#coverage.forgottenMs
+  }
+
+  /** True if the time is before this process started, and the node then knew nothing about it. */
+  wasOfflineAt(atMs: number): boolean {
+    return atMs < this.#atStart.wallMs && !covers(this.#atStart.periods, atMs)
+  }
+
+  save(): void {
+    this.#journal.saveCoverage(this.current())
+    this.#saveDueMs = this.#clock.now() + SAVE_INTERVAL_MS
+  }
+}
+
+function isWithin({ periods }: RetainedCoverage, fromMs: number, toMs: number): boolean {
+  return periods.some(period => period[0] <= fromMs && toMs <= period[1])
+}

@@ -1,0 +1,58 @@
+/** Decides whether there is space for a retained message, and reports those for which there is none. */
+import { limits } from '../../core/limits.ts'
+import { printable } from '../../core/logging/printable.ts'
+import { ThrottledLog } from '../../core/logging/throttled-log.ts'
+import type { RetainedEntry, RetainedIndex } from '../../core/ports/retained.ts'
+import { payloadBytesOf } from '../../core/retained-entry.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+
+type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'>
+
+/** While the node's heap or disk is nearly full, a message may exceed the one it replaces by at most this many bytes. */
+const GROWTH_BYTES = 4096
+
+export class RetainedLimits {
+  readonly #index: RetainedIndex
+  readonly #services: LimitServices
+  readonly #log: ThrottledLog
+
+  constructor(index: RetainedIndex, services: LimitServices) {
+    this.#index = index
+    this.#services = services
+    this.#log = new ThrottledLog(services.clock, (topic, count) =>
+      services.logger.warn(
+        'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk; raise the limit or delete retained messages',
+        { event: 'retained.limit-reached', topic: printable(topic, limits.loggedNameLengthMax), count },
+      ),
+    )
+  }
+
+  /** True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is no larger. */
+  hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number): boolean {
+    if (payloadBytes === 0) return true
+    if (this.exceedsCapacity(topic, payloadBytes)) return false
+    const { retainedMessagesMax, retainedBytesMax } = this.#services.options
+    const known = this.#index.get(topic) as RetainedEntry | undefined
+    const hasBytes = this.#index.byteCount < retainedBytesMax
+    if (known === undefined) return hasBytes && this.#index.size < retainedMessagesMax
+    return hasBytes || payloadBytes + propertyBytes <= payloadBytesOf(known) + (known.properties?.length ?? 0)
+  }
+
+  /** True if the heap or disk is nearly full, and the payload would add a topic or enlarge a topic's message by over `GROWTH_BYTES`. */
+  exceedsCapacity(topic: string, payloadBytes: number): boolean {
+    if (payloadBytes === 0 || !this.#services.room.isFull) return false
+    const known = this.#index.get(topic)
+    return known === undefined || payloadBytes > payloadBytesOf(known as RetainedEntry) + GROWTH_BYTES
+  }
+
+  /** True if the message cannot be retained, and its topic would therefore keep an older one. */
+  blocksUpdate(topic: string, payloadBytes: number, propertyBytes: number): boolean {
+    return !this.hasRoomFor(topic, payloadBytes, propertyBytes) && this.#index.get(topic) !== undefined
+  }
+
+  /** Counts and logs a message that was not retained. */
+  report(topic: string): void {
+    this.#services.stats.retainedRefused++
+    this.#log.note(topic)
+  }
+}
