@@ -18,6 +18,7 @@ import { FaultInjector } from './fault-injector.ts'
 import { type Fault, planFaults } from './fault-plan.ts'
 import { QueueWorkload, simulatedQueues } from './queue-workload.ts'
 import { watchQueues } from './queue-watch.ts'
+import { retainedSettings, RetainedWorkload } from './retained-workload.ts'
 import { waitForQuiescence, SETTLE_STEP_MS } from './quiescence.ts'
 import { Workload } from './workload.ts'
 
@@ -36,6 +37,8 @@ export interface ChaosOptions {
   readonly copiesMin?: number | undefined
   readonly hasQueues?: boolean | undefined
   readonly hasConnectors?: boolean | undefined
+  /** Adds long-lived retained messages, short-lived tombstones, and faults that outlast them. */
+  readonly hasRetained?: boolean | undefined
   /** Adds power cuts, which lose a machine's latest writes. Needs replication. */
   readonly hasPowerCuts?: boolean | undefined
   /** Indices of the seed's faults to inject; undefined means all. */
@@ -99,6 +102,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     work && options.hasConnectors === true
       ? new ConnectorWorkload(world, work.routedMs, options.isRoaming)
       : undefined
+  const retainedWork = options.hasRetained === true ? new RetainedWorkload(world) : undefined
   const chaosMs = options.minutes * 60_000
   const random = world.random('faults')
   const meanGapMs = MEAN_GAPS_MS[random.uint32() % MEAN_GAPS_MS.length] as number
@@ -110,6 +114,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     meanGapMs,
     isOperated: options.isOperated,
     hasPowerCuts: options.hasPowerCuts,
+    hasLongFaults: options.hasRetained,
     hasNodeLoss: (options.copies ?? 1) > 1,
   })
   const faults = planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
@@ -118,6 +123,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   workload.start()
   queueWork?.start()
   connectorWork?.start()
+  retainedWork?.start()
   const { unsettled, retained } = await withinEventBudget(async () => {
     await clock.advance(QUIET_MS)
     world.backUpStore()
@@ -127,17 +133,23 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     workload.windDown()
     queueWork?.windDown()
     connectorWork?.windDown()
+    retainedWork?.windDown()
     const unsettled = await waitForQuiescence(
       world,
-      [workload, queueWork, connectorWork],
-      [history, work?.history],
+      [workload, queueWork, connectorWork, retainedWork],
+      [history, work?.history, retainedWork?.history],
     )
-    return { unsettled, retained: unsettled.length === 0 ? await readRetained(world) : [] }
+    return { unsettled, retained: unsettled.length === 0 ? await readRetained(world, 'r/#') : [] }
   })
+  const longLived = retainedWork && {
+    history: retainedWork.history,
+    values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
+  }
   const outcome: Outcome = {
     history,
     work,
     connectors: connectorWork?.outcome,
+    longLived,
     uncaughtErrors: world.uncaughtErrors,
     unsettled,
     dropped: droppedOf(world),
@@ -199,11 +211,13 @@ function makeWorld({
   isDetailed = false,
   hasQueues = false,
   hasConnectors = false,
+  hasRetained = false,
 }: ChaosOptions): World {
   return new World({
     seed,
     nodes,
     queues: [...(hasQueues ? simulatedQueues : []), ...(hasConnectors ? simulatedConnectors : [])],
+    retained: hasRetained ? retainedSettings(seed) : {},
     latency: latencies[seed % latencies.length] as LatencyProfile,
     gossip: { lost: seed % 4 === 0 ? 0.3 : 0.02, doubled: 0.05, delayMs: 10 },
     isDetailed,
@@ -226,7 +240,7 @@ function finalStateOf({ service }: World, { name: nodeId, broker }: SimNode): Fi
 }
 
 /** Returns the retained messages that a new subscriber receives from each node. */
-async function readRetained(world: World): Promise<readonly ReadonlyMap<string, string>[]> {
+async function readRetained(world: World, filter: string): Promise<readonly ReadonlyMap<string, string>[]> {
   const readers = world.nodes.map(({ nodeId }, i) => {
     const history = new History()
     const client = new SimClient(
@@ -238,7 +252,7 @@ async function readRetained(world: World): Promise<readonly ReadonlyMap<string, 
         dial: (id, listener) => world.node(id).dial(listener),
       },
       {
-        clientId: `reader-${i}`,
+        clientId: `reader-${filter[0]}-${i}`,
         version: 5,
         cleanStart: true,
         expirySeconds: 0,
@@ -246,7 +260,7 @@ async function readRetained(world: World): Promise<readonly ReadonlyMap<string, 
       },
       world.random(`reader ${i}`),
     )
-    client.subscribe({ filter: 'r/#', qos: 1, barrier: 'local' })
+    client.subscribe({ filter, qos: 1, barrier: 'local' })
     client.connect()
     return history
   })
@@ -261,7 +275,8 @@ function droppedOf(world: World): Record<string, number> {
     // Ignore `droppedQueueFull` in runs with the durable queue workload, whose queue `few` overflows by design.
     if (world.queues.every(({ connector }) => connector !== undefined))
       sum['droppedQueueFull'] = (sum['droppedQueueFull'] ?? 0) + broker.mqtt.stats.droppedQueueFull
-    sum['retainedRefused'] = (sum['retainedRefused'] ?? 0) + broker.mqtt.stats.retainedRefused
+    if (world.retained.retainedBytesMax === undefined)
+      sum['retainedRefused'] = (sum['retainedRefused'] ?? 0) + broker.mqtt.stats.retainedRefused
   }
   return sum
 }

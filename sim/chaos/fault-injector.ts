@@ -60,9 +60,12 @@ export class FaultInjector {
     const { conditions, service, availability, gossip } = this.#world
     switch (fault.kind) {
       case 'kill':
+      case 'absence':
         return this.#kill([fault.node])
       case 'kill-all':
         return this.#kill(this.#world.nodes.map(({ nodeId }) => nodeId))
+      case 'shutdown':
+        return this.#shutDown(fault.node, fault.durationMs)
       case 'stop':
       case 'suspend': {
         const node = this.#world.node(fault.node)
@@ -261,6 +264,13 @@ export class FaultInjector {
       conditions.unclog(node, other)
       conditions.unclog(other, node)
     }
+  }
+
+  /** Stops every node. `first` starts again after three quarters of the time, and runs alone until the fault ends. */
+  #shutDown(first: NodeId, durationMs: number): () => void {
+    const { clock, nodes } = this.#world
+    clock.schedule(0.75 * durationMs, this.#kill([first]))
+    return this.#kill(nodes.map(({ nodeId }) => nodeId).filter(nodeId => nodeId !== first))
   }
 
   #kill(nodeIds: readonly NodeId[]): () => void {

@@ -8,7 +8,7 @@ export type Fault = { readonly atMs: number; readonly durationMs: number } & (
       readonly kind: 'kill' | 'stop' | 'suspend' | 'isolate' | 'disk-full' | 'disk-slow' | 'disk-rot'
       readonly node: NodeId
     }
-  | { readonly kind: 'burn' | 'power-cut'; readonly node: NodeId }
+  | { readonly kind: 'burn' | 'power-cut' | 'absence' | 'shutdown'; readonly node: NodeId }
   | {
       readonly kind:
         | 'store-cut'
@@ -86,6 +86,12 @@ const nodeLossKinds: typeof kinds = [['burn', 25, 1000, 30_000]]
 
 const powerCutKinds: typeof kinds = [['power-cut', 25, 200, 10_000]]
 
+/** Faults that outlast the tombstones of the retained workload. A run has each at most once, so that the cluster is not always down. */
+const longKinds = [
+  { kind: 'absence', startWithinMs: 15_000, fromMs: 60_000, toMs: 110_000 },
+  { kind: 'shutdown', startWithinMs: 70_000, fromMs: 45_000, toMs: 90_000 },
+] as const
+
 export function planFaults(
   random: Random,
   {
@@ -96,6 +102,7 @@ export function planFaults(
     isOperated = false,
     hasNodeLoss = false,
     hasPowerCuts = false,
+    hasLongFaults = false,
   }: {
     readonly nodeIds: readonly NodeId[]
     readonly fromMs: number
@@ -107,6 +114,7 @@ export function planFaults(
     readonly hasNodeLoss?: boolean
     /** Ignored without `hasNodeLoss`: only a replica restores the writes that a power cut loses. */
     readonly hasPowerCuts?: boolean | undefined
+    readonly hasLongFaults?: boolean | undefined
   },
 ): readonly Fault[] {
   const faults: Fault[] = []
@@ -132,7 +140,13 @@ export function planFaults(
     const byMs = Math.round((random.fraction() < 0.5 ? -1 : 1) * 10 ** (2 + random.fraction() * 8))
     faults.push({ kind, node, other, byMs, atMs, durationMs } as Fault)
   }
-  return faults
+  for (const long of hasLongFaults ? longKinds : []) {
+    const atMs = fromMs + random.fraction() * Math.min(long.startWithinMs, toMs - fromMs)
+    const durationMs = long.fromMs + random.fraction() * (long.toMs - long.fromMs)
+    const node = nodeIds[random.uint32() % nodeIds.length] as NodeId
+    if (random.fraction() < 0.7) faults.push({ kind: long.kind, node, atMs, durationMs })
+  }
+  return faults.sort((a, b) => a.atMs - b.atMs)
 }
 
 export function describeFault(fault: Fault): string {
@@ -156,6 +170,8 @@ export function describeFault(fault: Fault): string {
         `burn ${fault.node}: the node and its disk are permanently lost; a new machine starts after ` +
         `${(fault.durationMs / 1000).toFixed(2)} s`
       )
+    case 'shutdown':
+      return `shutdown of all nodes${lasting}; ${fault.node} starts first`
     case 'mode-set':
       return `mode-set on ${fault.node}: to etcd${lasting}, then to gossip`
     case 'restart':

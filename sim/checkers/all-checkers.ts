@@ -15,6 +15,7 @@ import { oneOwner } from './one-owner.ts'
 import { inOrder } from './order.ts'
 import { isRegistered } from './registered.ts'
 import { retainedConverges } from './retained-converges.ts'
+import { retainedInOrder, retainedSurvives } from './retained-values.ts'
 import { sessionPresentIsTrue } from './session-present.ts'
 import { sharedGroupsServe } from './shared-groups.ts'
 import { unsubackStops } from './unsuback-stops.ts'
@@ -32,6 +33,8 @@ const checkers: Readonly<Record<string, Checker>> = {
   'session-present': sessionPresentIsTrue,
   'unsuback-stops': unsubackStops,
   'retained-converges': retainedConverges,
+  'retained-survives': retainedSurvives,
+  'retained-order': retainedInOrder,
   wills: willsFire,
   'shared-groups': sharedGroupsServe,
   'flow-control': flowControlHolds,

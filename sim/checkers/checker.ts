@@ -1,6 +1,7 @@
 import type { History, PublishRecord } from '../clients/history.ts'
 import type { IncarnationLeases } from '../world/lease-log.ts'
 import type { ConnectorOutcome } from './connectors-deliver.ts'
+import type { RetainedOutcome } from './retained-values.ts'
 import type { QueueOutcome } from './work-is-done.ts'
 
 /** Largest `Outcome.downtimeErrorMs` at which the checkers still rely on message expiry times. */
@@ -21,6 +22,8 @@ export interface Outcome {
   /** The outcome for durable queues; absent if the run has none. */
   readonly work?: QueueOutcome | undefined
   readonly connectors?: ConnectorOutcome | undefined
+  /** The outcome of the retained workload; absent if the run has none. */
+  readonly longLived?: RetainedOutcome | undefined
   /** Uncaught exceptions and unhandled rejections. */
   readonly uncaughtErrors: readonly string[]
   /** Everything that had not settled when the run timed out, or the event budget error; empty if the cluster became quiescent. */

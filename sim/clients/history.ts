@@ -62,6 +62,8 @@ export interface PublishRecord {
   /** When the publisher received a successful PUBACK, or a PUBCOMP with any reason code. */
   acknowledgedMs: number | undefined
   acknowledgedOn: ConnectionRecord | undefined
+  /** True if the only transmission got a PUBACK or PUBREC with an error code. */
+  isRefused?: boolean
 }
 
 export interface SubscriptionRecord {

@@ -328,7 +328,10 @@ export class SimClient {
       return
     }
     this.#outgoing.delete(packetId)
-    if (isRefused && packet.cmd !== 'pubcomp') return
+    if (isRefused && packet.cmd !== 'pubcomp') {
+      outgoing.record.isRefused = outgoing.record.sends.length === 1
+      return
+    }
     outgoing.record.acknowledgedMs = this.#world.clock.now()
     outgoing.record.acknowledgedOn = line.record
   }

@@ -8,11 +8,16 @@ export const FAILOVER_AFTER_MS = 3000
 /** The value of `sessions.restartGraceMs`, short enough to expire within a simulated run. */
 export const RESTART_GRACE_MS = 15_000
 
+export type RetainedSettings = Partial<
+  Pick<BrokerOptions['mqtt'], 'retainedTombstoneTtlMs' | 'retainedBytesMax'>
+>
+
 /** Returns the options of a simulated broker. Its session queue and outbox limits are set high, so that no run loses messages to them. */
 export function nodeOptions(
   nodeId: NodeId,
   mode: SubscriptionMode = 'gossip',
   presenceEvents = false,
+  retained: RetainedSettings = {},
 ): BrokerOptions {
   return {
     nodeId,
@@ -59,6 +64,7 @@ export function nodeOptions(
       retainedMessagesMax: 1_000_000,
       retainedBytesMax: 268_435_456,
       retainedTombstoneTtlMs: 86_400_000,
+      ...retained,
       subackBarrier: 'settled',
       barrierTimeoutMs: 2000,
       sysIntervalMs: 0,

@@ -95,7 +95,7 @@ export class SimBroker {
         portMetrics: [],
       },
       {
-        ...nodeOptions(nodeId, world.mode, world.presenceEvents),
+        ...nodeOptions(nodeId, world.mode, world.presenceEvents, world.retained),
         ...{ dataDirId, isRenamed, configuredId, cluster: world.cluster },
         ...(standIn === undefined
           ? { declared: world.queues }

@@ -22,6 +22,7 @@ import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
 import type { IncarnationLeases } from './lease-log.ts'
 import { MeshNetwork } from './mesh-network.ts'
 import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
+import type { RetainedSettings } from './node-options.ts'
 import { SimNode } from './sim-node.ts'
 import type { StoreAvailability, StoreClientContext } from './store-client.ts'
 import { Trace } from './trace.ts'
@@ -42,6 +43,7 @@ export interface WorldOptions {
   /** Durable queues that every node declares. Default: none. */
   readonly queues?: readonly QueueOptions[]
   readonly presenceEvents?: boolean
+  readonly retained?: RetainedSettings
   /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
   readonly eventsMax?: number
   /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
@@ -94,6 +96,7 @@ export class World {
   readonly copiesMin: number
   readonly queues: readonly QueueOptions[]
   readonly presenceEvents: boolean
+  readonly retained: RetainedSettings
   readonly #seed: number
   readonly #processes: Random
   #backup: { readonly entries: readonly CoordinationEntry[]; readonly revision: number } | undefined
@@ -116,6 +119,7 @@ export class World {
     copiesMin = 1,
     queues = [],
     presenceEvents = false,
+    retained = {},
     cluster = 'sim',
     clock = new VirtualClock(microtaskDrainer(), eventsMax),
   }: WorldOptions) {
@@ -124,6 +128,7 @@ export class World {
     this.copiesMin = copiesMin
     this.queues = queues
     this.presenceEvents = presenceEvents
+    this.retained = retained
     this.mode = mode ?? 'gossip'
     this.#seed = seed
     this.clock = clock

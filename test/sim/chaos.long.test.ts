@@ -5,7 +5,15 @@ import { chaos, describeFailure } from '../../sim/chaos/chaos-command.ts'
 const SEEDS = 1000
 
 describe(`${SEEDS} simulated clusters under faults`, () => {
-  for (const [isRoaming, isOperated, hasQueues, copies, copiesMin = 1, hasConnectors = false] of [
+  for (const [
+    isRoaming,
+    isOperated,
+    hasQueues,
+    copies,
+    copiesMin = 1,
+    hasConnectors = false,
+    hasRetained = false,
+  ] of [
     [true, false, false, 1],
     [false, false, false, 2],
     [true, false, false, 2],
@@ -14,23 +22,26 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     [true, true, true, 2],
     [true, true, false, 2, 2],
     [true, true, false, 2, 1, true],
+    [true, true, false, 2, 1, false, true],
   ] as const) {
     const operated = isOperated ? ', with operator actions' : ''
     const queues = hasQueues ? ', with durable queues' : ''
     const connectors = hasConnectors ? ', with connectors' : ''
+    const retained = hasRetained ? ', with long-lived retained messages' : ''
     const nodeLoss = copies > 1 ? ', with permanent node loss and power cuts' : ''
     const waiting = copiesMin > 1 ? ', with acknowledgements that require a replica' : ''
-    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${nodeLoss}${waiting}`, async function () {
+    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${retained}${nodeLoss}${waiting}`, async function () {
       this.timeout(0)
       const plan = {
         from: 1,
         seeds: SEEDS,
         nodes: 3,
-        minutes: 1,
+        minutes: hasRetained ? 2 : 1,
         isRoaming,
         isOperated,
         hasQueues,
         hasConnectors,
+        hasRetained,
         hasPowerCuts: copies > 1,
         copies,
         copiesMin,

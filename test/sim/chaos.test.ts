@@ -10,6 +10,7 @@ const blocks = [
   { nodes: 3, isRoaming: true, isOperated: true, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
+  { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, copies: 2, from: 1, seeds: 3 },
   // A seed reaches the case that it guards only while the simulation's order of events is unchanged.
   // Seed 132 guards against reordering when a publisher's node learns of a subscription late, and the session migrates to that node.
   { nodes: 5, isRoaming: true, from: 132, seeds: 1, keptFaults: [] },
@@ -47,12 +48,13 @@ describe('Chaos runs on simulated clusters', () => {
     const operated = block.isOperated === true ? ', with operator actions' : ''
     const queues = block.hasQueues === true ? ', with durable queues' : ''
     const connectors = block.hasConnectors === true ? ', with connectors' : ''
+    const retained = block.hasRetained === true ? ', with long-lived retained messages' : ''
     const powerCuts = block.hasPowerCuts === true ? ' and power cuts' : ''
-    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${nodeLoss}${powerCuts}`, async function () {
+    it(`of ${block.nodes} nodes keep every invariant with clients that ${block.isRoaming ? 'roam between nodes' : 'stay on one node'}${without}${operated}${queues}${connectors}${retained}${nodeLoss}${powerCuts}`, async function () {
       this.timeout(TIMEOUT_MS + 5000)
       const plan = {
-        ...block,
         minutes: 1,
+        ...block,
         isShrinking: false,
         threads: availableParallelism(),
         commit: 'this one',

@@ -111,6 +111,19 @@ const scripted: readonly (readonly [bug: PlantedBug, scene: FaultScene, ...compl
   ],
 ]
 
+/** Bugs that need the retained workload, each with the faults of its seed that expose it. */
+const retainedCases: readonly (readonly [
+  bug: PlantedBug,
+  seed: number,
+  keptFaults: number[],
+  checker: string,
+])[] = [
+  ['a node discards its retained messages at startup', 12, [1], 'retained-survives'],
+  ['a returning node keeps retained messages that were deleted', 5, [2], 'retained-survives'],
+  ['a retained update at the limit is acknowledged and not stored', 3, [], 'retained-survives'],
+  ['stored retained messages ignore live ones', 2, [], 'retained-order'],
+]
+
 interface Planted {
   readonly bug: PlantedBug
   readonly options: ChaosOptions
@@ -122,6 +135,18 @@ const planted: readonly Planted[] = [
   ...cases.map(([bug, seed, checker]) => ({
     bug,
     options: { seed, nodes: 3, minutes: 1, isRoaming: false },
+    checker,
+  })),
+  ...retainedCases.map(([bug, seed, keptFaults, checker]) => ({
+    bug,
+    options: {
+      seed,
+      nodes: 3,
+      minutes: 1 + keptFaults.length,
+      isRoaming: false,
+      hasRetained: true,
+      keptFaults,
+    },
     checker,
   })),
   ...complaints.map(([checker, bug, complaint]) => ({

@@ -6,6 +6,8 @@ import { PreviousWills } from '../../../coordination/claims/previous-will.ts'
 import { Presence } from '../../../coordination/members/presence.ts'
 import { PeerLeaseRequester } from '../../../coordination/peer-leases/peer-lease-requester.ts'
 import { ClientConnection } from '../../../src/mqtt/connection/client-connection.ts'
+import { MissedDeletions } from '../../../src/core/retained-coverage.ts'
+import { RetainedDelivery } from '../../../src/mqtt/retained/retained-delivery.ts'
 import { KeyOrder } from '../../../src/mqtt/queues/key-order.ts'
 import { HeldSessions } from '../../../src/mqtt/session/held-sessions.ts'
 import { SessionSubscriptions } from '../../../src/mqtt/session/session-subscriptions.ts'
@@ -340,6 +342,22 @@ export const plantedBugs = {
     mqtt.sessions.departures.freeze = () => 'nothing'
   }),
   'UNSUBSCRIBE does nothing': () => (SessionSubscriptions.prototype.remove = () => true),
+  'a node discards its retained messages at startup': inBrokers(({ mqtt: { retained } }) => {
+    const restore = retained.restore.bind(retained)
+    retained.restore = async onEntry => {
+      await restore(onEntry)
+      for (const { topic } of retained.match('#')) retained.discard(topic)
+    }
+  }),
+  'a returning node keeps retained messages that were deleted': () => {
+    MissedDeletions.prototype.mayInclude = () => false
+  },
+  'stored retained messages ignore live ones': () => {
+    RetainedDelivery.prototype.beforeLive = RetainedDelivery.prototype.afterLive = () => undefined
+  },
+  'a retained update at the limit is acknowledged and not stored': inBrokers(({ mqtt }) => {
+    mqtt.retained.limits.blocksUpdate = () => false
+  }),
   'retained messages of other nodes are ignored': inBrokers(keepRetainedToItself),
   'retained payloads on other nodes are not fetched': inBrokers(({ retainedPlacement }) => {
     retainedPlacement.fetch = (_entry, done) => done(undefined)

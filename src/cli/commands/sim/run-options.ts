@@ -13,6 +13,7 @@ export interface RunArguments {
   readonly 'copies-min'?: string
   readonly queues: boolean
   readonly connectors: boolean
+  readonly retained?: boolean
   readonly 'power-cuts'?: boolean
   readonly json: boolean
 }
@@ -56,6 +57,12 @@ export const runOptions = {
     default: false,
     describe: 'add connectors whose destinations go down, time out and reject messages',
   },
+  retained: {
+    type: 'boolean',
+    default: false,
+    describe:
+      'add long-lived retained messages, and shutdowns that outlast tombstones; best with --minutes 2',
+  },
   'power-cuts': {
     type: 'boolean',
     default: false,
@@ -74,6 +81,7 @@ export function runOf({
   'copies-min': copiesMin = '1',
   queues,
   connectors,
+  retained = false,
   'power-cuts': hasPowerCuts = false,
 }: RunArguments): {
   nodes: number
@@ -84,6 +92,7 @@ export function runOf({
   copiesMin: number
   hasQueues: boolean
   hasConnectors: boolean
+  hasRetained: boolean
   hasPowerCuts: boolean
 } {
   if (minutes !== undefined && hours !== undefined)
@@ -102,6 +111,7 @@ export function runOf({
     copiesMin: wholeNumber('copies-min', copiesMin, 1, Number(copies)),
     hasQueues: queues,
     hasConnectors: connectors,
+    hasRetained: retained,
     hasPowerCuts,
   }
 }

@@ -1,0 +1,79 @@
+/** The checkers of the retained workload (retained-workload.ts), in which each topic has one writer. */
+import { type History, payloadOf, type PublishRecord } from '../clients/history.ts'
+import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
+import { type Checker, seconds, type Violation } from './checker.ts'
+
+export interface RetainedOutcome {
+  readonly history: History
+  /** Per node: topic → payload, as received by a new subscriber after the run. Empty if the run did not settle. */
+  readonly values: readonly ReadonlyMap<string, string>[]
+}
+
+/**
+ * Invariant 10: at the end, every node has each topic's last acknowledged retained message, or one that may be later. That holds after a
+ * long shutdown, after a long absence that outlasts a deletion's tombstone, and at `retained.bytesMax`. Exempt: runs with a clock jump,
+ * after which stamps need not follow the order of publication.
+ */
+export const retainedSurvives: Checker = ({ longLived, clockAheadMs, endMs }) => {
+  if (longLived === undefined || clockAheadMs > 0) return []
+  const violations: Violation[] = []
+  const retained = longLived.history.publishes.filter(({ retain }) => retain)
+  for (const [topic, publishes] of Map.groupBy(retained, publish => publish.topic)) {
+    const last = publishes.findLast(({ acknowledgedMs }) => acknowledgedMs !== undefined)
+    if (last === undefined) continue
+    const allowed = publishes
+      .filter(
+        publish => !publish.isRefused && (publish.sequence >= last.sequence || mayBeAfter(publish, last)),
+      )
+      .map(publish => (publish.isEmpty ? undefined : nameOf(publish)))
+    for (const [index, values] of longLived.values.entries()) {
+      const value = values.get(topic)
+      if (allowed.includes(value)) continue
+      const expected = `${last.isEmpty ? 'the deletion ' : ''}${nameOf(last)}`
+      const detail = `${topic} is ${value ?? 'nothing'} on node-${index}, although ${expected} was acknowledged at ${seconds(last.acknowledgedMs)}`
+      violations.push({ invariant: 10, atMs: endMs, detail })
+    }
+  }
+  return violations
+}
+
+/**
+ * Invariant 24: on one connection, a topic's stored message never arrives after a newer live one, and every live message still reaches a
+ * persistent subscription. Exempt: retransmissions, and runs with a clock jump.
+ */
+export const retainedInOrder: Checker = outcome => {
+  if (outcome.longLived === undefined) return []
+  const { history } = outcome.longLived
+  const violations = [...acknowledgedMeansKept({ ...outcome, history })]
+  if (outcome.clockAheadMs > 0) return violations
+  const publishes = new Map(history.publishes.map(publish => [nameOf(publish), publish]))
+  const newestLive = new Map<string, PublishRecord>()
+  for (const { connection, topic, payload, isRetained, isDuplicateFlagged, atMs } of history.deliveries) {
+    const publish = publishes.get(payload)
+    if (publish === undefined || isDuplicateFlagged) continue
+    const key = `${connection.number} ${topic}`
+    const live = newestLive.get(key)
+    if (!isRetained)
+      newestLive.set(key, live !== undefined && live.sequence > publish.sequence ? live : publish)
+    else if (live !== undefined && live.sequence > publish.sequence && !mayBeAfter(publish, live)) {
+      const detail = `${connection.clientId} received the stored ${payload} on ${topic} after the live ${nameOf(live)}`
+      violations.push({ invariant: 24, atMs, detail })
+    }
+  }
+  return violations
+}
+
+/** True if a broker may have stamped `earlier` after `later`: a retransmission, or a read from an old connection, came in between. */
+function mayBeAfter(earlier: PublishRecord, later: PublishRecord): boolean {
+  const [first] = later.sends
+  return earlier.sends.some(
+    ({ connection, readMs }) =>
+      readMs !== undefined &&
+      (earlier.sends.length > 1 || connection !== first?.connection) &&
+      Math.max(readMs, earlier.acknowledgedMs ?? Infinity) >= (first?.atMs ?? 0),
+  )
+}
+
+function nameOf({ publisher, sequence }: PublishRecord): string {
+  return payloadOf(publisher, sequence)
+}
