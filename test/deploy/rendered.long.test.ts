@@ -4,15 +4,18 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { parseAllDocuments } from 'yaml'
 import { debianPrograms, debianTool, helm, type Tool } from '../../scripts/deploy-tools.ts'
+import { parseQuantity } from '../../src/config/quantity.ts'
 
 const chart = join(import.meta.dirname, '../../deploy/helm/grapevine')
 
 interface PodSpec {
+  readonly terminationGracePeriodSeconds: number
   readonly affinity: { readonly podAntiAffinity: Readonly<Record<string, unknown>> }
   readonly volumes: readonly { readonly name: string; readonly emptyDir?: object }[]
   readonly containers: readonly [
     {
       readonly env: readonly { name: string; valueFrom?: { fieldRef?: { fieldPath: string } } }[]
+      readonly lifecycle: { preStop: { exec: { command: readonly string[] } } }
       readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
     },
   ]
@@ -33,9 +36,12 @@ describe('the Helm chart', function () {
     tool = helm() ?? this.skip()
   })
 
+  /** A value is `key=text`, or `key:=json`, whose numbers are floats as in a values file. */
   async function podWith(...values: string[]): Promise<PodSpec> {
     const required = ['config.auth.anonymous=true', 'config.coordination.etcd.endpoints={http://etcd:2379}']
-    const flags = [...required, ...values].flatMap(value => ['--set', value])
+    const flags = [...required, ...values].flatMap(value =>
+      value.includes(':=') ? ['--set-json', value.replace(':=', '=')] : ['--set', value],
+    )
     const manifests = parseAllDocuments(await run(tool, 'template', 'grapevine', chart, ...flags)).map(
       document => document.toJS() as { kind: string; spec: { template: { spec: PodSpec } } },
     )
@@ -65,6 +71,43 @@ describe('the Helm chart', function () {
       'preferredDuringSchedulingIgnoredDuringExecution',
     ])
     assert.equal(zoneSource(pod), 'spec.nodeName')
+  })
+
+  it('reads durations as the node does, for the grace period and the preStop hook', async () => {
+    for (const text of ['1500ms', '90s', '10m', '1h30m', '1.5 Hours', '1d 2min', '1w']) {
+      const seconds = Math.ceil((parseQuantity(text, 'milliseconds') ?? NaN) / 1000)
+      const pod = await podWith(`drain.seconds=${text}`, `config.sessions.drainTimeoutMs=${text}`)
+      assert.equal(pod.terminationGracePeriodSeconds, 2 * seconds + 20, text)
+      assert.match(
+        pod.containers[0].lifecycle.preStop.exec.command.join(' '),
+        new RegExp(`timeout ${seconds} `),
+      )
+    }
+    for (const [value, seconds] of [
+      ['config.sessions.drainTimeoutMs:=1200000', 1520],
+      ['config.sessions.drainTimeoutMs:="120000"', 440],
+      ['config.sessions.drainTimeoutMs=0', 320],
+      ['config.sessions.drainTimeoutMs=null', 350],
+      ['drain.seconds=600', 630],
+    ] as const)
+      assert.equal((await podWith(value)).terminationGracePeriodSeconds, seconds, value)
+    for (const text of ['1M', '10 parsecs', '1h30', 'soon'])
+      await assert.rejects(podWith(`drain.seconds=${text}`), /drain\.seconds must be a number or a duration/)
+  })
+
+  it('refuses misspelt values, and values of the wrong type', async () => {
+    for (const value of [
+      'replica=5',
+      'image.tags=x',
+      'drain.rate=5',
+      'service.typ=x',
+      'storage.class=x',
+      'resources.limit.cpu=1',
+      'heap=2Gi',
+      'drain.ratePerSecond=fast',
+    ])
+      await assert.rejects(podWith(value), /don't meet the specifications of the schema/, value)
+    await podWith('replicas:="5"', 'heap=1024', 'global.team=iot', 'resources.limits.cpu=2')
   })
 
   it('keeps a configured zone, and refuses an unknown podAntiAffinity', async () => {

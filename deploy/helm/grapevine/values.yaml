@@ -41,7 +41,7 @@ secrets: []
 adminTokenSecret: ''
 
 # On scale-in, a pod migrates its clients and sessions to the other nodes, at this rate and for at most this long. The rest stays on its
-# volume. Allow one second per `ratePerSecond` clients of a node, plus 30 seconds.
+# volume. Allow one second per `ratePerSecond` clients of a node, plus 30 seconds. `seconds` also accepts a duration, such as 10m.
 drain:
   ratePerSecond: 100
   seconds: 300

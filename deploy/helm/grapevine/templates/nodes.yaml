@@ -2,6 +2,9 @@
 {{- fail "podAntiAffinity must be required or preferred" }}
 {{- end }}
 {{- $isOnePerHost := eq .Values.podAntiAffinity "required" }}
+{{- $drainSeconds := include "grapevine.seconds" (list "drain.seconds" .Values.drain.seconds 1000) }}
+{{- /* 30000 is the node's own default, which applies if the value is set to null. */}}
+{{- $stopSeconds := include "grapevine.seconds" (list "config.sessions.drainTimeoutMs" (dig "sessions" "drainTimeoutMs" 30000 .Values.config) 1) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -22,7 +25,7 @@ spec:
         checksum/config: {{ toYaml .Values.config | sha256sum }}
     spec:
       # Covers the preStop hook, a drain after SIGTERM, and shutdown.
-      terminationGracePeriodSeconds: {{ add .Values.drain.seconds (div .Values.config.sessions.drainTimeoutMs 1000) 20 }}
+      terminationGracePeriodSeconds: {{ add $drainSeconds $stopSeconds 20 }}
       serviceAccountName: {{ .Release.Name }}
       enableServiceLinks: false
       securityContext:
@@ -129,8 +132,8 @@ spec:
                   - -c
                   - >-
                     node /etc/grapevine/will-return.mjs "$GRAPEVINE_NODE__ID" /var/run/secrets/kubernetes.io/serviceaccount ||
-                    exec timeout {{ .Values.drain.seconds }} grapevine drain
-                    --admin=http://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ .Values.drain.ratePerSecond }}
+                    exec timeout {{ $drainSeconds }} grapevine drain
+                    --admin=http://127.0.0.1:{{ .Values.config.admin.port }} --rate={{ int64 .Values.drain.ratePerSecond }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
