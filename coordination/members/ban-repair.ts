@@ -83,7 +83,7 @@ export class BanRepair {
       ban.onLifted?.()
     }
     while (this.missing.size > 0) {
-      const batch = [...this.missing.entries().take(WRITES_PER_TRANSACTION)]
+      const batch = [...this.missing].slice(0, WRITES_PER_TRANSACTION)
       resultOf(await store.transact({ compare: [], success: batch.map(putIfUnchanged), failure: [] }))
       for (const [key, ban] of batch) if (this.missing.get(key) === ban) this.missing.delete(key)
       // The watch may have added entries, which have not been judged yet.

@@ -6,7 +6,7 @@ import type { ClientHistorySource } from '../core/ports/operator/client-history.
 import type { MemberRequests } from '../core/ports/member-requests.ts'
 import type { MessageControl } from '../core/ports/operator/message-control.ts'
 import type { NodeControl } from '../core/ports/operator/node-control.ts'
-import type { NodeStatusSource, ReadinessCheck } from '../core/ports/operator/node-status.ts'
+import type { NodeStatusSource } from '../core/ports/operator/node-status.ts'
 import type { ConnectorControl } from '../core/ports/connectors.ts'
 import type { QueueControl } from '../core/ports/queues.ts'
 import type { Rebalancing } from '../core/ports/operator/rebalancing.ts'
@@ -59,8 +59,7 @@ export interface AdminServerOptions extends AdminTokens {
   /** 0 picks a free port. */
   readonly port: number
   readonly source: NodeStatusSource
-  /** Checks that `/api/v1/status` adds to those of `/ready`. */
-  readonly warnings?: () => readonly ReadinessCheck[]
+  readonly warnings?: () => readonly StatusWarning[]
   readonly control: NodeControl
   readonly rebalancing: Rebalancing
   readonly routing: RoutingControl
@@ -84,6 +83,12 @@ export interface AdminServerOptions extends AdminTokens {
   readonly workers?: readonly string[] | undefined
   /** Returns the member id for a configured id. The two differ for a node or worker that rejoined while its failover was pending. */
   readonly memberIdOf?: (name: string) => string
+}
+
+/** A condition that `/api/v1/status` lists among its checks, but that has no bearing on `/ready`. */
+export interface StatusWarning {
+  readonly name: string
+  readonly detail: string
 }
 
 export interface AdminServer {
@@ -232,14 +237,11 @@ function addRoutes(
   app.get('/metrics', { schema: { summary: 'Metrics in Prometheus text format' } }, (_request, reply) =>
     reply.type(metrics.contentType).send(metrics.text()),
   )
-  app.get(
-    '/api/v1/status',
-    routeSpec('Show readiness and cluster status', { 200: nodeStatusSchema }),
-    () => ({
-      ...readinessView([...source.readiness(), ...warnings()]),
-      cluster: clusterStatusView(source.clusterStatus()),
-    }),
-  )
+  app.get('/api/v1/status', routeSpec('Show readiness and cluster status', { 200: nodeStatusSchema }), () => {
+    const { ready, checks } = readinessView(source.readiness())
+    checks.push(...warnings().map(warning => ({ ...warning, ok: true, warns: true })))
+    return { ready, checks, cluster: clusterStatusView(source.clusterStatus()) }
+  })
   app.get(
     '/api/v1/whoami',
     routeSpec('Show the name and role of the caller', { 200: callerSchema }),

@@ -13,6 +13,8 @@ export interface PrivateEtcd {
   kill(): Promise<void>
   /** Starts the server again after `kill`, with the same ports and data, and waits until it is healthy. */
   restart(): Promise<void>
+  /** Like `restart`, but without the data. */
+  restartEmpty(): Promise<void>
   /** Pauses the process and resolves once it has stopped. */
   pause(): Promise<void>
   resume(): void
@@ -175,6 +177,7 @@ async function startMember(
     url,
     kill,
     restart: start,
+    restartEmpty: () => rm(join(directory, 'data'), { recursive: true }).then(start),
     pause: async () => {
       server?.kill('SIGSTOP')
       while (server !== undefined && !(await isStopped(server))) await delay(5)

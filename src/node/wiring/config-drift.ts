@@ -7,7 +7,6 @@ import { queueOptions, queueSchema } from '../../config/queue-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 
 type Fields = Readonly<Record<string, unknown>>
@@ -36,7 +35,7 @@ export class ConfigDrift {
     stored: Declarations,
     logger: Logger,
   ) {
-    this.#configured = new Map(configured.map(entry => [entry.name, entry]))
+    this.#configured = new Map(configured.map(entry => [entry.name, { ...entry }]))
     this.#removed = before.filter(name => !this.#configured.has(name))
     this.#stored = stored
     this.#logger = logger
@@ -58,8 +57,8 @@ export class ConfigDrift {
     }
   }
 
-  warnings(): ReadinessCheck[] {
-    return this.#messages().map(([, detail]) => ({ name: 'configuration', ok: true, warns: true, detail }))
+  warnings(): string[] {
+    return this.#messages().map(([, message]) => message)
   }
 
   #messages(): (readonly [name: string, message: string])[] {
@@ -79,8 +78,8 @@ function differingKeys(entry: Fields, { connector, ...queue }: QueueDeclaration)
     connector ??
     Object.fromEntries(Object.entries(queue).filter(([key]) => key === 'name' || key in queueOptions))
   // Parsing adds the defaults of keys that the release which stored the declaration did not have.
-  const stored: Fields = (connector === undefined ? queueSchema : connectorSchema).safeParse(given).data ?? {
-    ...given,
+  const stored: Fields = {
+    ...((connector === undefined ? queueSchema : connectorSchema).safeParse(given).data ?? given),
   }
   const keys = new Set([...Object.keys(entry), ...Object.keys(stored)])
   return [...keys].filter(key => !isDeepStrictEqual(comparable(key, entry), comparable(key, stored)))

@@ -1,4 +1,4 @@
-import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { StatusWarning } from '../../admin/admin-server.ts'
 import { swapDeclaredNames } from '../data-dir.ts'
 import type { BrokerQueues } from '../queues/broker-queues.ts'
 import { ConfigDrift } from './config-drift.ts'
@@ -12,11 +12,11 @@ export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
   queues: BrokerQueues,
   isTrial: boolean,
-): Promise<() => ReadinessCheck[]> {
+): Promise<() => StatusWarning[]> {
   // All workers have the same configuration, and the first one responds for the node.
   if (worker !== undefined && worker.workers[0] !== config.node.id) return () => []
   if (isTrial) logger.warn(TRIAL, { event: 'restore.trial' })
-  const trial = isTrial ? [{ name: 'trial', ok: true, warns: true, detail: TRIAL }] : []
+  const trial = isTrial ? [{ name: 'trial', detail: TRIAL }] : []
   const configured = [...config.queues.declared, ...config.connectors]
   const names = configured.map(({ name }) => name)
   const drift = new ConfigDrift(
@@ -26,5 +26,5 @@ export async function watchWarnings(
     logger,
   )
   queues.onKnown(() => drift.check())
-  return () => [...trial, ...drift.warnings()]
+  return () => [...trial, ...drift.warnings().map(detail => ({ name: 'configuration', detail }))]
 }
