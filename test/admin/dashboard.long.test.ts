@@ -67,8 +67,10 @@ describe('the dashboard in Chromium', function () {
     const page = await browser.newPage()
     try {
       await page.goto(`${guarded.node(0).adminUrl}/#/operations`)
-      for (const token of ['a guess', 'the-token-of-the-wall']) {
+      const refusal = page.getByRole('dialog').getByText('The node refused this token.')
+      for (const [index, token] of ['a guess', 'tökęn', 'the-token-of-the-wall'].entries()) {
         await page.getByRole('textbox', { name: 'Token' }).fill(token)
+        assert.equal(await refusal.isVisible(), index > 0)
         await page.getByRole('button', { name: 'Continue' }).click()
       }
       await page.getByText('Signed in as wall, a viewer').waitFor()
@@ -108,9 +110,7 @@ describe('the dashboard in Chromium', function () {
       })
 
       afterEach(async function () {
-        const name = (this.currentTest?.title ?? '').replace(/\W+/g, '-')
-        if (shots !== undefined)
-          await page.screenshot({ path: join(shots, `${name}-${width}-${colorScheme}.png`), fullPage: true })
+        await screenshot(this.currentTest?.title ?? '')
         const [wide, shown] = await page.evaluate(() => [document.documentElement.scrollWidth, innerWidth])
         assert.equal(wide, shown, 'the page scrolls sideways')
         await assertButtonsAreOnScreen()
@@ -120,6 +120,10 @@ describe('the dashboard in Chromium', function () {
 
       after(() => page.close())
 
+      const screenshot = async (title: string): Promise<void> => {
+        const name = `${title.replace(/\W+/g, '-')}-${width}-${colorScheme}.png`
+        if (shots !== undefined) await page.screenshot({ path: join(shots, name), fullPage: true })
+      }
       const goTo = (name: string): Promise<void> => page.getByRole('link', { name, exact: true }).click()
       const press = (name: string): Promise<void> => page.getByRole('button', { name, exact: true }).click()
       const row = (...texts: string[]) =>
@@ -341,12 +345,40 @@ describe('the dashboard in Chromium', function () {
         const definition = { type: 'http', url, filters: ['lake/#'], secretFile: 'key' }
         const headers = { 'content-type': 'application/json' }
         assert.ok((await fetch(url, { method: 'PUT', headers, body: JSON.stringify({ definition }) })).ok)
-        await goTo('Connectors')
-        await row('lake', 'failing', 'cannot read the secret key').waitFor()
-        await press('lake')
+        await (await mesh.connect(1, 'sensor')).publishAsync('lake/1', 'x', { qos: 1 })
+        await goTo('Cluster')
+        const warnings = page.getByRole('region', { name: 'Warnings' })
+        await warnings
+          .getByText(/lake is failing, with a backlog of 1 message.*cannot read the secret key/)
+          .waitFor()
+        await screenshot('failing connector on the first page')
+        await goTo('Queues')
+        await row('lake', 'connector backlog').getByRole('button').click()
+        await page.getByText('This queue is the backlog of the').waitFor()
+        assert.equal(await page.getByRole('button', { name: /Delete the queue|Republish/ }).count(), 0)
+        await screenshot('backlog of a connector')
+        await goTo('connector lake')
+        const failing = row('lake', 'failing', 'cannot read the secret key')
+        await failing.locator('time').waitFor()
+        assert.equal(await failing.locator('td:has(time) bdi').count(), 0)
         await press('Test the connection')
         await page.getByText(/^Failed from .*cannot read the secret key/).waitFor()
+        await screenshot('error of a connector')
         assert.ok((await fetch(url, { method: 'DELETE' })).ok)
+      })
+
+      it('tells apart client ids that differ only in spaces', async () => {
+        for (const clientId of ['s p', 's  p', ' s p', 's p ', 's\u00a0p']) await mesh.connect(0, clientId)
+        await goTo('Clients')
+        const links = page.getByRole('row').getByRole('link', { name: /s( +|.u.a0.)p/ })
+        await links.nth(4).waitFor()
+        assert.deepEqual((await links.allInnerTexts()).sort(), [
+          '" s p"',
+          '"s  p"',
+          '"s p "',
+          's p',
+          's\\u{a0}p',
+        ])
       })
 
       it('switches the subscription mode', async () => {

@@ -7,9 +7,12 @@ const KEY = 'grapevine-token'
 /** The open token prompt, shared by all waiting requests. @type {Promise<void> | undefined} */
 let asking
 
-function askForToken() {
+/** @param {boolean} wasRefused Whether the node has refused a token that was entered before. */
+function askForToken(wasRefused) {
   const dialog = /** @type {HTMLDialogElement} */ (document.getElementById('token-dialog'))
   const input = /** @type {HTMLInputElement} */ (document.getElementById('token'))
+  const refusal = /** @type {HTMLElement} */ (document.getElementById('token-refusal'))
+  refusal.textContent = wasRefused ? 'The node refused this token. Check it and try again.' : ''
   input.value = ''
   dialog.showModal()
   return /** @type {Promise<void>} */ (
@@ -17,7 +20,8 @@ function askForToken() {
       dialog.addEventListener(
         'close',
         () => {
-          sessionStorage.setItem(KEY, input.value)
+          // A header cannot carry other characters, and no valid token has them.
+          sessionStorage.setItem(KEY, input.value.trim().replace(/[^\x20-\x7e]/g, ' ?'))
           asking = undefined
           resolve()
         },
@@ -53,7 +57,8 @@ export async function ask(path, { node, method = 'GET', body } = {}) {
     throw new Error('This node is not responding. Retrying.')
   }
   if (response.status === 401) {
-    await (asking ??= askForToken())
+    // If another token has been entered since this request was sent, try that one first.
+    if (sessionStorage.getItem(KEY) === token) await (asking ??= askForToken(Boolean(token)))
     return await ask(path, { node, method, ...(body === undefined ? {} : { body }) })
   }
   if (!response.ok) {

@@ -1,15 +1,29 @@
 // @ts-check
+/** @import { ConnectorsView, ConnectorView } from '../routes/connector-views.ts' */
 /** @import { StatsView } from '../routes/stats-routes.ts' */
 /** @import { NodeStatusView } from '../routes/status-schemas.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { Chart } from './chart.js'
-import { amount, duration, element, missingData, untrusted, moment, size, table } from './dom.js'
+import {
+  amount,
+  connectorLink,
+  counted,
+  duration,
+  element,
+  missingData,
+  untrusted,
+  untrustedText,
+  moment,
+  size,
+  table,
+} from './dom.js'
 
 const LOOP_DELAY_WARNING_MS = 250
 
 /** @param {HTMLElement} main @returns {Page} */
 export function clusterPage(main) {
+  const warnings = element('div', { role: 'region', 'aria-label': 'Warnings' })
   const missing = element('div')
   const tiles = element('dl', { class: 'tiles' })
   const nodes = element('div')
@@ -17,6 +31,7 @@ export function clusterPage(main) {
   const messages = new Chart('Messages per second, all nodes', ['from clients', 'to clients', 'dropped'])
   const spread = new Chart('Subscription propagation time, ms', ['99th percentile'], true)
   main.append(
+    warnings,
     missing,
     tiles,
     element('div', { class: 'charts' }, messages.figure, spread.figure),
@@ -27,8 +42,9 @@ export function clusterPage(main) {
   )
   return {
     async update(status) {
-      /** @type {StatsView} */
-      const stats = await ask('api/v1/stats')
+      /** @type {[StatsView, ConnectorsView]} */
+      const [stats, { connectors }] = await Promise.all([ask('api/v1/stats'), ask('api/v1/connectors')])
+      warnings.replaceChildren(...checkWarnings(status), ...connectors.flatMap(connectorWarning))
       const { intervalMs, history } = stats
       missing.replaceChildren(missingData(stats, 'Message rates and resource use there are missing.'))
       messages.show(intervalMs, [history.received, history.sent, history.dropped])
@@ -42,6 +58,31 @@ export function clusterPage(main) {
       spread.close()
     },
   }
+}
+
+/** Renders the checks of the serving node that fail or warn. @param {NodeStatusView} status */
+function checkWarnings({ checks, cluster }) {
+  return checks
+    .filter(({ ok, warns }) => !ok || warns === true)
+    .map(({ ok, name, detail }) =>
+      element(
+        'p',
+        { class: ok ? 'missing' : 'missing failing' },
+        untrustedText(`${cluster.nodeId}, ${name}: ${detail}`),
+      ),
+    )
+}
+
+/** @param {ConnectorView} connector */
+function connectorWarning({ name, state, messages, oldestMs, partitions }) {
+  if (state !== 'failing' && state !== 'unavailable') return []
+  const error = partitions.find(partition => partition.state === 'failing')?.lastError?.text
+  const text = [
+    ` is ${state === 'unavailable' ? 'unavailable (an owner is unreachable)' : state}, with a backlog of ${counted(messages, 'message')}`,
+    oldestMs === null ? '' : ` (oldest ${duration(oldestMs)})`,
+    ...(error === undefined ? ['.'] : [': ', untrustedText(error)]),
+  ]
+  return [element('p', { class: 'missing failing' }, 'The ', connectorLink(name), text)]
 }
 
 /** @param {NodeStatusView} status @param {StatsView} stats */

@@ -3,10 +3,12 @@
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
-import { amount, button, duration, element, facts, moment, size, table, untrusted } from './dom.js'
+import { amount, button, duration, element, facts, moment, size, table, untrustedText } from './dom.js'
 
-/** @param {HTMLElement} main @returns {Page} */
-export function connectorsPage(main) {
+const ERROR_HEADINGS = ['last failure', 'error']
+
+/** @param {HTMLElement} main @param {string | null} id The connector to show at first. @returns {Page} */
+export function connectorsPage(main, id) {
   const list = element('div', {})
   const details = element('div', {})
   const controls = element('div', { 'aria-live': 'polite' })
@@ -26,7 +28,7 @@ export function connectorsPage(main) {
           )
         : table(
             'Connectors',
-            ['connector', 'type', 'state', '#backlog', 'oldest', '#sent', '#dropped', 'last error'],
+            ['connector', 'type', 'state', '#backlog', 'oldest', '#sent', '#dropped', ...ERROR_HEADINGS],
             connectors.map(rowOf),
           ),
     )
@@ -45,7 +47,7 @@ export function connectorsPage(main) {
       oldestMs === null ? '' : duration(oldestMs),
       amount(sent),
       amount(dropped),
-      errorCell(lastError),
+      ...errorCells(lastError),
     ]
   }
 
@@ -58,19 +60,20 @@ export function connectorsPage(main) {
       /** @type {ConnectorTestView} */
       const { nodeId, error } = await ask(`api/v1/connectors/${name}/test`, { method: 'POST', body: {} })
       result.replaceChildren(
-        error === undefined ? `Connected from ${nodeId}.` : untrusted(`Failed from ${nodeId}: ${error}`),
+        error === undefined ? `Connected from ${nodeId}.` : untrustedText(`Failed from ${nodeId}: ${error}`),
       )
     }
     controls.replaceChildren(operatorControls(button('Test the connection', () => void test())), result)
     await update()
   }
 
+  if (id !== null) void select(id)
   return { update }
 }
 
 /** @param {ConnectorView['lastError']} error */
-function errorCell(error) {
-  return error === null ? '' : element('span', {}, moment(error.atMs), ': ', untrusted(error.text))
+function errorCells(error) {
+  return error === null ? ['', ''] : [moment(error.atMs), untrustedText(error.text)]
 }
 
 /** @param {ConnectorView} connector */
@@ -79,16 +82,16 @@ function detailsOf({ name, revision, definition, partitions }) {
     element('h3', {}, `${name}, revision ${revision}`),
     table(
       'Partitions',
-      ['partition', 'node', 'state', '#backlog', '#size', '#in flight', '#rejected', 'last error'],
+      ['partition', 'node', 'state', '#backlog', '#size', '#in flight', '#rejected', ...ERROR_HEADINGS],
       partitions.map(({ partition = '0', nodeId, state, messages, bytes, inflight, rejected, lastError }) => [
         ...[partition, nodeId, state, amount(messages), size(bytes), amount(inflight), amount(rejected)],
-        errorCell(lastError),
+        ...errorCells(lastError),
       ]),
     ),
     facts(
       Object.entries(definition).map(([key, value]) => [
         key,
-        untrusted(typeof value === 'string' ? value : JSON.stringify(value)),
+        untrustedText(typeof value === 'string' ? value : JSON.stringify(value)),
       ]),
     ),
   ]

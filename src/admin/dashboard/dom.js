@@ -29,14 +29,30 @@ export function button(text, onclick) {
 }
 
 /**
- * Renders untrusted text, such as a client id or topic: escapes invisible characters and isolates its text direction.
+ * Renders an untrusted name, such as a client id or topic, like `untrustedText`. Quotes one whose spaces would be hard to see, and
+ * escapes other blanks.
+ *
+ * @param {string} name
+ */
+export function untrusted(name) {
+  const seen = name.replace(/(?! )\p{Zs}/gu, escaped)
+  return untrustedText(/^ | $| {2}|^".*"$/.test(seen) ? `"${seen}"` : seen)
+}
+
+/** @param {string} character */
+function escaped(character) {
+  return `\\u{${character.codePointAt(0)?.toString(16)}}`
+}
+
+/**
+ * Renders untrusted text, such as a payload or an error: escapes invisible characters and isolates its text direction.
  *
  * @param {string} text
  * @param {boolean} hasLines Whether to keep newlines and tabs, for preformatted text.
  */
-export function untrusted(text, hasLines = false) {
+export function untrustedText(text, hasLines = false) {
   const seen = text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, character =>
-    hasLines && /[\n\t]/.test(character) ? character : `\\u{${character.codePointAt(0)?.toString(16)}}`,
+    hasLines && /[\n\t]/.test(character) ? character : escaped(character),
   )
   return element('bdi', {}, seen === '' ? '(empty)' : seen)
 }
@@ -118,6 +134,11 @@ export function clientHash(clientId) {
 /** @param {string} clientId */
 export function clientLink(clientId) {
   return element('a', { href: clientHash(clientId) }, untrusted(clientId))
+}
+
+/** @param {string} name */
+export function connectorLink(name) {
+  return element('a', { href: `#/connectors?${new URLSearchParams({ id: name })}` }, `connector ${name}`)
 }
 
 /** @param {number} count @param {string} noun */

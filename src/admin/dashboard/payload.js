@@ -1,6 +1,6 @@
 // @ts-check
 /** @import { PayloadView } from '../routes/payload-view.ts' */
-import { button, element, size, untrusted } from './dom.js'
+import { button, element, size, untrustedText } from './dom.js'
 
 /** @typedef {'Text' | 'JSON' | 'Hex'} Format */
 
@@ -51,7 +51,7 @@ export class PayloadViewer {
     const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(this.#head)
     const json = format === 'JSON' && isWhole ? indented(text) : undefined
     const shown = format === 'Hex' ? hexDump(this.#head) : (json ?? text)
-    const content = untrusted(shown, true)
+    const content = untrustedText(shown, true)
     // Replacing unchanged text would clear the user's selection.
     if (content.textContent !== this.#text.textContent) this.#text.replaceChildren(content)
     this.#text.classList.toggle('hex', format === 'Hex')
@@ -67,7 +67,7 @@ export class PayloadViewer {
 /** Renders a payload's preview, which expands to a viewer. @param {PayloadView} message */
 export function payloadCell(message) {
   if (message.payload === null) return element('span', { class: 'faint' }, 'requires an operator token')
-  const cell = element('details', {}, element('summary', { class: 'value' }, untrusted(preview(message))))
+  const cell = element('details', {}, element('summary', { class: 'value' }, untrustedText(preview(message))))
   cell.addEventListener('toggle', () => cell.append(new PayloadViewer().show(message)), { once: true })
   return cell
 }

@@ -7,6 +7,8 @@ import {
   amount,
   button,
   confirmed,
+  connectorLink,
+  counted,
   duration,
   element,
   missingData,
@@ -51,7 +53,12 @@ export function queuesPage(main) {
   /** @param {QueueView} queue */
   function rowOf(queue) {
     const { name, status } = queue
-    const link = element('button', { type: 'button', class: 'link', onclick: () => void show(queue) }, name)
+    const link = element(
+      'span',
+      {},
+      element('button', { type: 'button', class: 'link', onclick: () => void show(queue) }, name),
+      queue.isConnector === true ? element('span', { class: 'faint' }, ' (connector backlog)') : '',
+    )
     if (status === null) return [link, '', '', '', '', '', '', 'unreachable']
     const { messages, oldestMs, underWay, deadLetters, consumers, nodeId } = status
     return [
@@ -77,7 +84,7 @@ export function queuesPage(main) {
   }
 
   /** @param {QueueView} queue */
-  async function show({ name, filters, ordered, ackTopics, partitions, status }) {
+  async function show({ name, filters, ordered, ackTopics, partitions, status, isConnector }) {
     /** @type {QueueLookView} */
     const { messages } = await ask(`api/v1/queues/${name}/messages`)
     // Only the first messages are fetched. If this is a dead-letter queue, assume that the unfetched ones include dead letters.
@@ -134,13 +141,21 @@ export function queuesPage(main) {
                 : untrusted(`${state.replace('-', ' ')}; from ${deadLetter.source}: ${deadLetter.reason}`),
             ]),
           ),
-      operatorControls(
-        hasDeadLetters ? button('Redrive dead letters', () => void redrive(name)) : '',
-        ' ',
-        button('Republish all messages', () => void putBack(name)),
-        ' ',
-        button('Delete the queue', () => void remove(name)),
-      ),
+      isConnector === true
+        ? element(
+            'p',
+            {},
+            'This queue is the backlog of the ',
+            connectorLink(name),
+            ', and is managed with it.',
+          )
+        : operatorControls(
+            hasDeadLetters ? button('Redrive dead letters', () => void redrive(name)) : '',
+            ' ',
+            button('Republish all messages', () => void putBack(name)),
+            ' ',
+            button('Delete the queue', () => void remove(name)),
+          ),
     )
     shown.scrollIntoView({ block: 'nearest' })
   }
@@ -150,8 +165,15 @@ export function queuesPage(main) {
     if (!(await confirmed('Return every dead letter in this queue to its source queue?', 'Redrive', name)))
       return
     /** @type {RedriveView} */
-    const { redriven, remaining } = await ask(`api/v1/queues/${name}/redrive`, { method: 'POST', body: {} })
-    shown.replaceChildren(element('p', {}, `${amount(redriven)} redriven, ${amount(remaining)} remaining.`))
+    const { redriven, ...left } = await ask(`api/v1/queues/${name}/redrive`, { method: 'POST', body: {} })
+    shown.replaceChildren(
+      element(
+        'p',
+        {},
+        `${amount(redriven)} redriven, ${amount(left.remaining)} remaining.`,
+        unreachableText(left),
+      ),
+    )
     await update()
   }
 
@@ -160,9 +182,20 @@ export function queuesPage(main) {
     const question = 'Republish every message to its original topic, and remove it from this queue?'
     if (!(await confirmed(question, 'Republish', name))) return
     /** @type {PutBackView} */
-    const { published } = await ask(`api/v1/queues/${name}/put-back`, { method: 'POST', body: {} })
+    const {
+      published,
+      remaining = 0,
+      ...left
+    } = await ask(`api/v1/queues/${name}/put-back`, { method: 'POST', body: {} })
     const what = published === 1 ? '1 message was' : `${amount(published)} messages were`
-    shown.replaceChildren(element('p', {}, `${what} republished.`))
+    shown.replaceChildren(
+      element(
+        'p',
+        {},
+        `${what} republished${remaining === 0 ? '' : `, ${amount(remaining)} remaining`}.`,
+        unreachableText(left),
+      ),
+    )
     await update()
   }
 
@@ -175,6 +208,11 @@ export function queuesPage(main) {
   }
 
   return { update }
+}
+
+/** @param {Pick<RedriveView, 'unreachablePartitions'>} result */
+function unreachableText({ unreachablePartitions: count }) {
+  return count === undefined ? '' : ` ${counted(count, 'partition')} did not respond.`
 }
 
 /** @param {() => Promise<void>} made */

@@ -3,7 +3,7 @@
 /** @import { TracePageView, TraceSpanView, TraceStartedView } from '../routes/trace-schemas.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
-import { amount, clientLink, element, size, untrusted, submitted, table } from './dom.js'
+import { amount, connectorLink, clientLink, element, size, untrusted, submitted, table } from './dom.js'
 import { NodeChoice } from './node-choice.js'
 
 const TRACE_SECONDS = 15
@@ -79,7 +79,7 @@ export function routingPage(main) {
 }
 
 /** @param {ExplanationView} explanation */
-function explained({ nodeId, local, nodes, groups, retained, waitsFor }) {
+function explained({ nodeId, local, nodes, groups, queues = [], connectors = [], retained, waitsFor }) {
   const rows = [
     ...local.clients.map(({ clientId, filters, qos, skipped, denied }) => [
       untrusted(clientId),
@@ -101,6 +101,12 @@ function explained({ nodeId, local, nodes, groups, retained, waitsFor }) {
       ),
       chosenNode === null ? 'chosen at publish time' : untrusted(chosenNode),
       element('span', {}, 'shared subscription to ', untrusted(filter), `: ${because}`),
+    ]),
+    ...queues.map(({ name, filter }) => [`queue ${name}`, '', element('span', {}, 'by ', untrusted(filter))]),
+    ...connectors.map(({ name, filter }) => [
+      connectorLink(name),
+      '',
+      element('span', {}, 'by ', untrusted(filter)),
     ]),
     ...nodes.list.map(({ nodeId: there, reasons, linkUp, throughOutbox }) => [
       'clients of that node',

@@ -1,6 +1,6 @@
 // @ts-check
 /** @import { TopicsView } from '../routes/topic-routes.ts' */
-import { counted, element, untrusted } from './dom.js'
+import { counted, element, untrusted, untrustedText } from './dom.js'
 import { preview } from './payload.js'
 
 /** @typedef {TopicsView['topics'][number]} Sample */
@@ -81,7 +81,7 @@ export class Branch {
     this.#button.setAttribute('aria-current', String(own !== undefined && own.topic === selected))
     this.#value.className = own === undefined ? 'faint' : 'value'
     this.#value.textContent =
-      own === undefined ? counted(below.length, 'topic') : untrusted(preview(own)).textContent
+      own === undefined ? counted(below.length, 'topic') : untrustedText(preview(own)).textContent
     if (hasChanged && (groups.size === 0 || !isOpen) && !matchMedia('(prefers-reduced-motion)').matches)
       this.#value.animate({ color: ['var(--accent)', 'var(--accent)'], opacity: [0.4, 1] }, 600)
     if (!isOpen) groups.clear()

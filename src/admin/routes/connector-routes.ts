@@ -157,7 +157,9 @@ export function addConnectorRoutes(
       const counts = responses.map(one =>
         one?.status === 200 ? (JSON.parse(one.body) as ResyncView).partitions : 0,
       )
-      return { nodeId: nodeId(), partitions: counts.reduce((sum, count) => sum + count, 0) }
+      const partitions = counts.reduce((sum, count) => sum + count, 0)
+      const missed = Math.max(view.partitions.length, find(name)?.partitions ?? 1) - partitions
+      return { nodeId: nodeId(), partitions, ...(missed > 0 && { missed }) }
     },
   )
   app.post<Named>(

@@ -80,6 +80,7 @@ export const resyncSchema = z
   .object({
     nodeId: responderSchema,
     partitions: z.number().describe('Partitions that have started to resend.'),
+    missed: z.number().optional().describe('Partitions that have not; absent if there are none.'),
   })
   .describe('The retained messages are being sent again.')
 

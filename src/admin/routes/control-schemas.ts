@@ -232,6 +232,7 @@ export const drainStatusSchema = z
       .describe('Messages received here that other members have not accepted yet.'),
     messagesForGone: z.number().describe('Messages stored on this node for offline nodes.'),
     waitingFor: z.string().nullable().describe('Human-readable reason why the drain is blocked.'),
+    silent: silentWorkersSchema,
   })
   .describe('The progress of a drain.')
 

@@ -7,7 +7,15 @@ import type { QueueControl, QueueOptions } from '../../core/ports/queues.ts'
 import type { AskMember } from '../member-proxy.ts'
 import { askCluster, coverageShape } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
-import { isComplete, messageViewOf, overflowOf, statusViewOf, sumOf, viewOf } from './queue-views.ts'
+import {
+  isComplete,
+  messageViewOf,
+  overflowOf,
+  statusViewOf,
+  sumOf,
+  unreportedPartitions,
+  viewOf,
+} from './queue-views.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 import { responderSchema } from './common-schemas.ts'
 
@@ -83,6 +91,12 @@ const hereSchema = z
   .describe('The queues that the responding node owns.')
 
 const queueViewSchema = declarationSchema.extend({
+  isConnector: z
+    .literal(true)
+    .optional()
+    .describe(
+      'Set if the queue is the backlog of the connector of the same name, and cannot be changed here.',
+    ),
   status: statusSchema
     .extend({
       partitions: z
@@ -124,16 +138,27 @@ const lookSchema = z
   })
   .describe('The first messages of a queue.')
 
+const unreachableSchema = z
+  .number()
+  .optional()
+  .describe('Partitions whose owners did not respond, and whose messages are not counted.')
+
 const putBackSchema = z
   .object({
     nodeId: responderSchema,
     published: z.number().describe('Messages that were republished and removed from the queue.'),
+    remaining: z
+      .number()
+      .optional()
+      .describe('Messages that were not republished. Absent in older releases.'),
+    unreachablePartitions: unreachableSchema,
   })
   .describe('The messages of the queue were republished to their original topics.')
 
 const redriveSchema = z
   .object({
     nodeId: responderSchema,
+    unreachablePartitions: unreachableSchema,
     redriven: z.number().describe('Dead letters that were returned to their source queues and removed.'),
     remaining: z
       .number()
@@ -249,6 +274,11 @@ export function addQueueRoutes(
       if (view === undefined || view.status?.isRouted === true || performance.now() >= endMs) return view
       await delay(POLL_MS)
     }
+  }
+  const unreachableOf = (name: string, status: QueueView['status']): { unreachablePartitions?: number } => {
+    const declaration = queues.declared().find(queue => queue.name === name)
+    const count = declaration === undefined ? 0 : unreportedPartitions(declaration, status)
+    return count === 0 ? {} : { unreachablePartitions: count }
   }
   app.get('/api/v1/queues/here', routeSpec('Durable queues of this node', { 200: hereSchema }), () => ({
     nodeId: nodeId(),
@@ -379,7 +409,13 @@ export function addQueueRoutes(
     async ({ params: { name }, caller }, reply) => {
       const status = (await statuses(caller)).get(name)
       if (status === undefined) return reply.code(404).send(UNKNOWN)
-      return { nodeId: nodeId(), published: await queues.putBack(name, status.messages) }
+      const published = await queues.putBack(name, status.messages)
+      return {
+        nodeId: nodeId(),
+        published,
+        remaining: status.messages - published,
+        ...unreachableOf(name, status),
+      }
     },
   )
   app.post<{ Params: NameParameter }>(
@@ -396,7 +432,11 @@ export function addQueueRoutes(
       // Redrive only to available queues: a node acknowledges and drops a forwarded message for a queue that it does not hold.
       const available = queues.declared().filter(queue => isComplete(queue, found.get(queue.name)))
       const sources = new Set(available.map(queue => queue.name))
-      return { nodeId: nodeId(), ...(await queues.redrive(name, status.messages, sources)) }
+      return {
+        nodeId: nodeId(),
+        ...(await queues.redrive(name, status.messages, sources)),
+        ...unreachableOf(name, status),
+      }
     },
   )
   app.delete<{ Params: NameParameter }>(

@@ -62,9 +62,12 @@ function joined(some: readonly Consumer[], others: readonly Consumer[]): readonl
 
 /** True if all nodes route to every partition of the queue, and each owner has responded and has applied the queue's latest update. */
 export function isComplete(declaration: QueueDeclaration, status: QueueView['status'] | undefined): boolean {
-  if (status?.isRouted !== true) return false
-  const reported = new Set(status.partitions.map(({ partition }) => partition))
-  return partsOf(declaration).every(({ part }) => reported.has(part?.label))
+  return status?.isRouted === true && unreportedPartitions(declaration, status) === 0
+}
+
+export function unreportedPartitions(declaration: QueueDeclaration, status: QueueView['status']): number {
+  const reported = new Set(status?.partitions.map(({ partition }) => partition))
+  return partsOf(declaration).filter(({ part }) => !reported.has(part?.label)).length
 }
 
 /** Explains why `maxBytes` could drop stored messages. Returns undefined if the limit is not lowered or all partitions are known to fit. */
@@ -93,6 +96,7 @@ export function viewOf(
   return {
     ...{ name, filters: [...filters], maxBytes, maxAgeMs, inflightMax, answerMs, attemptsMax },
     ...{ deliveriesMax, deadLetters, ordered, ackTopics, partitions },
+    ...(declaration.connector && { isConnector: true }),
     status:
       status === undefined
         ? null

@@ -1,7 +1,9 @@
 import type { FastifyInstance } from 'fastify'
-import type { RoutingControl } from '../../core/ports/operator/routing-control.ts'
+import type { Bounded, Explanation, RoutingControl } from '../../core/ports/operator/routing-control.ts'
 import type { QueueControl } from '../../core/ports/queues.ts'
 import type { QoS } from '../../core/qos.ts'
+import { queueBase, queueNameOf, queuePrefix } from '../../core/queue-names.ts'
+import { isPartitionRoute } from '../../core/queue-partitions.ts'
 import { topicMatches } from '../../core/topic.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
 import {
@@ -36,12 +38,16 @@ export function addRoutingRoutes(
     ({ query: { topic, qos, publisher } }, reply) => {
       const fault = routing.topicFault(topic)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
-      const connectors = queues.declared().flatMap(({ name, connector, filters }) => {
-        const filter = filters.find(one => topicMatches(one, topic))
-        return connector === undefined || filter === undefined ? [] : [{ name, type: connector.type, filter }]
+      const matching = queues.declared().flatMap(({ name, connector, filters }) => {
+        const filter = [...filters, `${queuePrefix(queueBase(name))}#`].find(one => topicMatches(one, topic))
+        return filter === undefined ? [] : [{ name, type: connector?.type, filter }]
       })
       const explanation = routing.explain({ topic, qos: Number(qos) as QoS, publisher })
-      return { ...explanationView(nodeId(), explanation), connectors }
+      return {
+        ...explanationView(nodeId(), withoutQueueSessions(explanation)),
+        queues: matching.filter(({ type }) => type === undefined),
+        connectors: matching.filter(({ type }) => type !== undefined),
+      }
     },
   )
   app.get<{ Querystring: RoutesParameters }>(
@@ -67,4 +73,18 @@ export function addRoutingRoutes(
       return holdersView(nodeId(), filter, routing.holders(filter))
     },
   )
+}
+
+/** Removes the sessions and routes that implement queues and connectors, which the response lists by name instead. */
+function withoutQueueSessions({ local, groups, ...explanation }: Explanation): Explanation {
+  return {
+    ...explanation,
+    local: without(local, ({ clientId }) => queueNameOf(clientId) !== undefined),
+    groups: without(groups, ({ group }) => isPartitionRoute(group)),
+  }
+}
+
+function without<T>({ items, total }: Bounded<T>, isLeftOut: (item: T) => boolean): Bounded<T> {
+  const kept = items.filter(item => !isLeftOut(item))
+  return { items: kept, total: total - (items.length - kept.length) }
 }

@@ -85,6 +85,10 @@ export const explanationSchema = z
     nodeId: z.string().describe('The responding node, where the message would be published.'),
     topic: z.string(),
     qos: qosSchema,
+    queues: z
+      .array(z.object({ name: z.string(), filter: z.string() }))
+      .optional()
+      .describe('Durable queues whose filters match, on any node. Absent in older releases.'),
     connectors: z
       .array(z.object({ name: z.string(), type: z.string(), filter: z.string() }))
       .optional()

@@ -14,6 +14,22 @@ export function renderConnectors({ connectors }: ConnectorsView): string {
   return table([HEADER, ...rows]).join('\n')
 }
 
+/** Describes a failing or unavailable connector for `grapevine status`. */
+export function connectorWarning({
+  state,
+  messages,
+  oldestMs,
+  partitions,
+}: ConnectorView): string | undefined {
+  if (state !== 'failing' && state !== 'unavailable') return undefined
+  const error = partitions.find(partition => partition.state === 'failing')?.lastError?.text
+  return (
+    `${state === 'unavailable' ? 'unavailable (an owner is unreachable)' : state}, ` +
+    `backlog ${counted(messages, 'message')}${oldestMs === null ? '' : `, oldest ${duration(oldestMs)}`}` +
+    (error === undefined ? '' : `: ${error}`)
+  )
+}
+
 export function renderConnector(view: ConnectorView): string {
   const { name, state, revision, messages, bytes, inflight, parked, oldestMs, lastError } = view
   const { sent, failures, rejected, dropped, expired, imported, importsDropped } = view

@@ -1,19 +1,22 @@
 import type { ExplanationView } from '../../admin/routes/routing-schemas.ts'
-import { duration, indentedTable, printable } from './table.ts'
+import { duration, indentedTable, printable, printableName } from './table.ts'
 
 type NodeView = ExplanationView['nodes']['list'][number]
 type ReasonView = NodeView['reasons'][number]
 
 export function renderExplanation(view: ExplanationView, nowMs: number): string {
   const { nodeId, topic, qos, local, nodes, nodesLeftOut, groups, retained, waitsFor } = view
-  const lines = [`a message published on ${nodeId} to ${printable(topic)} with QoS ${qos} would go to`, '']
+  const lines = [
+    `a message published on ${nodeId} to ${printableName(topic)} with QoS ${qos} would go to`,
+    '',
+  ]
   lines.push(`clients of ${nodeId}: ${local.total}`)
   lines.push(
     ...indentedTable(
       local.clients.map(client => [
-        client.clientId,
+        printableName(client.clientId),
         `QoS ${client.qos}`,
-        client.filters.join(', '),
+        client.filters.map(printableName).join(', '),
         client.denied
           ? 'not delivered: denied by the ACL'
           : client.skipped
@@ -36,19 +39,23 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
     const chosen = group.chosenNode ?? 'not decided yet'
     const client =
       group.chosenClient !== null
-        ? `, client ${printable(group.chosenClient)}`
+        ? `, client ${printableName(group.chosenClient)}`
         : group.chosenNode === null
           ? ''
           : ', which picks the client'
     lines.push(
-      `  $share/${printable(group.group)}/${printable(group.filter)}: ${members.join(', ')}`,
+      `  ${printableName(`$share/${group.group}/${group.filter}`)}: ${members.join(', ')}`,
       `    next: ${chosen}${client} (${group.because})`,
     )
   }
   lines.push(...rest(groups.list.length, groups.total))
-  const { connectors = [] } = view
+  const { queues = [], connectors = [] } = view
+  if (queues.length > 0) lines.push('', `durable queues: ${queues.length}`)
+  lines.push(...indentedTable(queues.map(({ name, filter }) => [name, printableName(filter)])))
   if (connectors.length > 0) lines.push('', `connectors: ${connectors.length}`)
-  lines.push(...indentedTable(connectors.map(({ name, type, filter }) => [name, type, filter])))
+  lines.push(
+    ...indentedTable(connectors.map(({ name, type, filter }) => [name, type, printableName(filter)])),
+  )
   lines.push('', `retained message: ${retained === null ? 'none' : retainedText(retained, nowMs)}`)
   if (qos > 0) {
     lines.push(
@@ -79,11 +86,11 @@ function nodeLines(node: NodeView): string[] {
 function reasonText(reason: ReasonView): string {
   switch (reason.kind) {
     case 'pattern':
-      return `filter ${printable(reason.filter)}`
+      return `filter ${printableName(reason.filter)}`
     case 'exact':
       return `probably an exact subscription: its Bloom filter matches (false-positive rate ${percent(reason.falsePositiveRate)})`
     case 'group':
-      return `shared subscription $share/${printable(reason.group)}/${printable(reason.filter)}, members: ${reason.members}`
+      return `shared subscription ${printableName(`$share/${reason.group}/${reason.filter}`)}, members: ${reason.members}`
     case 'unknown':
       return 'its subscriptions are not known yet, so it receives every message'
     case 'cut':

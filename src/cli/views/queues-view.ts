@@ -1,16 +1,17 @@
-import type { QueuesView, QueueView, RedriveView } from '../../admin/routes/queue-routes.ts'
+import type { PutBackView, QueuesView, QueueView, RedriveView } from '../../admin/routes/queue-routes.ts'
 import type { QueuePause } from '../../core/ports/queues.ts'
 import { sumCounters } from '../../core/queue-partitions.ts'
 import { counted } from '../../core/plural.ts'
-import { indentedTable, table } from './table.ts'
+import { indentedTable, printableName, table } from './table.ts'
 
 const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']
+const BACKLOG = 'backlog of a connector'
 
 export function renderQueues({ queues, silent }: QueuesView): string {
   if (queues.length === 0) return 'no queues; create one with grapevine queues create NAME'
-  const rows = queues.map(({ name, status }) =>
+  const rows = queues.map(({ name, status, isConnector }) =>
     status === null
-      ? [name, '?', '', '', '', '', '', 'unreachable']
+      ? [name, '?', '', '', '', '', '', 'unreachable', isConnector === true ? BACKLOG : '']
       : [
           name,
           String(status.messages),
@@ -20,6 +21,7 @@ export function renderQueues({ queues, silent }: QueuesView): string {
           String(status.done),
           String(status.deadLetters),
           status.nodeId,
+          isConnector === true ? BACKLOG : '',
         ],
   )
   const remark =
@@ -31,6 +33,13 @@ export function renderRedrive({ redriven, remaining }: RedriveView): string {
   const moved = `${redriven} returned to their source queues`
   if (remaining === 0) return moved
   return `${moved}; ${remaining} not returned: their source queue is unknown, deleted, unreachable or full`
+}
+
+export function renderPutBack({ published, remaining = 0 }: PutBackView): string {
+  const moved = `${counted(published, 'message was', 'messages were')} republished`
+  return remaining === 0
+    ? moved
+    : `${moved}; ${remaining} not republished: a consumer has them, or their destination is full or unreachable`
 }
 
 type Partitions = NonNullable<QueueView['status']>['partitions']
@@ -57,7 +66,7 @@ export function renderQueue(queue: QueueView): string {
   const deliveries =
     deliveriesMax === undefined ? '' : ` or ${counted(deliveriesMax, 'delivery', 'deliveries')}`
   const lines = [
-    ['topics', [...filters, `$queue/${name}/#`].join(', ')],
+    ['topics', [...filters.map(printableName), `$queue/${name}/#`].join(', ')],
     ['limit', `${maxBytes} bytes${maxAgeMs === undefined ? '' : `, ${maxAgeMs} ms old`}`],
     ['per consumer', `${counted(inflightMax, 'message')} in flight, acknowledgement timeout ${answerMs} ms`],
     [
@@ -88,8 +97,11 @@ export function renderQueue(queue: QueueView): string {
     for (const consumer of status.consumers)
       lines.push([
         'consumer',
-        `${consumer.clientId} on ${consumer.nodeId}: ${consumer.underWay} in flight${consumer.isSilent ? ', unresponsive' : ''}${consumer.isReader ? ', read-only' : ''}`,
+        `${printableName(consumer.clientId)} on ${consumer.nodeId}: ${consumer.underWay} in flight${consumer.isSilent ? ', unresponsive' : ''}${consumer.isReader ? ', read-only' : ''}`,
       ])
   }
-  return [`queue ${name}`, ...indentedTable(lines)].join('\n')
+  return [
+    `queue ${name}${queue.isConnector === true ? `: ${BACKLOG}; see grapevine connectors show ${name}` : ''}`,
+    ...indentedTable(lines),
+  ].join('\n')
 }

@@ -1,7 +1,7 @@
 import type { HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
 import { isPartitionRoute, partitionOfRoute } from '../../core/queue-partitions.ts'
 import { percent } from './explain-view.ts'
-import { indentedTable, markedNodeId, printable, table } from './table.ts'
+import { indentedTable, markedNodeId, printableName, table } from './table.ts'
 
 const NODE_HEADER = [
   'NODE',
@@ -67,9 +67,10 @@ export function renderRoutes({ nodeId, nodes, patterns }: RoutesView): string {
 
 /** Returns the MEMBERS and FILTER cells. */
 function patternCells(group: string | null, filter: string, members: number): [string, string] {
-  if (group === null) return ['', filter]
-  if (isPartitionRoute(group)) return ['', `${filter} (queue partition ${partitionOfRoute(group)})`]
-  return [String(members), `$share/${group}/${filter}`]
+  if (group === null) return ['', printableName(filter)]
+  if (isPartitionRoute(group))
+    return ['', `${printableName(filter)} (queue partition ${partitionOfRoute(group)})`]
+  return [String(members), printableName(`$share/${group}/${filter}`)]
 }
 
 export function renderHolders({ nodeId, filter, holders }: HoldersView): string {
@@ -81,7 +82,7 @@ export function renderHolders({ nodeId, filter, holders }: HoldersView): string 
       : `probable: Bloom filter false-positive rate ${percent(holder.falsePositiveRate)}`,
   ])
   return [
-    `${holders.length === 0 ? 'no node has' : 'nodes with'} ${printable(filter)}, as seen by ${nodeId}`,
+    `${holders.length === 0 ? 'no node has' : 'nodes with'} ${printableName(filter)}, as seen by ${nodeId}`,
     ...indentedTable(rows),
   ].join('\n')
 }

@@ -6,14 +6,14 @@ import type {
   SessionDetailsView,
   SessionPageView,
 } from '../../admin/routes/control-schemas.ts'
-import { dateTime, duration, indentedTable, printable, table } from './table.ts'
+import { dateTime, duration, indentedTable, printableName, table } from './table.ts'
 
 const PAYLOAD_CHARACTERS = 60
 const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']
 
 export function renderSessions({ nodeId, sessions, next, silent }: SessionPageView, nowMs: number): string {
   const rows = sessions.map(session => [
-    session.clientId,
+    printableName(session.clientId),
     presence(session, nowMs),
     String(session.subscriptions),
     String(session.queued),
@@ -65,7 +65,7 @@ export function renderSession(
       lines.push(['expiry now', expiry(local.expiryIntervalSeconds)])
   }
   return [
-    `session ${printable(details.clientId)}`,
+    `session ${printableName(details.clientId)}`,
     ...indentedTable(lines),
     ...(local === null ? [] : contentLines(local, contents)),
     ...(remark === undefined ? [] : ['', remark]),
@@ -81,7 +81,7 @@ function contentLines(local: LocalSessionView, contents: SessionContentsView | u
       retainAsPublished && 'retain as published',
       identifier !== null && `id ${identifier}`,
     ]
-    return [filter, String(qos), options.filter(Boolean).join(', ')]
+    return [printableName(filter), String(qos), options.filter(Boolean).join(', ')]
   })
   const messageColumns = ['QOS', 'BYTES', 'PAYLOAD']
   return [
@@ -108,10 +108,10 @@ function messageRow({
   encoding,
 }: SessionContentsView['queued'][number]): string[] {
   if (topic === null) return ['(awaiting PUBCOMP)', String(qos)]
-  if (payload === null) return [topic, String(qos), String(bytes), '(needs an operator token)']
+  if (payload === null) return [printableName(topic), String(qos), String(bytes), '(needs an operator token)']
   const text = encoding === 'text' ? payload : `0x${Buffer.from(payload, 'base64').toString('hex')}`
   const shown = text.length > PAYLOAD_CHARACTERS ? `${text.slice(0, PAYLOAD_CHARACTERS)}…` : text
-  return [topic, String(qos), String(bytes), shown]
+  return [printableName(topic), String(qos), String(bytes), shown]
 }
 
 function presence({ connected, limited, disconnectedAtMs }: LocalSessionView, nowMs: number): string {

@@ -1,7 +1,7 @@
 import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 import { counted } from '../../core/plural.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
-import { duration, indentedTable, markedNodeId, table } from './table.ts'
+import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'
 
 const EVENTS_SHOWN = 8
 
@@ -39,7 +39,7 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
   ])
   const warnings = checks
     .filter(({ ok, warns }) => !ok || warns === true)
-    .map(({ name, detail }) => `  ${name}: ${detail}`)
+    .map(({ name, detail }) => printable(`  ${name}: ${detail}`))
   const differing = members.filter(({ accessDiffers }) => accessDiffers)
   const events = cluster.events
     .slice(-EVENTS_SHOWN)

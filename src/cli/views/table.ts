@@ -24,10 +24,17 @@ export function markedNodeId({ nodeId, self }: { readonly nodeId: string; readon
 
 /** Escapes control and bidirectional characters, so that client-supplied text is safe to print on a terminal. */
 export function printable(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu,
-    character => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`,
-  )
+  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, escaped)
+}
+
+/** Like `printable`, for a client id, user name, topic or filter. Quotes one whose spaces would be invisible, and escapes other blanks. */
+export function printableName(name: string): string {
+  const shown = printable(name).replace(/(?! )\p{Zs}/gu, escaped)
+  return /^ | $| {2}|^".*"$/.test(shown) ? `"${shown}"` : shown
+}
+
+function escaped(character: string): string {
+  return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`
 }
 
 /** Formats a duration like `2d 3h`, `5m 10s` or `42s`, rounding down. */

@@ -1,5 +1,5 @@
 import type { TraceSpanView } from '../../admin/routes/trace-schemas.ts'
-import { printable, table } from './table.ts'
+import { printableName, table } from './table.ts'
 
 interface Step {
   readonly atMs: number
@@ -16,9 +16,9 @@ export function renderTrace(spans: readonly TraceSpanView[]): string {
   const attributes = (root ?? spans[0])?.attributes ?? {}
   const publisher = textOf(attributes['messaging.client.id'])
   const title = [
-    printable(textOf(attributes['messaging.destination.name'])),
+    printableName(textOf(attributes['messaging.destination.name'])),
     `QoS ${textOf(attributes['messaging.mqtt.qos'])}`,
-    ...(publisher === '' ? [] : [`from ${printable(publisher)}`]),
+    ...(publisher === '' ? [] : [`from ${printableName(publisher)}`]),
     new Date(from).toISOString(),
     `trace ${spans[0]?.traceId ?? ''}`,
   ].join('  ')

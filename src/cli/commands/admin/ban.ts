@@ -5,7 +5,7 @@ import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addBan, fetchBans, fetchSession, kick, liftBan } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
-import { duration, printable, table } from '../../views/table.ts'
+import { duration, printableName, table } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 
@@ -32,7 +32,7 @@ export const kickCommand: CommandModule<object, KickArguments> = {
     const answer = await kick(client, target)
     const outcome = isKnown
       ? `${describe(target)} is disconnected`
-      : `no client was disconnected: there is no session ${printable(target.value)}; check the client id`
+      : `no client was disconnected: there is no session ${printableName(target.value)}; check the client id`
     printResult(argv, answer, () => outcome)
   },
 }
@@ -53,7 +53,7 @@ export const banCommand: CommandModule<object, BanArguments> = {
       const view = await fetchBans(client)
       const rows = view.bans.map(({ by, value, untilMs }) => [
         by,
-        printable(value),
+        printableName(value),
         untilMs === null ? 'until lifted' : `for ${duration(untilMs - Date.now())}`,
       ])
       printResult(argv, view, () => (rows.length === 0 ? 'no bans' : table(rows).join('\n')))
@@ -101,7 +101,7 @@ async function mayExist(client: AdminClient, { by, value }: BanTarget): Promise<
 }
 
 function describe({ by, value }: BanTarget): string {
-  return `${by} ${printable(value)}`
+  return `${by} ${printableName(value)}`
 }
 
 function secondsOf(text: string): number {

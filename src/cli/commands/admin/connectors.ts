@@ -61,6 +61,7 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
           .map(({ outcome, connector }) => `${connector.name}: ${outcome}, revision ${connector.revision}`)
           .join('\n'),
       )
+    if (argv.revision !== undefined) throw new UsageError('--revision is only for connectors apply')
     if (action === 'test') {
       const results = await test(client, argv)
       if (results.some(({ ok }) => !ok)) process.exitCode = 1
@@ -98,11 +99,14 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
         mark: 'partitions',
         timeoutMs,
       })
-      if (view.partitions === 0) process.exitCode = 1
-      printResult(argv, view, ({ partitions }) =>
+      if (view.partitions === 0 || view.missed !== undefined) process.exitCode = 1
+      printResult(argv, view, ({ partitions, missed }) =>
         partitions === 0
-          ? `nothing was started: ${name} is not a bridge or link, or its nodes are unreachable`
-          : `resending the retained messages of ${name}; partitions: ${partitions}`,
+          ? `nothing was started: ${name} is not a running bridge or link, or its nodes are unreachable`
+          : `resending the retained messages of ${name}; partitions: ${partitions}` +
+            (missed === undefined
+              ? ''
+              : `; not started: ${missed}, so run the command again when all nodes are reachable`),
       )
     }
   },

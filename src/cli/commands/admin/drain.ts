@@ -46,6 +46,7 @@ export const drainCommand: CommandModule<object, DrainArguments> = {
       ? await cancelDrain(client)
       : await untilDrained(client, await startDrain(client, { ratePerSecond, force: argv.force }), argv.force)
     printResult(argv, status, renderDrain)
+    if (argv.cancel && status.silent !== undefined) process.exitCode = 1
   },
 }
 

@@ -3,7 +3,7 @@ import type { CommandModule } from 'yargs'
 import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
 import { publish } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
-import { printable } from '../../views/table.ts'
+import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 
@@ -45,6 +45,6 @@ export const publishCommand: CommandModule<object, PublishArguments> = {
     const encoded = { payload: payload.toString('base64'), encoding: 'base64' }
     const answer = await publish(adminClient(argv), { topic, qos, retain, ...encoded })
     if (!answer.accepted) say('a node is lagging and will receive the message later')
-    printResult(argv, answer, () => `published to ${printable(topic)}`)
+    printResult(argv, answer, () => `published to ${printableName(topic)}`)
   },
 }

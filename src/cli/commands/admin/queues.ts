@@ -10,7 +10,7 @@ import {
 } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
-import { renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
+import { renderPutBack, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
@@ -98,29 +98,25 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
     if (action === 'create') {
       const body = optionsOf({ ...argv }, undefined)
       const request = { path, method: 'PUT', body, mark: 'filters', timeoutMs: ACTION_TIMEOUT_MS } as const
-      printResult(argv, await client.ask<QueueView>(request), renderQueue)
+      printChanged(argv, await client.ask<QueueView>(request))
     } else if (action === 'update') {
       const changes = optionsOf({ ...argv }, null)
       if (Object.values(changes).every(value => value === undefined))
         throw new UsageError('queues update needs an option to change, such as --max-bytes 10GB')
       const view = await post<QueueView>({ ...changes, force: argv.force }, 'filters')
-      printResult(argv, view, renderQueue)
+      printChanged(argv, view)
       if (changes['maxAgeMs'] !== undefined)
         say('the age limit applies to new messages; stored messages keep their expiry time')
-      if (view.status?.isRouted !== true)
-        say('the update is stored, but not every node has applied it yet; see grapevine nodes')
     } else if (action === 'resize') {
-      const { partitions } = optionsOf({ ...argv }, undefined)
-      if (partitions === undefined) throw new UsageError('queues resize needs --partitions')
-      printResult(argv, await post<QueueView>({ partitions }, 'filters'), renderQueue)
+      const { partitions, ...others } = optionsOf({ ...argv }, null)
+      if (Object.values(others).some(value => value !== undefined))
+        throw new UsageError('queues resize changes only --partitions; use queues update for other options')
+      if (typeof partitions !== 'number') throw new UsageError('queues resize needs --partitions')
+      printChanged(argv, await post<QueueView>({ partitions }, 'filters'))
     } else if (action === 'redrive') {
-      printResult(argv, await post<RedriveView>({}, 'redriven'), renderRedrive)
+      printMoved(argv, await post<RedriveView>({}, 'redriven'), renderRedrive)
     } else if (action === 'put-back') {
-      printResult(
-        argv,
-        await post<PutBackView>({}, 'published'),
-        view => `${counted(view.published, 'message was', 'messages were')} republished`,
-      )
+      printMoved(argv, await post<PutBackView>({}, 'published'), renderPutBack)
     } else if (action === 'delete') {
       const view = await client.ask({ path, method: 'DELETE', mark: 'deleted' })
       printResult(argv, view, () => `deleted queue ${name} and its messages`)
@@ -130,6 +126,27 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       printResult(argv, view, renderQueue)
     }
   },
+}
+
+function printChanged(argv: AdminArguments, view: QueueView): void {
+  printResult(argv, view, renderQueue)
+  if (view.status?.isRouted !== true)
+    say('the change is stored, but not every node has applied it yet; see grapevine nodes')
+}
+
+/** Prints the result of a redrive or republish, and fails the command if it left messages behind. */
+function printMoved<View extends PutBackView | RedriveView>(
+  argv: AdminArguments,
+  view: View,
+  render: (view: View) => string,
+): void {
+  const { remaining = 0, unreachablePartitions = 0 } = view
+  printResult(argv, view, render)
+  if (unreachablePartitions > 0)
+    say(
+      `${counted(unreachablePartitions, 'partition')} did not respond; run the command again when all nodes are reachable`,
+    )
+  if (remaining + unreachablePartitions > 0) process.exitCode = 1
 }
 
 /** Reduces each repeated flag except `--filter` to its last value, as the other commands do. */

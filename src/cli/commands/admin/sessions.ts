@@ -10,7 +10,7 @@ import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '
 import { clientOf, fetchSession, fetchSessions } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { renderSession, renderSessions } from '../../views/sessions-view.ts'
-import { printable } from '../../views/table.ts'
+import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 
@@ -97,7 +97,7 @@ async function lookUp(
   if (owner === null) {
     throw new GrapevineError(
       'SESSION_UNKNOWN',
-      `there is no session ${printable(clientId)}: the coordination store has no owner for it; check the client id`,
+      `there is no session ${printableName(clientId)}: the coordination store has no owner for it; check the client id`,
     )
   }
   if (owner.adminUrl === null || !owner.live) {

@@ -1,6 +1,11 @@
 import type { CommandModule } from 'yargs'
+import type { ConnectorsView } from '../../../admin/routes/connector-views.ts'
+import type { NodeStatusView } from '../../../admin/routes/status-schemas.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchStatus } from '../../admin/admin-requests.ts'
+import { connectorWarning } from '../../views/connectors-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../print-result.ts'
 
@@ -9,7 +14,27 @@ export const statusCommand: CommandModule<object, AdminArguments> = {
   describe: 'Show an overview of the cluster',
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
-    const status = await fetchStatus(adminClient(argv))
-    printResult(argv, status, renderStatus)
+    const client = adminClient(argv)
+    const [status, warnings] = await Promise.all([fetchStatus(client), fetchConnectorWarnings(client)])
+    printResult(argv, { ...status, checks: [...status.checks, ...warnings] }, renderStatus)
   },
+}
+
+/** A separate request, because it involves every node, whereas `/api/v1/status` must respond promptly while others hang. Never rejects. */
+async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {
+  const warning = (name: string, detail: string) => ({ name, ok: true, warns: true, detail })
+  try {
+    const { connectors } = await client.ask<ConnectorsView>({
+      path: '/api/v1/connectors',
+      mark: 'connectors',
+    })
+    return connectors.flatMap(connector => {
+      const detail = connectorWarning(connector)
+      return detail === undefined ? [] : [warning(`connector ${connector.name}`, detail)]
+    })
+  } catch (error) {
+    return error instanceof UnknownRouteError
+      ? []
+      : [warning('connectors', `their state is unknown: ${errorMessage(error)}`)]
+  }
 }

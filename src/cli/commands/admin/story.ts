@@ -3,7 +3,7 @@ import type { ClientHistoryView } from '../../../admin/routes/history-routes.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchClientHistory } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
-import { dateTime, printable, table } from '../../views/table.ts'
+import { dateTime, printableName, table } from '../../views/table.ts'
 import { printResult } from '../../print-result.ts'
 
 interface StoryArguments extends AdminArguments {
@@ -34,13 +34,13 @@ function render({ clientId, events, silent }: ClientHistoryView): string {
     nodeId,
     event,
     remote ?? '',
-    username ?? '',
+    printableName(username ?? ''),
     detail,
   ])
   return [
     ...(rows.length === 0
       ? [
-          `no history for ${printable(clientId)}: it has not connected recently, or the client id is misspelled`,
+          `no history for ${printableName(clientId)}: it has not connected recently, or the client id is misspelled`,
         ]
       : table([['UTC', 'NODE', 'EVENT', 'FROM', 'USER', ''], ...rows])),
     ...(silent.length === 0

@@ -11,7 +11,7 @@ import {
 } from '../../admin/admin-options.ts'
 import { readTrace, startTrace, stopTrace } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
-import { printable } from '../../views/table.ts'
+import { printableName } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
@@ -79,7 +79,7 @@ async function follow(
 ): Promise<TraceReport> {
   const { name, nodeId } = await startTrace(client, request)
   say(
-    `tracing up to ${counted(request.count, 'message')} on ${printable(request.filter)} for ${request.seconds} s`,
+    `tracing up to ${counted(request.count, 'message')} on ${printableName(request.filter)} for ${request.seconds} s`,
   )
   const interrupt = new AbortController()
   const onSignal = (): void => interrupt.abort()
