@@ -33,6 +33,10 @@ export class Regions {
     this.clock.now(),
   )
 
+  /** Names of the clusters that refuse connections. */
+  readonly #closed = new Set<string>()
+  readonly #connections: { readonly to: string; reset(): void }[] = []
+
   /** Starts a cluster. Its nodes have the URLs `mqtt://NAME.node-N`. */
   async add(name: string, nodes = 1, copies = 1): Promise<Region> {
     const dialOf =
@@ -93,6 +97,13 @@ export class Regions {
     return () => directions.forEach(direction => this.#network.unblock(...direction))
   }
 
+  /** Resets the connections to a cluster, losing the packets in transit, and refuses new ones until the returned function is called. */
+  cut({ name }: Region): () => void {
+    this.#closed.add(name)
+    for (const connection of this.#connections) if (connection.to === name) connection.reset()
+    return () => this.#closed.delete(name)
+  }
+
   async pass(seconds: number): Promise<void> {
     await this.clock.advance(seconds * 1000)
     assert.deepEqual(
@@ -122,7 +133,7 @@ export class Regions {
   async #dial(from: string, process: ProcessClock, url: string): Promise<ByteStream> {
     const [to = '', nodeId = ''] = new URL(url).hostname.split('.')
     const node = this.all.find(({ name }) => name === to)?.world.node(nodeId)
-    if (node === undefined || this.#network.isBlocked(from, to)) throw new Error('EHOSTUNREACH')
+    if (node === undefined || this.#network.isBlocked(from, to) || this.#closed.has(to)) throw new Error('EHOSTUNREACH')
     const [up, down] = [
       new Pipe(this.clock, this.#network, from, to),
       new Pipe(this.clock, this.#network, to, from),
@@ -141,6 +152,12 @@ export class Regions {
           }),
         ),
     )
+    const reset = (): void => {
+      up.close()
+      down.close()
+      process.deliver(stream.reset())
+    }
+    this.#connections.push({ to, reset })
     return await Promise.resolve(stream)
   }
 }
@@ -270,7 +287,7 @@ function textOf({ topic, payload }: Publication): string {
 /** Simulates one network direction: calls `pass` when the chunk arrives. An empty chunk marks the connection's end. */
 type Hop = (pass: () => void, chunk: Uint8Array) => void
 
-function streamTo(node: SimNode, up: Hop, down: Hop): ByteStream {
+function streamTo(node: SimNode, up: Hop, down: Hop): ByteStream & { reset(): () => void } {
   let listener: ByteStreamListener | undefined
   const socket = node.dial({
     onData: chunk => down(() => listener?.onData(chunk), chunk),
@@ -282,6 +299,11 @@ function streamTo(node: SimNode, up: Hop, down: Hop): ByteStream {
     ...{ remote: 'sim:0', pendingBytes: 0, end, destroy: end },
     ...{ pause: () => socket.setStalled(true), resume: () => socket.setStalled(false) },
     listen: given => (listener = given),
+    /** Closes the broker's end, and returns a function that closes the other. */
+    reset() {
+      socket.end()
+      return () => listener?.onClose('ECONNRESET')
+    },
     write(bytes) {
       const chunk = Buffer.from(bytes)
       up(() => socket.send(chunk), chunk)

@@ -15,6 +15,7 @@ class Script {
   readonly packets: Packet[] = []
   readonly results: (number | RemoteError)[] = []
   readonly acknowledgers: (() => void)[] = []
+  readonly malformed: string[] = []
   readonly broker: MemoryStream
   lost: RemoteError | undefined
 
@@ -30,6 +31,10 @@ class Script {
       { ...session, version: 5, inflightMax: 100, timeoutMs: 5000 },
       {
         onMessage: (_, acknowledge) => this.acknowledgers.push(acknowledge),
+        onMalformed: (detail, acknowledge) => {
+          this.malformed.push(detail)
+          acknowledge()
+        },
         onLost: error => (this.lost = error),
       },
     )
@@ -144,6 +149,48 @@ describe('the MQTT client of bridges and links', () => {
     script.acknowledgers[0]?.()
     await script.clock.advance(0)
     assert.equal(script.packets.at(-1)?.messageId, 7)
+  })
+
+  const incoming = { cmd: 'publish', topic: 'in', payload: '', qos: 1, messageId: 7, dup: false, retain: false } as const
+
+  it('receives QoS 2, and completes a release for a message of an earlier connection', async () => {
+    const script = await Script.connected()
+    await script.reply({ ...incoming, qos: 2 })
+    script.acknowledgers[0]?.()
+    await script.clock.advance(0)
+    await script.reply({ cmd: 'pubrel', messageId: 7 })
+    await script.reply({ cmd: 'pubrel', messageId: 3 })
+    assert.deepEqual(
+      script.packets.slice(1).map(({ cmd, messageId }) => `${cmd} ${messageId}`),
+      ['pubrec 7', 'pubcomp 7', 'pubcomp 3'],
+    )
+  })
+
+  for (const [fault, bytes] of [
+    ['a wildcard in the Response Topic', generate({ ...incoming, properties: { responseTopic: 'a/#' } }, V5)],
+    ['an unknown property', Buffer.from([0x32, 8, 0, 1, 0x61, 0, 7, 2, 0x7e, 0])],
+    ['a topic that is not UTF-8', Buffer.from([0x32, 6, 0, 1, 0xff, 0, 7, 0])],
+    ['a property length beyond the packet', Buffer.from([0x32, 6, 0, 1, 0x61, 0, 7, 99])],
+  ] as const)
+    it(`acknowledges a message with ${fault}, and receives the next`, async () => {
+      const script = await Script.connected()
+      script.broker.write(bytes)
+      await script.reply({ ...incoming, messageId: 8 })
+      assert.partialDeepStrictEqual(script.packets.at(-1), { cmd: 'puback', messageId: 7 })
+      assert.deepEqual([script.malformed.length, script.acknowledgers.length, script.lost], [1, 1, undefined])
+    })
+
+  it('completes a round trip only with a PINGRESP to a later PINGREQ', async () => {
+    const script = await Script.connected()
+    const done: number[] = []
+    for (const number of [1, 2]) {
+      script.client.afterRoundTrip(() => done.push(number))
+      await script.clock.advance(0)
+    }
+    await script.reply({ cmd: 'pingresp' })
+    assert.deepEqual(done, [1])
+    await script.reply({ cmd: 'pingresp' })
+    assert.deepEqual(done, [1, 2])
   })
 
   it('reports the reason code and Reason String of a refusing CONNACK', async () => {

@@ -108,6 +108,36 @@ describe('a bridge in a simulated cluster', () => {
     assert.deepEqual(there.received, ['a/b/fleet/ok=1'])
   })
 
+  it('rejects the messages of a topic that the remote broker denies, without reconnecting or delaying others', async () => {
+    await start({ topics: [{ filter: 'denied', remotePrefix: '$SYS/' }, ...BOTH] })
+    const [here, there] = [await plant.client(), await cloud.client('fleet/#')]
+    for (let i = 0; i < 20; i++) {
+      here.publish('denied', i, { retain: true })
+      here.publish('fleet/a', i)
+      await regions.pass(0.2)
+      assert.equal(there.messages.length, i + 1)
+    }
+    await regions.until(() => plant.statuses[0]?.queue.refused === 20)
+    assert.equal(cloud.brokers[0]?.mqtt.stats.connectsAccepted, 2)
+  })
+
+  for (const [filter, how] of [
+    ['$queue/unknown', 'with 0x'],
+    ['$share/without-filter', 'by closing the connection'],
+  ])
+    it(`keeps its other topics, and reports the fault, if a subscription is refused ${how}`, async () => {
+      await start({ topics: [{ filter, direction: 'in' }, ...BOTH] })
+      const [here, there] = [await plant.client('fleet/down'), await cloud.client('fleet/up')]
+      here.publish('fleet/up', 1)
+      there.publish('fleet/down', 2)
+      await regions.pass(1)
+      assert.deepEqual([here.received, there.received], [['fleet/down=2'], ['fleet/up=1']])
+      const { failures, lastError } = plant.statuses[0] ?? {}
+      assert.ok(lastError?.text.includes(`refused the subscription to ${filter} ${how}`), lastError?.text)
+      await regions.pass(40)
+      assert.equal(plant.statuses[0]?.failures, failures)
+    })
+
   it('paces a backlog with publishesPerSecond', async () => {
     await start({ publishesPerSecond: 50 })
     const [here, there] = [await plant.client(), await cloud.client('fleet/#')]

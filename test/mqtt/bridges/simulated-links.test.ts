@@ -188,6 +188,7 @@ describe('links between simulated clusters', () => {
       there.publish('fleet/a', 'new', RETAIN)
       here.publish('fleet/b', 'new', RETAIN)
       there.publish('fleet/deleted', '', RETAIN)
+      await regions.until(() => here.acknowledged.length === 3 && there.acknowledged.length === 3)
       heal()
       await regions.pass(15)
       assert.deepEqual(eu.retained(), [['fleet/a=new', 'fleet/b=new']])
