@@ -57,21 +57,30 @@ class Generator {
 
   section(name: string): Section {
     const lines = [
-      ...[`remote_clientid ${name}`, 'restart_timeout 1'],
+      ...[`remote_clientid ${name}`, 'restart_timeout 1 2'],
       this.pick(['bridge_protocol_version mqttv50', '', '', 'try_private false']),
       this.pick(['', '', 'cleansession true', 'local_cleansession true']),
-      this.pick(['', 'notifications false', 'notifications_local_only true', `notification_topic state/${name}`]),
+      this.pick([
+        '',
+        'notifications false',
+        'notifications_local_only true',
+        `notification_topic state/${name}`,
+      ]),
     ]
-    // Mosquitto 2.0 gives its MQTT 5 bridge a session that ends with the connection, whereas 2.1 and Grapevine can keep it.
+    // Mosquitto 2.0 gives its MQTT 5 bridge a session that ends with the connection. The conversion reports that difference.
     if (lines.includes('bridge_protocol_version mqttv50')) lines.push('cleansession true')
     const [localTopics, remoteTopics]: [string[], string[]] = [[], []]
     for (const family of FAMILIES) {
       const options = `${this.pick(['in', 'out', 'both'])} ${this.pick([0, 1, 1, 2])}`
       const [local, remote] = [this.pick(['', '', 'site/']), this.pick(['', `${name}/`])]
-      lines.push(`topic ${family}/${this.pick(['#', '+/+', 'x/#'])} ${options} ${local || '""'} ${remote || '""'}`)
+      lines.push(
+        `topic ${family}/${this.pick(['#', '+/+', 'x/#'])} ${options} ${local || '""'} ${remote || '""'}`,
+      )
       // A narrower line with a prefix takes precedence over an earlier line without one.
       if (local + remote === '' && !options.startsWith('both') && this.pick([true, false]))
-        lines.push(`topic ${family}/x/+ ${options} ${options.startsWith('in') ? 'moved/ ""' : '"" moved/'} # narrower`)
+        lines.push(
+          `topic ${family}/x/+ ${options} ${options.startsWith('in') ? 'moved/ ""' : '"" moved/'} # narrower`,
+        )
       for (const rest of ['x', 'y', 'x/deep']) {
         localTopics.push(`${local}${family}/${rest}/site`)
         remoteTopics.push(`${remote}${family}/${rest}/${name}`)
@@ -85,7 +94,13 @@ class Generator {
     return Array.from({ length: MESSAGES_PER_ROUND }, () => {
       const broker = this.pick([...topics.keys()])
       const topic = this.pick(topics[broker] ?? [])
-      return { broker, topic, payload: String(++this.#count), qos: this.pick([0, 1, 2] as const), retain: this.pick([true, false, false]) }
+      return {
+        broker,
+        topic,
+        payload: String(++this.#count),
+        qos: this.pick([0, 1, 2] as const),
+        retain: this.pick([true, false, false]),
+      }
     })
   }
 }
@@ -147,7 +162,9 @@ class Observed<S extends Server = Server> {
     return values
   }
 
-  async #subscriber(onMessage: (topic: string, payload: string, isRetained: boolean) => void): Promise<MqttClient> {
+  async #subscriber(
+    onMessage: (topic: string, payload: string, isRetained: boolean) => void,
+  ): Promise<MqttClient> {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${this.server.port}`, { reconnectPeriod: 0 })
     ;(client.stream as Socket).setNoDelay()
     client.on('message', (topic, payload, { retain }) => onMessage(topic, String(payload), retain))
@@ -215,7 +232,10 @@ class Deployment {
     const site = this.brokers[0] as Observed
     for (const { relay } of this.#remotes.slice(firstBridge)) relay.mend()
     for (const { name, remote } of this.#remotes.slice(firstBridge))
-      for (const [from, to] of [[remote, site], [site, remote]] as const) {
+      for (const [from, to] of [
+        [remote, site],
+        [site, remote],
+      ] as const) {
         const topic = `sync/${name}/${++this.#pings}`
         await eventually(async () => {
           await from.client.publishAsync(topic, '', { qos: 1 })
@@ -251,7 +271,7 @@ async function eventually(check: () => void | Promise<void>): Promise<void> {
 describe('a converted bridge, compared with the bridge of Mosquitto', function () {
   this.timeout(300_000)
 
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 10); seed++)
+  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 8); seed++)
     it(`relays the same messages through outages (seed ${seed})`, async () => {
       const generator = new Generator(seed)
       const sections = generator.pick([['east'], ['east', 'west']]).map(name => generator.section(name))

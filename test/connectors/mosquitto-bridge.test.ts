@@ -140,7 +140,12 @@ describe('a bridge to Mosquitto', function () {
     const settings = [`listener ${port} 127.0.0.1`, 'allow_anonymous true', 'clientid_prefixes mqttjs']
     await startMosquitto(settings)
     const { node } = await startNode([])
-    const definition = { type: 'mqtt', urls: [`mqtt://127.0.0.1:${port}`], clientId: 'plant', topics: [{ filter: 'a' }] }
+    const definition = {
+      type: 'mqtt',
+      urls: [`mqtt://127.0.0.1:${port}`],
+      clientId: 'plant',
+      topics: [{ filter: 'a' }],
+    }
     const response = await fetch(`${node.adminUrl}/api/v1/connectors/up/test`, {
       ...{ method: 'POST', headers: { 'content-type': 'application/json' } },
       body: JSON.stringify({ definition }),
@@ -151,7 +156,9 @@ describe('a bridge to Mosquitto', function () {
   it('restores the values that Mosquitto has lost, and those that it has rolled back', async () => {
     const broker = await startMosquitto()
     const topics = [{ filter: 'state/#', direction: 'both' }]
-    const { node } = await startNode([{ name: 'up', type: 'mqtt', urls: [`mqtt://127.0.0.1:${broker.port}`], topics }])
+    const { node } = await startNode([
+      { name: 'up', type: 'mqtt', urls: [`mqtt://127.0.0.1:${broker.port}`], topics },
+    ])
     const untilRemote = async (...expected: string[]): Promise<void> => {
       const remote = await observe(`127.0.0.1:${broker.port}`, '#')
       remote.client.on('error', () => undefined) // Mosquitto is killed later.
@@ -161,7 +168,8 @@ describe('a bridge to Mosquitto', function () {
     await untilRemote('state/a=old')
     await broker.stop() // saves the snapshot
     await broker.restart()
-    for (const topic of ['state/a', 'state/b']) await node.publish({ topic, payload: 'new', qos: 1, retain: true })
+    for (const topic of ['state/a', 'state/b'])
+      await node.publish({ topic, payload: 'new', qos: 1, retain: true })
     await untilRemote('state/a=new', 'state/b=new')
     const local = await observe(node.mqttAddress, 'state/#')
     await broker.kill()

@@ -111,6 +111,12 @@ class BridgeConverter {
         this.#at,
         'the client id changes; set clientId to HOSTNAME.NAME to keep the remote session and the state topic',
       ])
+    const isImporting = topics.some(({ direction }) => direction !== 'out')
+    if (isImporting && isVersion5 && !isClean && expiry === undefined)
+      this.notes.push([
+        this.#at,
+        'the remote broker keeps inbound messages during an outage, unlike with MQTT 5 in Mosquitto 2.0; set sessionExpiryInterval to 0 to drop them',
+      ])
     const isExporting = topics.some(({ direction }) => direction !== 'in')
     if (isExporting && !isLocalClean)
       this.notes.push([

@@ -187,6 +187,7 @@ export class RetainedReconciliation {
     // A remote broker that holds a value which this bridge has since replaced was restored from an old snapshot.
     const isOutdated = ledger.isOwn(message) || wallMsOf(entry.stamp.time) > this.#missedSinceMs
     if (mayBeReplay && isOutdated && !this.#sent.has(topic) && !ledger.refused.has(entry)) {
+      ledger.isRemoteStateLost = true
       this.#outdated.add(topic)
       this.#skipped.set(topic, message)
       return 'skip'

@@ -1,5 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
-import { connectorQueue } from '../../core/connector-queue.ts'
+import { connectorFeature, connectorQueue } from '../../core/connector-queue.ts'
 import { errorMessage } from '../../core/errors.ts'
 import { isLink, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import type {
@@ -9,7 +9,6 @@ import type {
   ConnectorRefusal,
   ConnectorStatus,
 } from '../../core/ports/connectors.ts'
-import { peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { QueueDeclaration } from '../../core/ports/queues.ts'
 import { DriverLoader } from '../../mqtt/connectors/driver-loader.ts'
 import { RunningConnector, type ConnectorPorts } from '../../mqtt/connectors/running-connector.ts'
@@ -68,7 +67,7 @@ export class BrokerConnectors implements ConnectorControl {
   async apply(definition: ConnectorDefinition, revision?: number): ReturnType<ConnectorControl['apply']> {
     const { name, partitions } = definition
     if (isLink(definition) && name === this.#ports.context.cluster) return conflict(LINK_TO_ITSELF)
-    const older = this.#queues.lacking(peerFeatures.connectors)
+    const older = this.#queues.lacking(connectorFeature(definition))
     if (older.length > 0) return unsupported(older)
     let isChanged = false
     const outcome = await this.#queues.change<ConnectorRefusal>(name, current => {

@@ -133,7 +133,8 @@ export class Regions {
   async #dial(from: string, process: ProcessClock, url: string): Promise<ByteStream> {
     const [to = '', nodeId = ''] = new URL(url).hostname.split('.')
     const node = this.all.find(({ name }) => name === to)?.world.node(nodeId)
-    if (node === undefined || this.#network.isBlocked(from, to) || this.#closed.has(to)) throw new Error('EHOSTUNREACH')
+    if (node === undefined || this.#network.isBlocked(from, to) || this.#closed.has(to))
+      throw new Error('EHOSTUNREACH')
     const [up, down] = [
       new Pipe(this.clock, this.#network, from, to),
       new Pipe(this.clock, this.#network, to, from),

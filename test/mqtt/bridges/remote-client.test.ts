@@ -151,7 +151,15 @@ describe('the MQTT client of bridges and links', () => {
     assert.equal(script.packets.at(-1)?.messageId, 7)
   })
 
-  const incoming = { cmd: 'publish', topic: 'in', payload: '', qos: 1, messageId: 7, dup: false, retain: false } as const
+  const incoming = {
+    cmd: 'publish',
+    topic: 'in',
+    payload: '',
+    qos: 1,
+    messageId: 7,
+    dup: false,
+    retain: false,
+  } as const
 
   it('receives QoS 2, and completes a release for a message of an earlier connection', async () => {
     const script = await Script.connected()

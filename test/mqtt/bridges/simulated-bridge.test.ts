@@ -118,7 +118,7 @@ describe('a bridge in a simulated cluster', () => {
       assert.equal(there.messages.length, i + 1)
     }
     await regions.until(() => plant.statuses[0]?.queue.refused === 20)
-    assert.equal(cloud.brokers[0]?.mqtt.stats.connectsAccepted, 2)
+    assert.equal(regions.traffic.split('grapevine-plant-up').length - 1, 1, 'number of CONNECT packets')
   })
 
   for (const [filter, how] of [

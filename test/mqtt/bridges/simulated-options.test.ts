@@ -1,4 +1,7 @@
 import assert from 'node:assert/strict'
+import type { SimNode } from '../../../sim/world/sim-node.ts'
+import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { ownFeatures, peerFeatures } from '../../../src/core/ports/peer-transport.ts'
 import { wholeOf } from '../../../src/core/retained-entry.ts'
 import { Regions, type Region } from './regions.ts'
 
@@ -68,7 +71,11 @@ describe('the options of a bridge in a simulated cluster', () => {
       await regions.pass(5)
       here.publish('fleet/command', 'live', { qos: 0 })
       await regions.pass(1)
-      assert.deepEqual(there.received, [...kept.map(qos => `fleet/command=${qos}`), 'fleet/state=on', 'fleet/command=live'])
+      assert.deepEqual(there.received, [
+        ...kept.map(qos => `fleet/command=${qos}`),
+        'fleet/state=on',
+        'fleet/command=live',
+      ])
       assert.equal(plant.statuses[0]?.queue.expired, 2 - kept.length)
     })
 
@@ -78,7 +85,11 @@ describe('the options of a bridge in a simulated cluster', () => {
       const backup = await regions.add('backup')
       const mend = regions.cut(cloud)
       await bridge(plant, cloud, { urls: [...cloud.urls, ...backup.urls], preferFirstUrl })
-      const [here, first, second] = [await plant.client(), await cloud.client('fleet/#'), await backup.client('fleet/#')]
+      const [here, first, second] = [
+        await plant.client(),
+        await cloud.client('fleet/#'),
+        await backup.client('fleet/#'),
+      ]
       const failures = plant.statuses[0]?.failures
       await regions.pass(12)
       assert.equal(plant.statuses[0]?.failures, failures)
@@ -87,7 +98,10 @@ describe('the options of a bridge in a simulated cluster', () => {
       await regions.pass(8)
       here.publish('fleet/a', 2)
       await regions.pass(1)
-      assert.deepEqual([first.received, second.received], preferFirstUrl ? [['fleet/a=2'], ['fleet/a=1']] : [[], ['fleet/a=1', 'fleet/a=2']])
+      assert.deepEqual(
+        [first.received, second.received],
+        preferFirstUrl ? [['fleet/a=2'], ['fleet/a=1']] : [[], ['fleet/a=1', 'fleet/a=2']],
+      )
     })
 
   describe('notifications', () => {
@@ -121,7 +135,10 @@ describe('the options of a bridge in a simulated cluster', () => {
         await bridge(plant, cloud, { notifications, topics: [...IN, ...OUT], protocolVersion: '3.1.1' })
         regions.cut(cloud)()
         await regions.pass(8)
-        assert.deepEqual(here.received, [0, 1, 0, 1].map(state => `fleet/state=${state}`))
+        assert.deepEqual(
+          here.received,
+          [0, 1, 0, 1].map(state => `fleet/state=${state}`),
+        )
         assert.deepEqual(statesOf('fleet/state'), ['1', localOnly ? undefined : '1'])
       })
 
@@ -134,6 +151,26 @@ describe('the options of a bridge in a simulated cluster', () => {
       await regions.pass(3)
       assert.deepEqual(statesOf('state'), ['1', '1'])
     })
+  })
+
+  it('are refused while a member would ignore them, unlike a bridge without them', async () => {
+    await start(2)
+    const [current, old] = plant.world.nodes as [SimNode, SimNode]
+    plant.world.mesh.features.set(old.nodeId, ownFeatures & ~peerFeatures.bridgeOptions)
+    old.crash('downgrade')
+    await regions.pass(10)
+    const apply = (options: object): Promise<unknown> => {
+      const definition = connectorSchema.parse({
+        name: 'up',
+        type: 'mqtt',
+        urls: cloud.urls,
+        topics: OUT,
+        ...options,
+      })
+      return regions.settled(current.broker?.connectors.apply(definition) ?? assert.fail('the node is down'))
+    }
+    assert.equal(await apply({}), 'created')
+    assert.partialDeepStrictEqual(await apply({ relay: true }), { refusal: 'unsupported' })
   })
 
   it('sends topics that begin with $', async () => {

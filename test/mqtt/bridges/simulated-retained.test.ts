@@ -52,7 +52,10 @@ describe('retained values of a bridge in a simulated cluster', () => {
         }
         await reconnect(mend)
         assertRetained(...['local-1', 'local-2', 'remote-1', 'remote-2'].map(name => `fleet/${name}=new`))
-        assert.deepEqual([...here.received, ...there.received].filter(text => text.endsWith('=old')), [])
+        assert.deepEqual(
+          [...here.received, ...there.received].filter(text => text.endsWith('=old')),
+          [],
+        )
       })
 
   it('converge on the local value if both sides changed it, and subscribers get both', async () => {
@@ -163,13 +166,17 @@ describe('retained values of a bridge in a simulated cluster', () => {
     it(`converge after random changes and outages (seed ${seed})`, async () => {
       const random = new SeededRandom(seed)
       const pick = (count: number): number => random.uint32() % count
-      await start({ qos: pick(2) }, { ...Object.values(VERSIONS)[pick(2)], sessionExpiryInterval: pick(2) * 600 })
+      await start(
+        { qos: pick(2) },
+        { ...Object.values(VERSIONS)[pick(2)], sessionExpiryInterval: pick(2) * 600 },
+      )
       const expected = new Map<string, number>()
       let mend: (() => void) | undefined
       for (let step = 1; step <= 80; step++) {
         const side = pick(2)
         const topic = pick(2) === 0 ? `fleet/shared-${pick(2)}` : `fleet/own-${side}-${pick(2)}`
-        ;(side === 0 ? here : there).publish(topic, step, { retain: true, qos: pick(2) === 0 ? 0 : 1 })
+        const payload = topic.includes('shared') && pick(4) === 0 ? '' : step
+        ;(side === 0 ? here : there).publish(topic, payload, { retain: true, qos: pick(2) === 0 ? 0 : 1 })
         if (topic.includes('own')) expected.set(topic, step)
         if (pick(8) === 0) mend = mend === undefined ? regions.cut(cloud) : void mend()
         await regions.pass([0.01, 0.06, 0.3][pick(3)] as number)
