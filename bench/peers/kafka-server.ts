@@ -3,11 +3,11 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Admin } from '@platformatic/kafka'
+import type { Admin, CreateTopicsOptions } from '@platformatic/kafka'
 import { freePorts } from './free-ports.ts'
 import { ServerProcess } from './server-process.ts'
 
-export interface KafkaSecurity {
+interface KafkaSecurity {
   /** The CA certificate in PEM. Clients of the mTLS port must present a certificate signed by it. */
   readonly ca: string
   readonly cert: string
@@ -16,33 +16,52 @@ export interface KafkaSecurity {
   readonly password: string
 }
 
-/** A private single-node Kafka on free loopback ports. */
+export interface KafkaOptions {
+  readonly security?: KafkaSecurity
+  /** The loopback port that the listener `proxied` advertises. */
+  readonly proxyPort?: number
+  /** The controller of the cluster to join as broker 2. Without it, the server is broker 1 and its own controller. */
+  readonly joins?: string
+}
+
+/** A private Kafka server on free loopback ports. */
 export class KafkaServer {
-  /** Each listener's HOST:PORT. `sasl` also uses TLS. `sasl` and `mtls` listen only with `KafkaSecurity`. */
-  readonly addresses: Readonly<Record<'plain' | 'sasl' | 'mtls', string>>
+  /** Each listener's HOST:PORT. `sasl` also uses TLS. `sasl` and `mtls` listen only with `security`, and `proxied` with `proxyPort`. */
+  readonly addresses: Readonly<Record<'plain' | 'sasl' | 'mtls' | 'proxied' | 'controller', string>>
   readonly process: ServerProcess
+  readonly #libs: string
   readonly #directory: string
 
-  private constructor(addresses: KafkaServer['addresses'], directory: string, process: ServerProcess) {
+  private constructor(
+    addresses: KafkaServer['addresses'],
+    libs: string,
+    directory: string,
+    process: ServerProcess,
+  ) {
     this.addresses = addresses
+    this.#libs = libs
     this.#directory = directory
     this.process = process
   }
 
   /** Formats a temporary data directory and starts Kafka. `libs` is the directory with Kafka's JAR files. */
-  static async start(libs: string, security?: KafkaSecurity): Promise<KafkaServer> {
-    const [plain = '', controller, sasl = '', mtls = ''] = (await freePorts(4)).map(
+  static async start(libs: string, { security, proxyPort, joins }: KafkaOptions = {}): Promise<KafkaServer> {
+    const [plain = '', controller = '', sasl = '', mtls = '', proxied = ''] = (await freePorts(5)).map(
       port => `127.0.0.1:${port}`,
     )
     const directory = await mkdtemp(join(tmpdir(), 'grapevine-kafka-'))
     const secure = security === undefined ? '' : `,SASL_SSL://${sasl},SSL://${mtls}`
+    const listeners = (proxiedAddress: string): string =>
+      `PLAINTEXT://${plain}${secure}${proxyPort === undefined ? '' : `,PROXIED://${proxiedAddress}`}`
     const settings = {
-      'process.roles': 'broker,controller',
-      'node.id': 1,
-      'controller.quorum.voters': `1@${controller}`,
+      'process.roles': joins === undefined ? 'broker,controller' : 'broker',
+      'node.id': joins === undefined ? 1 : 2,
+      'controller.quorum.voters': `1@${joins ?? controller}`,
       'controller.listener.names': 'CONTROLLER',
-      listeners: `PLAINTEXT://${plain},CONTROLLER://${controller}${secure}`,
-      'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL,SSL:SSL',
+      listeners: listeners(proxied) + (joins === undefined ? `,CONTROLLER://${controller}` : ''),
+      'advertised.listeners': listeners(`127.0.0.1:${proxyPort}`),
+      'listener.security.protocol.map':
+        'PLAINTEXT:PLAINTEXT,PROXIED:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_SSL:SASL_SSL,SSL:SSL',
       'log.dirs': join(directory, 'data'),
       'offsets.topic.replication.factor': 1,
       'offsets.topic.num.partitions': 1,
@@ -68,12 +87,32 @@ export class KafkaServer {
       killSignal: 'SIGKILL',
     })
     await server.start()
-    return new KafkaServer({ plain, sasl, mtls }, directory, server)
+    return new KafkaServer({ plain, sasl, mtls, proxied, controller }, libs, directory, server)
   }
 
-  async createTopic(topic: string, partitions = 1): Promise<void> {
+  addBroker(): Promise<KafkaServer> {
+    return KafkaServer.start(this.#libs, { joins: this.addresses.controller })
+  }
+
+  async setQuota(clientId: string, bytesPerSecond: number): Promise<void> {
+    const entities = [{ entityType: 'client-id', entityName: clientId } as const]
+    const ops = [{ key: 'producer_byte_rate', value: bytesPerSecond, remove: false } as const]
+    await withAdmin(this.addresses.plain, admin => admin.alterClientQuotas({ entries: [{ entities, ops }] }))
+  }
+
+  /** With `assignments`, `partitions` must be -1. */
+  async createTopic(
+    topic: string,
+    partitions = 1,
+    options: Pick<CreateTopicsOptions, 'assignments' | 'configs'> = {},
+  ): Promise<void> {
     await withAdmin(this.addresses.plain, async admin => {
-      await admin.createTopics({ topics: [topic], partitions, replicas: 1 })
+      await admin.createTopics({
+        topics: [topic],
+        partitions,
+        replicas: options.assignments === undefined ? 1 : -1,
+        ...options,
+      })
       // The broker learns of the topic shortly after the controller has created it, so poll until it has.
       for (let attempt = 0; ; attempt++) {
         try {

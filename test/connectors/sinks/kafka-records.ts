@@ -1,5 +1,5 @@
 import { Consumer } from '@platformatic/kafka'
-import { KafkaServer, type KafkaSecurity } from '../../../bench/peers/kafka-server.ts'
+import { KafkaServer, type KafkaOptions } from '../../../bench/peers/kafka-server.ts'
 import { fetchKafka } from '../../../scripts/fetch-kafka.ts'
 
 export interface KafkaRecord {
@@ -11,9 +11,9 @@ export interface KafkaRecord {
 }
 
 /** Starts a Kafka broker. Skips the calling test or suite if Java is missing, or if Kafka is not cached and Maven is missing. */
-export function startKafka(test: Mocha.Context, security?: KafkaSecurity): Promise<KafkaServer> {
+export function startKafka(test: Mocha.Context, options?: KafkaOptions): Promise<KafkaServer> {
   const libs = fetchKafka()
-  if (libs !== undefined) return KafkaServer.start(libs, security)
+  if (libs !== undefined) return KafkaServer.start(libs, options)
   console.warn('      Kafka needs `java` (17 or later) and `mvn` on PATH')
   return test.skip()
 }

@@ -31,11 +31,8 @@ describe('Kafka sink', function () {
     const ca = await readFile(authority.caFile, 'utf8')
     const { cert, key } = authority.issue('/CN=sink')
     files = { ca, cert, key, password: PASSWORD }
-    server = await startKafka(this, {
-      ca,
-      password: PASSWORD,
-      ...authority.issue('/CN=kafka', { names: 'IP:127.0.0.1' }),
-    })
+    const security = { ca, password: PASSWORD, ...authority.issue('/CN=kafka', { names: 'IP:127.0.0.1' }) }
+    server = await startKafka(this, { security })
     await server.createTopic('plain')
   })
 
@@ -107,6 +104,17 @@ describe('Kafka sink', function () {
       /cannot use tls.certFile/,
     )
     await assert.rejects(connect('absent'), { message: 'Kafka has no topic absent; create it' })
+  })
+
+  it('gives a record that is too old for the topic the current time, and keeps the original in a header', async () => {
+    await server.createTopic('recent', 1, {
+      configs: [{ name: 'message.timestamp.before.max.ms', value: '3600000' }],
+    })
+    const startMs = BigInt(Date.now())
+    assert.equal(await (await connect('recent')).send([message('old')]), 'accepted')
+    const [record] = await recordsOf(server, 'recent')
+    assert.ok(record && record.timestamp >= startMs - 1000n)
+    assert.equal(new Map(record.headers).get('mqtt.enqueued-ms'), '1700000000123')
   })
 
   it('rejects a message that is too large, and then sends the next', async () => {

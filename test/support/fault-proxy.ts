@@ -1,0 +1,63 @@
+import { once } from 'node:events'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+
+/** `hang` forwards nothing more on the connection. `lose-response` forwards the request, and resets the connection when the server responds. */
+export type Fault = 'reset' | 'hang' | 'lose-response'
+
+const MARKER_LENGTH_MAX = 64
+
+/** A loopback TCP proxy that disturbs the connections on which a client sends a marker, whatever the protocol. */
+export class FaultProxy {
+  targetPort = 0
+  /** By marker. `lose-response` applies once. */
+  readonly faults = new Map<string, Fault>()
+  readonly #server = createServer(client => this.#relay(client))
+  readonly #clients = new Set<Socket>()
+  #isDown = false
+
+  static async start(targetPort = 0): Promise<FaultProxy> {
+    const proxy = new FaultProxy()
+    proxy.targetPort = targetPort
+    await once(proxy.#server.listen(0, '127.0.0.1'), 'listening')
+    return proxy
+  }
+
+  get port(): number {
+    return (this.#server.address() as AddressInfo).port
+  }
+
+  /** While down, the proxy closes every connection. */
+  setDown(isDown: boolean): void {
+    this.#isDown = isDown
+    if (isDown) for (const client of this.#clients) client.destroy()
+  }
+
+  async close(): Promise<void> {
+    this.setDown(true)
+    await new Promise(resolve => this.#server.close(resolve))
+  }
+
+  #relay(client: Socket): void {
+    if (this.#isDown) return void client.destroy()
+    const server = connect({ host: '127.0.0.1', port: this.targetPort, noDelay: true })
+    this.#clients.add(client.setNoDelay(true))
+    client.on('error', () => undefined).on('close', () => (this.#clients.delete(client), server.destroy()))
+    server.on('error', () => undefined).on('close', () => client.end())
+    let fault: Fault | undefined
+    let tail = ''
+    client.on('data', (chunk: Buffer) => {
+      const text = tail + chunk.toString('latin1')
+      tail = text.slice(-MARKER_LENGTH_MAX)
+      for (const [marker, kind] of this.faults) {
+        if (fault !== undefined || !text.includes(marker)) continue
+        fault = kind
+        if (kind === 'lose-response') this.faults.delete(marker)
+      }
+      if (fault === 'reset') client.resetAndDestroy()
+      else if (fault !== 'hang') server.write(chunk)
+    })
+    server.on('data', (chunk: Buffer) =>
+      fault === 'lose-response' ? client.resetAndDestroy() : client.write(chunk),
+    )
+  }
+}
