@@ -157,6 +157,19 @@ describe('A sender', function () {
         }
       })
 
+    it('keeps the order of one topic in nearly all outages in which requests hang', async () => {
+      let reordered = 0
+      for (const endMs of range(1000, 100, 913)) {
+        const run = new ScriptedSender(SINK, endMs)
+        run.respond = () => (run.clock.now() < endMs ? 'hang' : 'accepted')
+        run.enqueue(20)
+        await run.pass(endMs / 1000 + 20)
+        assert.equal(run.stored.length, 20)
+        if (run.stored.some(({ number }, at) => number !== at)) reordered++
+      }
+      assert.ok(reordered <= 3, `${reordered} of 100 outages changed the order`)
+    })
+
     it('rejects nothing behind a load balancer with one working server in three', async () => {
       const run = new ScriptedSender(SINK)
       run.respond = () => (run.requestsMs.length % 3 === 0 ? 'accepted' : failure('failed'))

@@ -6,7 +6,8 @@
  * therefore gives no strikes. If a suspect is accepted, the destination was at fault, and all suspects are cleared.
  *
  * If only held messages are left, the next one is sent as a *probe*, ahead of its suspect. It is sent directly after the suspect has failed,
- * so it arrives out of order only if an outage ends between the two requests.
+ * so it arrives out of order only if an outage ends between the two requests. After a timeout that gap would be long, so the suspect first
+ * gets a *recheck*: one more attempt with a short timeout.
  */
 import { Backoff } from '../../core/backoff.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -52,6 +53,7 @@ interface Suspect {
 
 export interface Attempt {
   readonly isTimeout: boolean
+  readonly isRecheck: boolean
   /** True if the failure closes the connection. */
   readonly isClosing: boolean
   /** The number of messages that the sender has not settled, including the suspects. */
@@ -73,6 +75,8 @@ export class PoisonIsolation {
   #latest: Suspect | undefined
   /** The suspect that the next request may overtake. */
   #overtakable: Suspect | undefined
+  /** True if the latest failure was a timeout of full length. */
+  #needsRecheck = false
   /** Set from the failure of a single message until the next acceptance. */
   #stalledSinceMs: number | undefined
   /** While stalled, each round retries one suspect and then allows this many other messages. */
@@ -133,12 +137,16 @@ export class PoisonIsolation {
     return leastRecent && { entry: leastRecent.entry, atMs: this.#nextRoundMs, isFirst: false }
   }
 
-  /** Returns a message to send ahead of the suspect that has just failed. Call it only if nothing else can be sent. */
-  takeProbe(): Entry | undefined {
+  /** Returns a probe for the suspect that has just failed, or that suspect for a recheck. Call it only if nothing else can be sent. */
+  takeProbe(): { readonly entry: Entry; readonly isRecheck: boolean } | undefined {
     const first = this.#overtakable
-    const probe = first && this.#probeBehind(first)
-    if (probe === undefined) this.cancelProbe()
-    return probe
+    if (first === undefined) return undefined
+    const hasFollowers = this.held.count > 0 || this.#suspects.length > 1
+    if (this.#needsRecheck && first.strikes === 0 && hasFollowers)
+      return { entry: first.entry, isRecheck: true }
+    const entry = this.#probeBehind(first)
+    if (entry === undefined) this.cancelProbe()
+    return entry && { entry, isRecheck: false }
   }
 
   /** Call before any pause: an outage could end during it. */
@@ -165,7 +173,10 @@ export class PoisonIsolation {
    * Records that a message has failed alone. Returns `poison` if it is to be rejected, and `reopen` if the destination should be reopened,
    * which finds most outages before a probe is needed.
    */
-  failed(entry: Entry, { isTimeout, isClosing, unsettledCount }: Attempt): 'poison' | 'reopen' | 'retry' {
+  failed(entry: Entry, attempt: Attempt): 'poison' | 'reopen' | 'retry' {
+    const { isTimeout, isRecheck, isClosing, unsettledCount } = attempt
+    this.#needsRecheck = isTimeout && !isRecheck
+    if (isRecheck) return 'retry'
     const nowMs = this.#clock.now()
     const known = this.#find(entry)
     const suspect = known ?? this.#add(entry)

@@ -11,6 +11,8 @@ export class SendLimit {
   readonly #timeoutMs: number
   /** The timeout in effect: the sender's, or a shorter one of the destination. */
   #deadlineMs: number
+  /** The response time of the last accepted batch. */
+  #responseMs = 0
   #limit = LIMIT_MAX
   /** The next increase. It doubles each time, so the limit stays near its last reduction for a while, but recovers from an outage quickly. */
   #step = 1
@@ -26,11 +28,17 @@ export class SendLimit {
     return Math.floor(this.#limit)
   }
 
+  /** A timeout that is much shorter than the configured one, but long enough for the destination when it last worked. */
+  get shortTimeoutMs(): number {
+    return Math.ceil(Math.min(this.#timeoutMs, Math.max(this.#timeoutMs / 20, 4 * this.#responseMs)))
+  }
+
   /** `load` is the number of messages that were in flight with the batch, including its own. */
   accepted(load: number, elapsedMs: number, nowMs: number): void {
     if (this.#throttledSinceMs !== undefined)
       this.#periodsMs = [this.#periodsMs[1], nowMs - this.#throttledSinceMs]
     this.#throttledSinceMs = undefined
+    this.#responseMs = elapsedMs
     if (load < this.value) return
     // The response time may not depend on the load at all, so the limit keeps growing slowly beyond the estimate.
     const estimate = (load * TIMEOUT_SHARE * this.#deadlineMs) / elapsedMs

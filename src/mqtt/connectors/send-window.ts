@@ -47,6 +47,8 @@ export interface Batch {
   readonly load: number
   /** True for a suspect or a probe. Nothing else is in flight with it. */
   readonly isIsolated: boolean
+  /** Replaces the configured timeout, for a recheck (see `PoisonIsolation`). */
+  readonly shortTimeoutMs: number | undefined
 }
 
 /** What the sender has to do after a batch's result. */
@@ -156,14 +158,20 @@ export class SendWindow {
     }
     if (retry === undefined || this.#inFlightCount > 0) return undefined
     const probe = due?.isFirst === true ? undefined : this.#isolation.takeProbe()
-    const entry = probe ?? due?.entry
+    const entry = (probe ?? due)?.entry
     if (entry === undefined) return undefined
     if (this.#discards(entry)) {
       this.#isolation.remove(entry)
       return this.nextBatch(limits)
     }
     // A probe must not wait, so it may exceed the rate limit.
-    return this.#ports.takeToken() || entry === probe ? this.#start([entry], nowMs, true) : undefined
+    if (!this.#ports.takeToken() && probe === undefined) return undefined
+    return this.#start(
+      [entry],
+      nowMs,
+      true,
+      probe?.isRecheck === true ? this.#limit.shortTimeoutMs : undefined,
+    )
   }
 
   /** Applies a batch's result: settles the accepted and the finally rejected messages, and keeps the rest for another attempt. */
@@ -236,9 +244,9 @@ export class SendWindow {
     )
   }
 
-  #start(entries: readonly Entry[], sentAtMs: number, isIsolated: boolean): Batch {
+  #start(entries: readonly Entry[], sentAtMs: number, isIsolated: boolean, shortTimeoutMs?: number): Batch {
     this.#inFlightCount += entries.length
-    const batch = { entries, sentAtMs, load: this.#inFlightCount, isIsolated }
+    const batch = { entries, sentAtMs, load: this.#inFlightCount, isIsolated, shortTimeoutMs }
     this.#inFlight.push(batch)
     return batch
   }
@@ -316,7 +324,8 @@ export class SendWindow {
       this.#split(failed, this.#isPipelined ? 1 : isTimeout ? 8 : 4)
       if (this.#isPipelined || !this.#isolation.expectsPoison) reaction.pause = 'brief'
     } else {
-      const attempt = { isTimeout, isClosing: reaction.mustReconnect, unsettledCount: this.#size }
+      const isRecheck = batch.shortTimeoutMs !== undefined
+      const attempt = { isTimeout, isRecheck, isClosing: reaction.mustReconnect, unsettledCount: this.#size }
       const ruling = this.#isolation.failed(alone, attempt)
       if (ruling === 'poison') this.#reject(alone, failure)
       if (ruling === 'reopen') reaction.mustReconnect = true

@@ -172,7 +172,7 @@ export class Sender {
   async #open(): Promise<void> {
     const connection: Connection = { destination: undefined, timeouts: new Set() }
     this.#connection = connection
-    const cancelTimeout = this.#startTimeout(connection, 'no connection', error =>
+    const cancelTimeout = this.#startTimeout(connection, 'no connection', this.#options.timeoutMs, error =>
       this.#disconnect(connection, error),
     )
     try {
@@ -195,8 +195,11 @@ export class Sender {
   }
 
   async #send(connection: Connection, destination: Destination, batch: Batch): Promise<void> {
-    const cancelTimeout = this.#startTimeout(connection, 'no acknowledgement', error =>
-      this.#finish(batch, { outcome: 'suspect', error, isTimeout: true }),
+    const cancelTimeout = this.#startTimeout(
+      connection,
+      'no acknowledgement',
+      batch.shortTimeoutMs ?? this.#options.timeoutMs,
+      error => this.#finish(batch, { outcome: 'suspect', error, isTimeout: true }),
     )
     let result: SendResult
     try {
@@ -231,8 +234,12 @@ export class Sender {
   }
 
   /** Starts a timer that calls `onTimeout` unless the connection is closed first, and returns a function that cancels it. */
-  #startTimeout(connection: Connection, what: string, onTimeout: (error: string) => void): () => void {
-    const { timeoutMs } = this.#options
+  #startTimeout(
+    connection: Connection,
+    what: string,
+    timeoutMs: number,
+    onTimeout: (error: string) => void,
+  ): () => void {
     const timer = this.#ports.clock.schedule(timeoutMs, () =>
       onTimeout(`timeout: ${what} after ${timeoutMs} ms`),
     )
