@@ -15,6 +15,7 @@ export const programs = {
   haproxy: 'haproxy',
   initdb: 'postgresql',
   postgres: 'postgresql',
+  pgbouncer: 'pgbouncer',
   openssl: 'openssl',
   ip: 'iproute2',
   chromium: 'chromium',

@@ -214,9 +214,10 @@ export class SendWindow {
     this.#inFlightCount = 0
   }
 
-  /** Records a failed attempt to connect. */
-  noteUnreachable(): void {
-    this.#isolation.unreachable()
+  /** Records a lost connection or a failed attempt to connect, after which the sender backs off. */
+  noteDisconnect(wasConnected: boolean): void {
+    if (wasConnected) this.#isolation.cancelProbe()
+    else this.#isolation.unreachable()
   }
 
   #takeWaiting(limits: SendLimits): Entry[] {

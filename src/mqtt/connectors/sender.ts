@@ -252,7 +252,7 @@ export class Sender {
 
   #disconnect(connection: Connection, error: string, retryAfterMs?: number): void {
     if (this.#connection !== connection) return
-    if (connection.destination === undefined) this.#window.noteUnreachable()
+    this.#window.noteDisconnect(connection.destination !== undefined)
     this.#close()
     this.#noteFailure(error)
     this.#rewindAfter(this.#backoff.next(), retryAfterMs)
