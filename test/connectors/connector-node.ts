@@ -21,7 +21,7 @@ export interface ConnectorView {
   readonly lastError: { readonly text: string } | null
 }
 
-/** A real node in the test process. Its secret file `password` contains `secret`. */
+/** A real node in the test process. It trusts every user name, and its secret file `password` contains `secret`. */
 export class ConnectorNode {
   readonly node: Awaited<ReturnType<typeof createNode>>
   readonly #directory: string
@@ -42,7 +42,7 @@ export class ConnectorNode {
       auth: { anonymous: true, aclFile: join(directory, 'acl') },
       queues: { declared: [{ name: 'rejected' }] },
     })
-    const node = await createNode(config, { logger: silentLogger })
+    const node = await createNode(config, { logger: silentLogger, access: { authenticate: () => true } })
     await node.whenReady()
     return new ConnectorNode(node, directory)
   }

@@ -39,7 +39,9 @@ function remoteBrokers(type: 'mqtt' | 'link'): Destinations {
         stored: () => Promise.resolve(stored),
       }
     },
-    close: async () => void (await Promise.all(closers.map(close => close()))),
+    async close() {
+      await Promise.all(closers.map(close => close()))
+    },
   }
 }
 

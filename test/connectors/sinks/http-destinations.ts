@@ -28,7 +28,9 @@ export async function startHttpDestinations(): Promise<HttpDestinations> {
         keys: { type: 'http', filters: [`${name}/#`], url: `http://127.0.0.1:${proxy.port}/` },
         stored: () => Promise.resolve(stored.filter(payload => payload.startsWith(`${name}-`))),
       }),
-    close: async () => void (await Promise.all([proxy.close(), server.stop()])),
+    async close() {
+      await Promise.all([proxy.close(), server.stop()])
+    },
   }
   return destinations
 }

@@ -27,6 +27,8 @@ export async function startKafkaDestinations(
         stored: async () => (await recordsOf(server, name)).map(({ value }) => value.toString()),
       }
     },
-    close: async () => void (await Promise.all([proxy.close(), server.close()])),
+    async close() {
+      await Promise.all([proxy.close(), server.close()])
+    },
   }
 }

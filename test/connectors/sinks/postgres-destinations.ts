@@ -25,6 +25,8 @@ export async function startPostgresDestinations(): Promise<
         stored: async () => (await server.query<{ payload: string }>(select)).map(({ payload }) => payload),
       }
     },
-    close: async () => void (await Promise.all([proxy.close(), server.close()])),
+    async close() {
+      await Promise.all([proxy.close(), server.close()])
+    },
   }
 }
