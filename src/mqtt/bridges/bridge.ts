@@ -183,7 +183,10 @@ export class Bridge implements ConnectorDriver {
       will: hasWill ? this.#notifier?.will(offers.willQos, offers.willRetain) : undefined,
     }
     try {
-      return await this.#remote.connect(url, options, listener)
+      const client = await this.#remote.connect(url, options, listener)
+      // Noted at once, because the next connection finds the session that this one has created.
+      if (!client.isSessionPresent) this.#ledger.isRemoteStateLost = true
+      return client
     } catch (error) {
       const { cause } = error as Error
       const code = cause instanceof RemoteError ? cause.reasonCode : undefined

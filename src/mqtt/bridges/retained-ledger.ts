@@ -77,7 +77,7 @@ export class RetainedLedger {
   connected(url: string, isSessionPresent: boolean): number {
     const hasMoved = this.#url !== undefined && url !== this.#url
     this.#url = url
-    this.isRemoteStateLost ||= hasMoved || !isSessionPresent
+    this.isRemoteStateLost ||= hasMoved
     this.#hasSeparateBrokers ||= hasMoved && !isSessionPresent
     return (hasMoved && this.#hasSeparateBrokers ? this.#leftAtMs.get(url) : undefined) ?? Infinity
   }

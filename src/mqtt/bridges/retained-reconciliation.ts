@@ -62,6 +62,8 @@ export class RetainedReconciliation {
   /** Topics whose remote value was not retained or may be stale, so that another replay must settle them. True for a deletion. */
   readonly #contested = new Map<string, boolean>()
   #isReadDue = false
+  /** True from a subscription until the remote queue is first empty. After that, an unchanged value is more likely a live message. */
+  #isReplayInTransit = false
   /** Topics whose local value replaces the remote one although the replay had it. */
   readonly #outdated = new Set<string>()
   /** Imported values that the replay did not have. */
@@ -173,8 +175,9 @@ export class RetainedReconciliation {
     if (entry === undefined) return 'import'
     const isDeletion = message.payload.length === 0
     const mayBeReplay = isSyncing && isFirst && !isDeletion
-    const whole = mayBeReplay && !this.#contested.has(topic) ? wholeOf(entry) : undefined
-    if (whole !== undefined && this.#isSameValue(message, whole) && importer.isSettled(topic)) {
+    const whole = mayBeReplay ? wholeOf(entry) : undefined
+    const maySkip = this.#isReplayInTransit && !this.#contested.has(topic) && importer.isSettled(topic)
+    if (maySkip && whole !== undefined && this.#isSameValue(message, whole)) {
       this.#skipped.set(topic, { ...message, payload: whole.payload, properties: whole.properties })
       return 'skip'
     }
@@ -187,7 +190,8 @@ export class RetainedReconciliation {
     // A remote broker that holds a value which this bridge has since replaced was restored from an old snapshot.
     const isOutdated = ledger.isOwn(message) || wallMsOf(entry.stamp.time) > this.#missedSinceMs
     if (mayBeReplay && isOutdated && !this.#sent.has(topic) && !ledger.refused.has(entry)) {
-      ledger.isRemoteStateLost = true
+      if (whole !== undefined && Buffer.compare(whole.payload, message.payload) !== 0)
+        ledger.isRemoteStateLost = true
       this.#outdated.add(topic)
       this.#skipped.set(topic, message)
       return 'skip'
@@ -267,6 +271,8 @@ export class RetainedReconciliation {
     for (let reads = 0; reads < READS_MAX; reads++) {
       if (this.#readWallMs === undefined || this.#isReadDue) await this.#subscribe(client)
       else if (reads > 0) break
+      await this.#untilDrained(client, () => this.#replayAtMs + WAIT_MS_MAX)
+      this.#isReplayInTransit = false
       const isQuiet = (): boolean => clock.now() - this.#replayAtMs >= QUIET_MS
       do {
         await this.#until(client, isQuiet)
@@ -285,6 +291,7 @@ export class RetainedReconciliation {
   async #subscribe(client: RemoteClient): Promise<void> {
     const { context, subscriptions } = this.#parts
     this.#isReadDue = false
+    this.#isReplayInTransit = true
     this.#seen.clear()
     this.#skipped.clear()
     this.#readWallMs = context.clock.wallNow()

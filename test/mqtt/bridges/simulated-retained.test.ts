@@ -133,6 +133,33 @@ describe('retained values of a bridge in a simulated cluster', () => {
       assert.deepEqual(here.received, ['fleet/a=1', 'fleet/b=1', 'fleet/a='])
     })
 
+  it('are not delivered again after a reconnect, unlike live messages with the same payload', async () => {
+    await start({ direction: 'in' })
+    for (const topic of ['fleet/quiet', 'fleet/busy']) there.publish(topic, 'a', RETAIN)
+    await regions.pass(1)
+    const mend = regions.cut(cloud)
+    here.messages.length = 0
+    for (const payload of ['a', 'b']) there.publish('fleet/busy', payload, RETAIN)
+    await reconnect(mend)
+    assert.deepEqual([...new Set(here.received)], ['fleet/busy=a', 'fleet/busy=b'])
+  })
+
+  it('do not stop the bridge when the disk of this node is nearly full', async () => {
+    await start({ direction: 'in' })
+    there.publish('fleet/a', 1, RETAIN)
+    await regions.pass(1)
+    const [connection] = plant.brokers[0]?.mqtt.sessions.connections ?? []
+    Object.defineProperty(connection?.services.room ?? assert.fail('no client'), 'isFull', {
+      get: () => true,
+      set() {},
+    })
+    there.publish('fleet/b', 2, RETAIN)
+    there.publish('fleet/c', 3)
+    await regions.pass(2)
+    assert.deepEqual(here.received.toSorted(), ['fleet/a=1', 'fleet/b=2', 'fleet/c=3'])
+    assert.deepEqual([plant.retained(), plant.statuses[0]?.failures], [[['fleet/a=1']], 0])
+  })
+
   it('reach an empty second broker, and are not replaced by older ones on the return to the first', async () => {
     await start({}, VERSIONS['MQTT 3.1.1'])
     const backup = await regions.add('backup')
