@@ -1,7 +1,7 @@
 /** Subscribes to a bridge's inbound topics. A filter that the remote broker refuses is retried later, and affects no other topic. */
 import type { Timer } from '../../core/ports/clock.ts'
 import type { DriverContext, SenderStatus } from '../../core/ports/connectors.ts'
-import { isSharedFilter } from '../../core/topic.ts'
+import { isSharedFilter, levelsMatch } from '../../core/topic.ts'
 import { reason } from '../reason-codes.ts'
 import type { RemoteClient } from './remote-client.ts'
 import { describeReason, RemoteError } from './remote-error.ts'
@@ -9,15 +9,18 @@ import type { Mapping } from './topic-map.ts'
 
 const RETRY_MS = 30_000
 /** Some brokers refuse a subscription by closing the connection. A filter counts as refused after this many such closes in a row. */
-const DISCONNECTS_MAX = 2
-/** Retrying such a filter interrupts the other topics, so it is done rarely. */
-const RETRY_AFTER_DISCONNECT_MS = 600_000
+const DISCONNECTS_MAX = 3
+/** The first retry of such a filter is early, since a bad network looks the same. Each one may interrupt the other topics. */
+const BACKOFF_MS_MIN = 2000
+const BACKOFF_MS_MAX = 600_000
 
 interface Refusal {
   readonly text: string
   readonly atMs: number
   /** `Clock.now` time before which the filter is not tried, even on a new connection. */
   readonly retryAtMs: number
+  /** True for a reason code in SUBACK. */
+  readonly isCertain: boolean
 }
 
 export class BridgeSubscriptions {
@@ -48,6 +51,16 @@ export class BridgeSubscriptions {
     return this.#mappings.some(mapping => mapping.filter === filter) && !this.#refusals.has(filter)
   }
 
+  /** Says whether the remote topic is received, because a filter that matches it has not been refused. */
+  accessTo(remoteTopic: string): 'granted' | 'denied' | 'unknown' {
+    const levels = remoteTopic.split('/')
+    const refusals = this.#mappings
+      .filter(one => levelsMatch(one.levels, levels))
+      .map(({ filter }) => this.#refusals.get(filter))
+    if (refusals.includes(undefined)) return 'granted'
+    return refusals.every(refusal => refusal?.isCertain) ? 'denied' : 'unknown'
+  }
+
   /** Subscribes to every filter, which makes the remote broker send its retained messages. Rejects if the connection ends. */
   async subscribe(client: RemoteClient, mappings = this.#mappings): Promise<void> {
     const { clock } = this.#context
@@ -58,9 +71,12 @@ export class BridgeSubscriptions {
     this.stop()
     const refused = this.#mappings.filter(({ filter }) => this.#refusals.has(filter))
     if (refused.length === 0 || client.isClosed) return
+    const delays = [...this.#refusals.values()].map(({ isCertain, retryAtMs }) =>
+      isCertain ? RETRY_MS : retryAtMs - clock.now(),
+    )
     // A lost connection is reported by the client's listener.
     this.#retryTimer = clock.schedule(
-      RETRY_MS,
+      Math.max(BACKOFF_MS_MIN, Math.min(...delays)),
       () => void this.subscribe(client, refused).catch(() => undefined),
     )
   }
@@ -82,8 +98,8 @@ export class BridgeSubscriptions {
       if (wasClosed || !(error instanceof RemoteError) || !error.isMessageSuspect) throw error
       const count = (this.#disconnects.get(filter) ?? 0) + 1
       this.#disconnects.set(filter, count)
-      if (count >= DISCONNECTS_MAX)
-        this.#refuse(filter, 'by closing the connection', RETRY_AFTER_DISCONNECT_MS)
+      const delayMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 4 ** (count - DISCONNECTS_MAX))
+      if (count >= DISCONNECTS_MAX) this.#refuse(filter, 'by closing the connection', delayMs)
       throw error
     }
   }
@@ -96,6 +112,11 @@ export class BridgeSubscriptions {
         event: 'bridge.subscription-refused',
         detail: text,
       })
-    this.#refusals.set(filter, { text, atMs: clock.wallNow(), retryAtMs: clock.now() + delayMs })
+    this.#refusals.set(filter, {
+      text,
+      atMs: clock.wallNow(),
+      retryAtMs: clock.now() + delayMs,
+      isCertain: delayMs === 0,
+    })
   }
 }

@@ -21,7 +21,7 @@ import type { RemoteClient, RemoteListener } from './remote-client.ts'
 import { RemoteError } from './remote-error.ts'
 import { RetainedLedger } from './retained-ledger.ts'
 import { RetainedReconciliation } from './retained-reconciliation.ts'
-import { RetainedScan } from './retained-scan.ts'
+import { RetainedScan, withoutResyncMark } from './retained-scan.ts'
 import { TopicMap } from './topic-map.ts'
 
 const CACHED_TOPICS_MAX = 1000
@@ -66,7 +66,8 @@ export class Bridge implements ConnectorDriver {
     this.#resyncScan = new RetainedScan(definition, context, { withTombstones: false })
     const bridgeFlag = definition.bridgeFlag && protocolVersion === '3.1.1'
     this.#offers = { bridgeFlag, willRetain: definition.forwardRetain, willQos: 1 }
-    if (queueWhileOffline !== 'all') this.isObsolete = message => this.#wasPublishedOffline(message)
+    if (queueWhileOffline !== 'all' || this.#topics.hasTwoWayTopics)
+      this.isObsolete = message => this.#isObsolete(message)
     if (notifications === undefined || isTest || partition.index > 0) return
     const { topic = bridgeStateTopic(this.#clientId), localOnly = false } = notifications
     this.#notifier = new BridgeNotifier(topic, localOnly, this.#id, context)
@@ -220,11 +221,14 @@ export class Bridge implements ConnectorDriver {
     return this.#context.clock.repeat(PRIMARY_CHECK_INTERVAL_MS, () => void (isChecking || check()))
   }
 
-  /** A topic's current retained value is kept, because the retained values must converge. */
-  #wasPublishedOffline(message: ConnectorMessage): boolean {
+  #isObsolete(message: ConnectorMessage): boolean {
+    const { queueWhileOffline = 'all' } = this.#definition
+    if (queueWhileOffline === 'all' && !message.retain) return false
     if (message.enqueuedUs >= (this.#attempt?.sinceMs ?? Infinity) * 1000) return false
-    if (message.retain && this.#ledger.isCurrent(message)) return false
-    if (this.#definition.queueWhileOffline === 'none') return true
+    if (this.#ledger.isConnectionBound(message)) return true
+    // A topic's current retained value is kept, because the retained values must converge.
+    if (queueWhileOffline === 'all' || (message.retain && this.#ledger.isCurrent(message))) return false
+    if (queueWhileOffline === 'none') return true
     return message.qos === 0 || this.#topics.toRemote(message.topic)?.qos === 0
   }
 
@@ -241,7 +245,9 @@ export class Bridge implements ConnectorDriver {
     const isPlain = (message.properties === undefined && !retain) || protocolVersion !== '5'
     if (isPlain && !retain) return route
     const { topic, qos } = route
-    return { topic, qos, retain, properties: isPlain ? route.properties : this.#mark(message, topic, retain) }
+    if (isPlain) return { topic, qos, retain, properties: route.properties }
+    const marked = this.#mark(message, topic, retain)
+    return { topic, qos, retain, properties: message.retain ? withoutResyncMark(marked) : marked }
   }
 
   /** Returns the remote topic and QoS for a local topic, or a rejection. `#translate` adds per-message fields. */

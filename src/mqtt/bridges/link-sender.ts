@@ -12,24 +12,14 @@ import type {
   DriverContext,
 } from '../../core/ports/connectors.ts'
 import type { Publication } from '../../core/publication.ts'
-import { packetType } from '../wire/packet-types.ts'
-import {
-  encodeUserProperty,
-  LINK_PROPERTY,
-  userPropertiesNamed,
-  withoutUserProperty,
-} from '../wire/properties.ts'
+import { LINK_PROPERTY } from '../wire/properties.ts'
 import { InterestSummary } from './interest-summary.ts'
 import { greeting, INTEREST_TOPIC, withHeader } from './link-protocol.ts'
 import { markCrossed } from './loop-marker.ts'
 import { RemoteBroker, type Translation } from './remote-broker.ts'
-import { RetainedScan } from './retained-scan.ts'
+import { hasResyncMark, RetainedScan, withoutResyncMark, withResyncMark } from './retained-scan.ts'
 
 const DROP_CHECK_INTERVAL_MS = 1000
-
-/** Name of the user property that marks messages from the retained scan while they are in the connector's queue. */
-const RESYNC_NAME = 'grapevine-resync'
-const RESYNC = encodeUserProperty(RESYNC_NAME, '')
 
 export class LinkSender implements ConnectorDriver {
   readonly #definition: LinkDefinition
@@ -46,7 +36,7 @@ export class LinkSender implements ConnectorDriver {
     this.#remote = new RemoteBroker(definition, context, dial)
     this.#scan = new RetainedScan(definition, context, {
       withTombstones: true,
-      propertiesOf: ({ properties }) => (properties ? Buffer.concat([RESYNC, properties]) : RESYNC),
+      propertiesOf: ({ properties }) => withResyncMark(properties),
     })
     if (context.isTest) return
     this.#scan.request()
@@ -106,9 +96,8 @@ export class LinkSender implements ConnectorDriver {
 function translate(message: ConnectorMessage): Translation {
   const { topic, stamp } = message
   let properties = markCrossed('link', message)
-  const isResync =
-    stamp !== undefined && userPropertiesNamed(RESYNC_NAME, properties, packetType.publish).length > 0
-  if (isResync) properties = withoutUserProperty(RESYNC_NAME, properties)
+  const isResync = stamp !== undefined && hasResyncMark(properties)
+  if (isResync) properties = withoutResyncMark(properties)
   const header = { qos: message.qos === 0 ? 0 : 1, stamp, isResync } as const
   return { topic, qos: 1, retain: stamp !== undefined, properties: withHeader(header, properties) }
 }

@@ -4,14 +4,18 @@
  *
  * A change is identified by the time of its retained stamp.
  */
-import type { ConnectorMessage, DriverContext } from '../../core/ports/connectors.ts'
+import type { ConnectorMessage, DriverContext, SendFailure } from '../../core/ports/connectors.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Publication } from '../../core/publication.ts'
 import { lastBridgeOf, mayBridge } from './loop-marker.ts'
+import { hasResyncMark } from './retained-scan.ts'
 import type { TopicMap } from './topic-map.ts'
 
 /** Bounds each record. Beyond it, the oldest topics are forgotten. */
 const TOPICS_MAX = 100_000
+
+/** After this many interrupted resends, a value is the likely cause. The values then stay queued, so that the sender can isolate it. */
+const INTERRUPTED_RESENDS_MAX = 3
 
 type Change = Pick<Publication, 'topic' | 'stamp' | 'payload'>
 
@@ -62,6 +66,8 @@ export class RetainedLedger {
   readonly #leftAtMs = new Map<string, number>()
   /** True once another URL has turned out not to have the bridge's session. */
   #hasSeparateBrokers = false
+  /** Values that were in flight once when the remote broker closed the connection. */
+  readonly #suspected = new Changes()
   readonly #topics: TopicMap
   readonly #bridgeId: string
   readonly #context: DriverContext
@@ -95,8 +101,24 @@ export class RetainedLedger {
   mayRetain(message: ConnectorMessage): boolean {
     const isSuperseded = this.isSuperseded(message)
     if (isSuperseded) this.unconfirmed.delete(message)
-    else this.track(message)
+    else if (!hasResyncMark(message.properties)) this.track(message)
     return !isSuperseded
+  }
+
+  /** True if the message repeats a value of a two-way topic. It must not outlast its connection, as the remote value may then change. */
+  isConnectionBound({ retain, topic, properties }: ConnectorMessage): boolean {
+    if (!retain || this.interruptedResends >= INTERRUPTED_RESENDS_MAX) return false
+    return hasResyncMark(properties) && this.#topics.isTwoWay(topic)
+  }
+
+  confirm(message: ConnectorMessage): void {
+    for (const record of [this.unconfirmed, this.refused, this.#suspected]) record.delete(message)
+  }
+
+  fail(message: ConnectorMessage, { outcome }: SendFailure): void {
+    if (outcome === 'reject' || outcome === 'refused') this.refused.add(message)
+    else if (outcome === 'suspect' && !this.isConnectionBound(message))
+      (this.#suspected.has(message) ? this.refused : this.#suspected).add(message)
   }
 
   entryOf(topic: string): RetainedEntry | undefined {

@@ -21,7 +21,7 @@ import type { BridgeSubscriptions } from './bridge-subscriptions.ts'
 import { withoutMarkers } from './loop-marker.ts'
 import type { RemoteClient } from './remote-client.ts'
 import type { RetainedLedger } from './retained-ledger.ts'
-import { RetainedScan } from './retained-scan.ts'
+import { RetainedScan, withResyncMark } from './retained-scan.ts'
 import type { TopicMap } from './topic-map.ts'
 
 const POLL_MS = 100
@@ -87,7 +87,9 @@ export class RetainedReconciliation {
       withTombstones: true,
       examine: entry => this.#examine(entry),
       propertiesOf: entry =>
-        ledger.isOwn(entry) ? withoutMarkers(entry.properties as Uint8Array) : undefined,
+        withResyncMark(
+          ledger.isOwn(entry) ? withoutMarkers(entry.properties as Uint8Array) : entry.properties,
+        ),
     })
   }
 
@@ -131,19 +133,18 @@ export class RetainedReconciliation {
   settled(client: RemoteClient, message: ConnectorMessage, verdict: SendVerdict): void {
     const { ledger } = this.#parts
     if (verdict === 'accepted') this.#confirm(message)
-    else if (verdict !== 'written') {
-      if (verdict.outcome !== 'retry') ledger.refused.add(message)
-    } else if (this.#phase !== 'done' || ledger.unconfirmed.has(message))
+    else if (verdict !== 'written') ledger.fail(message, verdict)
+    else if (this.#phase !== 'done' || ledger.unconfirmed.has(message))
       client.afterRoundTrip(() => this.#confirm(message))
   }
 
   #confirm(message: ConnectorMessage): void {
-    const { ledger, context } = this.#parts
+    const { ledger, topics, importer, context } = this.#parts
     const { topic } = message
-    ledger.unconfirmed.delete(message)
-    ledger.refused.delete(message)
+    ledger.confirm(message)
     if (this.#phase !== 'done') this.#sent.set(topic, context.clock.wallNow())
-    if (!this.#crossed.has(topic) && !ledger.isSuperseded(message)) return
+    const isImporting = importer?.isSettled(topic) === false && topics.isTwoWay(topic)
+    if (!isImporting && !this.#crossed.has(topic) && !ledger.isSuperseded(message)) return
     // Each broker may now hold the other's value. Unless the remote broker sends a newer one first, it gets the local value.
     this.#crossed.get(topic)?.cancel()
     const settle = (): void => {
@@ -305,7 +306,7 @@ export class RetainedReconciliation {
   }
 
   #isLacking(entry: RetainedEntry): boolean {
-    const { ledger, topics, definition } = this.#parts
+    const { ledger, topics, subscriptions, definition } = this.#parts
     const { topic } = entry
     if (this.#outdated.delete(topic)) return true
     if (this.#phase !== 'resending' || ledger.refused.has(entry)) return false
@@ -314,6 +315,11 @@ export class RetainedReconciliation {
     if (ledger.unconfirmed.has(entry)) return true
     if (isTombstone(entry) || this.#sent.has(topic)) return false
     const isTwoWay = topics.isTwoWay(topic)
+    if (subscriptions.refusal !== undefined && (isTwoWay || ledger.isOwn(entry))) {
+      // Without the subscription, the replay says nothing about this topic. If that is denied, the topic is in effect outbound only.
+      const access = topics.sourcesOf(topic).map(source => subscriptions.accessTo(source))
+      if (access.includes('unknown') || (access.includes('denied') && ledger.isOwn(entry))) return false
+    }
     if (!ledger.isOwn(entry))
       return ledger.mayExport(entry, definition.relay === true) && !(isTwoWay && this.#seen.has(topic))
     if (this.#seen.has(topic)) ledger.lostRemotely.delete(entry)

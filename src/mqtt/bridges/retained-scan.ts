@@ -8,6 +8,8 @@ import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isTombstone, payloadBytesOf } from '../../core/retained-entry.ts'
 import { levelsMatch } from '../../core/topic.ts'
+import { packetType } from '../wire/packet-types.ts'
+import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
 import { hasCrossed } from './loop-marker.ts'
 
 const STEP_INTERVAL_MS = 100
@@ -19,10 +21,28 @@ const BACKLOG_MAX = 5000
 /** The scan also pauses while the backlog exceeds this fraction of the partition's share of `maxBytes`. */
 const BACKLOG_SHARE_MAX = 0.1
 
+/** Name of the user property that marks messages from a scan while they are in the connector's queue. */
+const RESYNC_NAME = 'grapevine-resync'
+const RESYNC = encodeUserProperty(RESYNC_NAME, '')
+
+export function withResyncMark(properties: Uint8Array | undefined): Uint8Array {
+  return properties ? Buffer.concat([RESYNC, properties]) : RESYNC
+}
+
+export function hasResyncMark(properties: Uint8Array | undefined): boolean {
+  return (
+    properties !== undefined && userPropertiesNamed(RESYNC_NAME, properties, packetType.publish).length > 0
+  )
+}
+
+export function withoutResyncMark(properties: Uint8Array): Uint8Array {
+  return withoutUserProperty(RESYNC_NAME, properties)
+}
+
 interface ScanOptions {
   readonly withTombstones: boolean
   /** Returns the properties with which a message is enqueued; by default its own. */
-  readonly propertiesOf?: (message: Publication) => Uint8Array | undefined
+  readonly propertiesOf?: (message: Publication) => Uint8Array
   /** Called for every entry, even outside the connector's filters. Returning false leaves the entry out. */
   readonly examine?: (entry: RetainedEntry) => boolean
 }

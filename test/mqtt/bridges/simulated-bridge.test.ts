@@ -127,6 +127,7 @@ describe('a bridge in a simulated cluster', () => {
   ])
     it(`keeps its other topics, and reports the fault, if a subscription is refused ${how}`, async () => {
       await start({ topics: [{ filter, direction: 'in' }, ...BOTH] })
+      await regions.pass(60) // until the retries have backed off
       const [here, there] = [await plant.client('fleet/down'), await cloud.client('fleet/up')]
       here.publish('fleet/up', 1)
       there.publish('fleet/down', 2)
@@ -134,7 +135,7 @@ describe('a bridge in a simulated cluster', () => {
       assert.deepEqual([here.received, there.received], [['fleet/down=2'], ['fleet/up=1']])
       const { failures, lastError } = plant.statuses[0] ?? {}
       assert.ok(lastError?.text.includes(`refused the subscription to ${filter} ${how}`), lastError?.text)
-      await regions.pass(40)
+      await regions.pass(31)
       assert.equal(plant.statuses[0]?.failures, failures)
     })
 

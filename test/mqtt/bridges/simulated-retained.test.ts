@@ -93,6 +93,20 @@ describe('retained values of a bridge in a simulated cluster', () => {
     assertRetained('fleet/a=new')
   })
 
+  it('do not include a value that was being sent again when the connection ended, if the remote one has changed since', async () => {
+    await start({})
+    here.publish('fleet/a', 'old', RETAIN)
+    await regions.pass(1)
+    regions.cut(cloud)()
+    regions.traffic = ''
+    for (let i = 0; i < 500 && !regions.traffic.includes('fleet/a'); i++) await regions.pass(0.02)
+    assert.match(regions.traffic, /fleet\/a/)
+    const mend = regions.cut(cloud)
+    there.publish('fleet/a', 'new', RETAIN_QOS_0)
+    await reconnect(mend)
+    assertRetained('fleet/a=new')
+  })
+
   it('include a change that expired from the backlog', async () => {
     await start({}, { maxAgeMs: 1000 })
     there.publish('fleet/a', 'old', RETAIN)
@@ -148,10 +162,8 @@ describe('retained values of a bridge in a simulated cluster', () => {
     await start({ direction: 'in' })
     there.publish('fleet/a', 1, RETAIN)
     await regions.pass(1)
-    const [connection] = plant.brokers[0]?.mqtt.sessions.connections ?? []
-    Object.defineProperty(connection?.services.room ?? assert.fail('no client'), 'isFull', {
-      get: () => true,
-      set() {},
+    Object.assign(plant.brokers[0]?.mqtt.retained.limits ?? assert.fail('no node runs'), {
+      exceedsCapacity: () => true,
     })
     there.publish('fleet/b', 2, RETAIN)
     there.publish('fleet/c', 3)
@@ -189,7 +201,8 @@ describe('retained values of a bridge in a simulated cluster', () => {
     assert.deepEqual([plant.statuses[0]?.failures, plant.statuses[0]?.queue.messages], [failures, 0])
   })
 
-  for (let seed = 1; seed <= Number(process.env['SEEDS'] ?? 4); seed++)
+  // With the seeds 40 and 109, the connection ends during SUBSCRIBE several times in a row.
+  for (const seed of new Set([40, 109, ...Array(Number(process.env['SEEDS'] ?? 2)).keys()]))
     it(`converge after random changes and outages (seed ${seed})`, async () => {
       const random = new SeededRandom(seed)
       const pick = (count: number): number => random.uint32() % count
