@@ -8,6 +8,7 @@ import type {
   RedriveView,
 } from '../../src/admin/routes/queue-routes.ts'
 import { configSchema } from '../../src/config/schema.ts'
+import type { Publication } from '../../src/core/publication.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/mqtt/queues/dead-letter.ts'
 import { withMetadata } from '../../src/mqtt/queues/message-metadata.ts'
 import { encodeUserProperty } from '../../src/mqtt/wire/properties.ts'
@@ -203,7 +204,7 @@ describe('a message that is moved out of a partition replaced by a resize', () =
 
   it('is not mistaken for a dead letter or a redriven message if its publisher forged the dead-letter properties', () => {
     const moved = lateMessageOf({ position: 0, publication }, queue)
-    assert.deepEqual([originOf(moved), parseTarget(moved)?.isRedriven], [undefined, false])
+    assert.deepEqual([originOf(moved), parseTarget(moved)?.original.topic], [undefined, '$queue/q/x'])
   })
 
   it("regains its publisher's expiry if a connector's maxAgeMs had shortened it", () => {
@@ -212,6 +213,43 @@ describe('a message that is moved out of a partition replaced by a resize', () =
       return lateMessageOf({ position: 0, publication: queued }, queue).expiresAtMs
     })
     assert.deepEqual(expiries, [1000, 1500, undefined])
+  })
+
+  /** Returns the message as the new partition stores it. */
+  const stored = (moved: Publication): Publication => {
+    const { original, isRedriven } = parseTarget(moved) ?? assert.fail('the message has no target')
+    return withMetadata(original, { isRedriven })
+  }
+
+  for (const [name, topic, republished] of [
+    ['q', '$queue/q/x', '$queue/q/x'],
+    ['q', 'x', 'x'],
+    ['q@g', '$queue/q/x', '$queue/q@g/x'],
+    ['q@g', 'x', '$queue/q@g/x'],
+  ] as const)
+    it(`is republished (put-back) to ${republished} if it was published to ${topic} and dead-lettered by ${name}`, () => {
+      const from = { name, id: 'id' }
+      let message: Publication = { ...publication, topic }
+      for (let resizes = 1; resizes <= 2; resizes++) {
+        message = stored(lateMessageOf({ position: 0, publication: message }, from))
+        const letter = deadLetterOf({ position: 0, publication: message }, from, 'dead', 'rejected')
+        assert.equal(letter.topic, `$queue/dead/${republished}`)
+      }
+    })
+
+  it('keeps the prefix of its queue as a dead letter if release 0.2.0 moved it', () => {
+    const marker = encodeUserProperty('dead-letter-redrive', 'q late')
+    const moved = { ...lateMessageOf({ position: 0, publication }, queue), properties: marker }
+    const letter = deadLetterOf({ position: 0, publication: stored(moved) }, queue, 'dead', 'rejected')
+    assert.equal(letter.topic, '$queue/dead/$queue/q/x')
+  })
+
+  it('loses the prefix of its dead-letter queue if that queue dead-letters it again', () => {
+    const letter = deadLetterOf({ position: 0, publication }, queue, 'dead', 'rejected')
+    const dead = { name: 'dead', id: 'd' }
+    const moved = stored(lateMessageOf({ position: 0, publication: letter }, dead))
+    const again = deadLetterOf({ position: 0, publication: moved }, dead, 'last', 'rejected')
+    assert.equal(again.topic, '$queue/last/$queue/q/x')
   })
 
   it('keeps its source queue and reason if it is a dead letter', () => {

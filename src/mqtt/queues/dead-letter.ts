@@ -11,8 +11,9 @@ import { metadataOf, publishedExpiryOf } from './message-metadata.ts'
 const SOURCE_PROPERTY = 'dead-letter-source'
 const REASON_PROPERTY = 'dead-letter-reason'
 /**
- * Marks a message in transit that is for one queue only. Holds that queue's name, plus `ROUTED` for a redrive whose original topic lacks
- * the queue's prefix, or `LATE` for a message from a replaced partition.
+ * Marks a message in transit that is for one queue only. Holds, separated by spaces: that queue's name; the enqueue time, if a connector's
+ * `maxAgeMs` is already running; and `ROUTED` if the original topic lacks the queue's prefix, or `LATE` for a dead letter from a replaced
+ * partition. Release 0.2.0 reads only the first and the last part, and sends `LATE` with every message from a replaced partition.
  */
 const REDRIVE_PROPERTY = 'dead-letter-redrive'
 const ROUTED = ' routed'
@@ -52,14 +53,22 @@ function transferOf({ position, publication }: Message, queueId: string, topic: 
 
 /** Readdresses a message from a replaced partition to the queue `from` only, so that it is routed to a current partition. */
 export function lateMessageOf(message: Message, from: SourceQueue): Publication {
-  const topic = queuePrefix(from.name) + publishedTopic(message.publication.topic, from.name)
-  const target = encodeUserProperty(REDRIVE_PROPERTY, from.name + LATE)
-  const properties = Buffer.concat([transferredProperties(message.publication) ?? NONE, target])
+  const { publication } = message
+  const own = publishedTopic(publication.topic, from.name)
+  const { enqueuedUs, shortenedByMs } = metadataOf(publication)
+  const time = shortenedByMs ? ` ${enqueuedUs}` : ''
+  const kind = own === publication.topic ? ROUTED : isDeadLetter(publication) ? LATE : ''
+  const target = encodeUserProperty(REDRIVE_PROPERTY, from.name + time + kind)
   return {
-    ...transferOf(message, from.id, topic),
-    properties,
-    expiresAtMs: publishedExpiryOf(message.publication),
+    ...transferOf(message, from.id, queuePrefix(from.name) + own),
+    properties: Buffer.concat([transferredProperties(publication) ?? NONE, target]),
+    expiresAtMs: publishedExpiryOf(publication),
   }
+}
+
+/** True if a stored message came to its queue as a dead letter, which added the queue's prefix to its topic. */
+function isDeadLetter(publication: Publication): boolean {
+  return !metadataOf(publication).isRedriven && originOf(publication) !== undefined
 }
 
 /** Adds a connector's origin, and removes dead-letter properties that a client set, because they are trusted after the transfer. */
@@ -91,12 +100,10 @@ export function deadLetterOf(
   const { publication } = message
   const { topic } = publication
   const properties = transferredProperties(publication) ?? NONE
-  // If the message is already a dead letter, the prefix of `from` was added to its topic and must be removed.
-  // A message from `lateMessageOf` also passes this test and loses its prefix; see "Queues and streams" in docs/LIMITS.md.
-  const isLetter = isTransferred(publication) && !metadataOf(publication).isRedriven
   const own = publishedTopic(topic, from.name)
-  // Otherwise a consumer group adds its prefix, so that republishing the dead letter (`put-back`) does not reach the other groups.
-  const published = isLetter ? own : isGroupName(from.name) ? queuePrefix(from.name) + own : topic
+  // A consumer group adds its prefix, so that republishing the dead letter (`put-back`) does not reach the other groups.
+  const addressed = isGroupName(from.name) ? queuePrefix(from.name) + own : topic
+  const published = isDeadLetter(publication) ? own : addressed
   return {
     ...transferOf(message, from.id, queuePrefix(to) + published),
     expiresAtMs: undefined,
@@ -136,20 +143,29 @@ export function redriveOf(letter: Message, from: SourceQueue, source: string): P
   }
 }
 
-/** For a publication from `redriveOf` or `lateMessageOf`, returns its target queue and the message to store there, without the marker. */
-export function parseTarget(
-  publication: Publication,
-): { readonly target: string; readonly original: Publication; readonly isRedriven: boolean } | undefined {
+/** A message from `redriveOf` or `lateMessageOf`, as its target queue receives it. */
+export interface TargetedMessage {
+  readonly target: string
+  /** The message to store, without the marker. */
+  readonly original: Publication
+  /** See `MessageMetadata.isRedriven`. */
+  readonly isRedriven: boolean
+  /** The time from which `maxAgeMs` counts; undefined if it counts from now. */
+  readonly enqueuedUs: number | undefined
+}
+
+export function parseTarget(publication: Publication): TargetedMessage | undefined {
   const value = isTransferred(publication) ? lastValue(publication, REDRIVE_PROPERTY) : undefined
   if (value === undefined) return undefined
   const isRouted = value.endsWith(ROUTED)
-  const [target = ''] = value.split(' ', 1)
+  const [target = '', time] = value.split(' ', 2)
   const prefix = queuePrefix(target)
   // Ignore a stale property: a node of an older release stores it with the message, and passes it on with the next dead letter.
   if (!publication.topic.startsWith(prefix)) return undefined
   const topic = isRouted ? publication.topic.slice(prefix.length) : publication.topic
   const properties = without(publication.properties ?? NONE, [REDRIVE_PROPERTY], 'all')
-  return { target, original: { ...publication, topic, properties }, isRedriven: !value.endsWith(LATE) }
+  const original = { ...publication, topic, properties }
+  return { target, original, isRedriven: !value.endsWith(LATE), enqueuedUs: Number(time) || undefined }
 }
 
 function lastValue({ properties = NONE }: Publication, name: string): string | undefined {

@@ -18,7 +18,7 @@ export interface MessageMetadata {
   readonly enqueuedUs: number
   /** Number of deliveries so far; counted only in queues with `deliveriesMax`. */
   readonly deliveries: number
-  /** True if the message was redriven from a dead-letter queue. */
+  /** True if the message returned to its queue with its original topic: by a redrive, or from a replaced partition. */
   readonly isRedriven: boolean
   /**
    * How much a connector's `maxAgeMs` has shortened the message's lifetime; Infinity if the publisher set no expiry. Absent if it has not.

@@ -28,7 +28,7 @@ import { partitionRoute, queueOfPartition } from '../../core/queue-partitions.ts
 import { releaseHeld } from '../migration/arrival-waits.ts'
 import { withoutWaits } from '../migration/tail-marks.ts'
 import { Session } from '../session/session.ts'
-import { isTransferred, parseConnectorOrigin, parseTarget } from './dead-letter.ts'
+import { isTransferred, parseConnectorOrigin, parseTarget, type TargetedMessage } from './dead-letter.ts'
 import { EnqueueTimes } from './enqueue-times.ts'
 import { RecentIds } from './recent-ids.ts'
 import { isFor } from './key-order.ts'
@@ -305,20 +305,20 @@ export class QueueSession extends Session {
     // example through a node of an older release.
     if (isConnector && !isTransferred(publication))
       if (isQueueFilter(publication.topic) || this.wants?.(publication) === false) return
-    this.#store(targeted?.original ?? publication, targeted?.isRedriven === true, match, from, mayLack)
+    this.#store(targeted?.original ?? publication, targeted, match, from, mayLack)
   }
 
   /** Enqueues a message without routing it. Returns false, dropping nothing, if it does not fit. */
   append(publication: Publication): boolean {
     if (this.#queueServices.room.isFull || !super.hasRoomFor(publication)) return false
     const options = { noLocal: false, retainAsPublished: false, subscriptionIdentifiers: [] }
-    this.#store(publication, false, { ...options, subscriber: this, qos: 1 })
+    this.#store(publication, undefined, { ...options, subscriber: this, qos: 1 })
     return true
   }
 
   #store(
     publication: Publication,
-    isRedriven: boolean,
+    targeted: TargetedMessage | undefined,
     match: LocalMatch,
     from?: NodeId,
     mayLack?: boolean,
@@ -343,9 +343,13 @@ export class QueueSession extends Session {
     const { nextPosition } = this.queue
     const { topic, payload, qos, retain } = kept
     let { properties, expiresAtMs } = kept
-    if (declaration?.maxAgeMs !== undefined)
-      expiresAtMs = Math.min(expiresAtMs ?? Infinity, timeline.now() + declaration.maxAgeMs)
     const enqueuedUs = this.times.next()
+    if (declaration?.maxAgeMs !== undefined) {
+      const ageMs = Math.max(0, Math.floor((enqueuedUs - (targeted?.enqueuedUs ?? enqueuedUs)) / 1000))
+      const remainingMs = Math.max(0, declaration.maxAgeMs - ageMs)
+      expiresAtMs = Math.min(expiresAtMs ?? Infinity, timeline.now() + remainingMs)
+    }
+    const isRedriven = targeted?.isRedriven === true
     let origin: string | undefined
     let shortenedByMs: number | undefined
     if (declaration?.connector !== undefined) {
