@@ -51,6 +51,11 @@ export class LocalInterest {
   readonly #summaries: WildcardSummaries
   /** Wildcard filters that are announced as text, or will be. All other filters added with `change` go into the Bloom filter. */
   readonly #verbatim = new Set<string>()
+  /**
+   * Hashed filters of an evicted summary whose text is about to be announced. Their hashes are removed one batch later, because a peer
+   * applies a batch's hashes before its patterns, and possibly in separate deltas.
+   */
+  readonly #unhashing = new Set<string>()
   /** Collects the hashes of the filters added before `load` or `start`; undefined afterwards. */
   #initial: InitialHashes | undefined = new InitialHashes()
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
@@ -76,8 +81,14 @@ export class LocalInterest {
     this.#components = components
     this.#hasher = new TopicHasher(cluster)
     this.#patterns = new PatternTable(this.#hasher)
-    this.#summaries = new WildcardSummaries(verbatimMax, ({ group, filter, members }) =>
-      this.changePattern(group, filter, members),
+    this.#summaries = new WildcardSummaries(
+      verbatimMax,
+      ({ group, filter, members }) => this.changePattern(group, filter, members),
+      {
+        clock: components.clock,
+        filters: () => components.local.filters(),
+        unhash: filter => this.#unhash(filter),
+      },
     )
   }
 
@@ -125,6 +136,7 @@ export class LocalInterest {
     Array.from(this.#loadInSlices())
     this.#applyPending()
     this.#self = { nodeId, incarnation }
+    this.#removeUnhashed()
   }
 
   *#loadInSlices(): Generator<undefined, void> {
@@ -138,8 +150,13 @@ export class LocalInterest {
   /** Call exactly when a non-shared filter enters or leaves `LocalIndex.filters`, also before `start`. */
   change(filter: string, isAdd: boolean): void {
     if (this.#isStopped) return
+    if (!isAdd && this.#unhashing.size > 0 && this.#unhashing.delete(filter)) this.#removeHash(filter)
     const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)
     if (representation === 'verbatim') return this.changePattern('', filter, isAdd ? 1 : 0)
+    this.#changeHash(filter, isAdd)
+  }
+
+  #changeHash(filter: string, isAdd: boolean): void {
     this.#beginChange()
     if (this.#pendingExact.size > 0 && this.#pendingExact.delete(filter)) return
     if (isAdd && this.#initial !== undefined) {
@@ -161,6 +178,25 @@ export class LocalInterest {
     const wasVerbatim = this.#verbatim.delete(filter)
     this.#summaries.remove(filter, !wasVerbatim)
     return wasVerbatim ? 'verbatim' : 'hashed'
+  }
+
+  /** See `EvictionPorts.unhash`. */
+  #unhash(filter: string): boolean {
+    if (this.#verbatim.has(filter) || this.#unhashing.has(filter)) return false
+    this.#unhashing.add(filter)
+    this.changePattern('', filter, 1)
+    return true
+  }
+
+  /** Call once the pending patterns have been announced. */
+  #removeUnhashed(): void {
+    for (const filter of this.#unhashing) this.#removeHash(filter)
+    this.#unhashing.clear()
+  }
+
+  #removeHash(filter: string): void {
+    this.#verbatim.add(filter)
+    this.#changeHash(filter, false)
   }
 
   /** Must be called whenever a pattern is added or removed, or its member count changes. */
@@ -207,6 +243,7 @@ export class LocalInterest {
 
   stop(): void {
     this.#isStopped = true
+    this.#summaries.stop()
     this.#rebuild = undefined
     this.#pendingExact.clear()
     this.#pendingPatterns.clear()
@@ -233,7 +270,8 @@ export class LocalInterest {
   }
 
   #flush(): void {
-    if (!this.hasPending || this.#self === undefined) return
+    if (this.#self === undefined) return
+    if (!this.hasPending) return this.#removeUnhashed()
     const { exact, patterns } = this.#applyPending()
     const firstSequence = this.#sequence + 1
     this.#batchChanges = exact.count + patterns.length
@@ -242,6 +280,7 @@ export class LocalInterest {
     const messages = encodeDeltas({ ...this.#self, firstSequence, generation, exact, patterns })
     this.#components.publish(messages, this.#sequence, this.#firstPendingMs)
     this.#resizeIfDue()
+    this.#removeUnhashed()
   }
 
   #applyPending(): { readonly exact: ExactChanges; readonly patterns: readonly Pattern[] } {

@@ -74,6 +74,49 @@ describe('Per-device wildcard filters on another node', () => {
     assert.equal(b.index.inner.reasonsFor('devices/3000/x').exact.length, 1)
   })
 
+  /** Filters that take up every summary. */
+  const unusual = Array.from({ length: limits.wildcardShapesMax }, (_, depth) =>
+    Array.from({ length: VERBATIM + 6 }, (_, i) => `odd/${i}/${'x/'.repeat(depth + 1)}#`),
+  ).flat()
+
+  for (const when of ['before', 'after'] as const)
+    it(`evict the smallest summary if unusual filters have taken them all ${when} the node started`, async () => {
+      const all = [...unusual, ...deviceFilters(0, 3000)]
+      const a = world.join('a', 1, when === 'before' ? all : [])
+      const b = world.join('b', 2)
+      await world.advance(500)
+      if (when === 'after') for (const filter of all) a.subscribe(filter)
+      await world.advance(1000)
+      const patterns = patternsAt(b)
+      assert.equal(patterns.filter(filter => filter.startsWith('devices/')).length, 2 * (VERBATIM + 6) + 1)
+      assert.equal(patterns.filter(filter => filter.includes('+')).length, limits.wildcardShapesMax)
+      assert.equal(b.exchange.status()[0]?.filters, all.length)
+      for (const filter of all) assert.deepEqual(b.index.match(filter.replace('#', 'y')), ['a'], filter)
+    })
+
+  it('keep matching in every step of an eviction, while filters of the evicted shape come and go', async () => {
+    const exact = Array.from({ length: 12_000 }, (_, i) => `exact/${i}`) // the scan takes several slices
+    const a = world.join('a', 1, [...exact, ...unusual])
+    const b = world.join('b', 2)
+    await world.advance(500)
+    const evicted = unusual.slice(0, VERBATIM + 6)
+    const [kept, churned] = [evicted.slice(0, -3), evicted.slice(-3)]
+    for (const filter of deviceFilters(0, 200)) a.subscribe(filter)
+    for (let step = 0; step < 200; step++) {
+      const filter = churned[Math.floor(step / 15) % 3] as string
+      if (step % 15 === 0 && a.filters.has(filter)) a.unsubscribe(filter)
+      else if (step % 15 === 0) a.subscribe(filter)
+      await world.advance(1)
+      for (const filter of kept) assert.deepEqual(b.index.match(filter.replace('#', 'y')), ['a'], filter)
+    }
+    await world.advance(500)
+    assert.ok(kept.every(filter => patternsAt(b).includes(filter)))
+    assert.equal(b.exchange.status()[0]?.filters, a.filters.size)
+    for (const filter of [...a.filters]) a.unsubscribe(filter)
+    await world.advance(3000)
+    assert.deepEqual([patternsAt(b), b.exchange.status()[0]?.filters], [[], 0])
+  })
+
   it('match if they are so long that a common cover would exceed 65,535 bytes', async () => {
     const prefix = 'é'.repeat(32_765)
     const a = world.join('a', 1)
