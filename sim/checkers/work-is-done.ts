@@ -8,7 +8,10 @@ import { type Checker, filterMatches, type OwnershipChange, seconds, type Violat
 /** The data recorded for durable queues, in runs with `--queues` or `--connectors`. */
 export interface QueueOutcome {
   readonly queues: readonly QueueOptions[]
-  /** By queue name, when all nodes were first seen to have the queue's routes. Only messages first sent later are checked for loss. */
+  /**
+   * By queue name, the time from which messages are checked for loss. It is 0, unless a node gave up waiting for its configured queues;
+   * then it is when all nodes were first seen to have the queue's routes.
+   */
   readonly routedMs: ReadonlyMap<string, number>
   /** The history of queue publishers and consumers. */
   readonly history: History
@@ -23,8 +26,9 @@ export interface QueueOutcome {
 /**
  * Invariant 22: every acknowledged message sent after a matching queue's `routedMs` is completed by a consumer of that queue or of its
  * dead-letter queue, or is dropped as unprocessable; under faults, queues that can fill up are exempt. Only one node delivers from a
- * partition, and ordered queues complete each topic's messages one at a time. Without faults, a queue gives a message to a second
- * consumer only for a reason such as a timeout or a migration. `comesToRest` checks that the queues end empty.
+ * partition, no consumer holds more than `inflightMax` messages, and ordered queues complete each topic's messages one at a time.
+ * Without faults, a queue gives a message to a second consumer only for a reason such as a timeout or a migration. `comesToRest` checks
+ * that the queues end empty.
  */
 export const workIsDone: Checker = ({ work, faultPeriods, ownerships }) => {
   if (work === undefined) return []
@@ -44,7 +48,7 @@ export const workIsDone: Checker = ({ work, faultPeriods, ownerships }) => {
         atMs,
         detail: `${clientId} received ${payload}, which was never published`,
       })
-  violations.push(...outOfOrder(work))
+  violations.push(...outOfOrder(work), ...overInflightMax(work))
   // With faults, a small queue may lose messages: messages acknowledged while its node is unreachable can overflow the queue later.
   violations.push(...neverCompleted(work, faultPeriods.length > 0))
   return faultPeriods.length === 0 ? [...violations, ...deliveredTwice(work, ownerships)] : violations
@@ -77,6 +81,27 @@ function outOfOrder({ queues, history }: QueueOutcome): Violation[] {
     violations.push({ invariant: 22, atMs, detail })
   }
   return violations
+}
+
+/** Reports, for each connection, the first delivery that left it with more than `inflightMax` unacknowledged messages. */
+function overInflightMax({ queues, history }: QueueOutcome): Violation[] {
+  const queueOf = queuesByClient(history)
+  const answers = Map.groupBy(history.answers, ({ connection }) => connection)
+  return [...Map.groupBy(history.deliveries, ({ connection }) => connection)].flatMap(
+    ([connection, given]) => {
+      const queue = queues.find(({ name }) => name === queueOf.get(connection.clientId))
+      if (queue === undefined) return []
+      const { inflightMax } = queue
+      const answered = answers.get(connection) ?? []
+      // Consumers acknowledge in order, so each delivery must follow the PUBACK of the one that is `inflightMax` before it.
+      const excess = given
+        .slice(inflightMax)
+        .find(({ atMs }, index) => (answered[index]?.atMs ?? Infinity) > atMs)
+      if (excess === undefined) return []
+      const detail = `${excess.payload} was delivered to ${describe(excess)}, which held ${inflightMax} messages (inflightMax)`
+      return [{ invariant: 22, atMs: excess.atMs, detail }]
+    },
+  )
 }
 
 /** A queue whose `maxBytes` is at least this cannot fill up in any run. */

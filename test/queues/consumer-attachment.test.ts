@@ -41,4 +41,45 @@ describe('ConsumerAttachment', () => {
         await clock.advance(250)
         assert.deepEqual([remote.credit, local.credit], [0, credit])
       })
+
+  it('withholds the credit of messages from a removed partition until they are settled', () => {
+    const shares = new Map<string, QueueConsumer>()
+    const connect = (name: string, share: QueueConsumer): object => {
+      shares.set(name, share)
+      return { close: () => undefined, creditChanged: () => share.creditConfirmed?.() }
+    }
+    const attachment = new ConsumerAttachment(
+      { credit: 10, deliver: () => true } as never,
+      { clock: new VirtualClock(), partitions: { connect } } as never,
+    )
+    const delivery = { queueId: 'old', position: 0 } as Delivery
+    attachment.setPartitions([{ id: 'old', name: 'old', inflightMax: 3 } as QueueDeclaration])
+    shares.get('old')?.deliver(delivery)
+    attachment.setPartitions([{ id: 'new', name: 'new', inflightMax: 3 } as QueueDeclaration])
+    assert.equal(shares.get('new')?.credit, 2)
+    attachment.settle(delivery, 'done')
+    assert.equal(shares.get('new')?.credit, 3)
+  })
+
+  it('withholds the credit of messages from an earlier attachment until they time out (ackTopics)', async () => {
+    const clock = new VirtualClock()
+    let share = {} as QueueConsumer
+    const connect = (_name: string, connected: QueueConsumer): object => {
+      share = connected
+      return { creditChanged: () => share.creditConfirmed?.() }
+    }
+    const attachment = new ConsumerAttachment(
+      { credit: 10, deliver: () => true } as never,
+      { clock, partitions: { connect } } as never,
+    )
+    attachment.setPartitions([
+      { id: 'q', inflightMax: 3, ackTopics: true, answerMs: 2000 } as QueueDeclaration,
+    ])
+    for (const position of [0, 1]) share.deliver({ queueId: 'q', position, needsTopicAck: true } as Delivery)
+    share.detached?.()
+    await clock.advance(1900)
+    assert.equal(share.credit, 1)
+    await clock.advance(400)
+    assert.equal(share.credit, 3)
+  })
 })

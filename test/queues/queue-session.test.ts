@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
+import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { Delivery, QueueDeclaration } from '../../src/core/ports/queues.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import { queueClientId } from '../../src/core/queue-names.ts'
 import { sumCounters } from '../../src/core/queue-partitions.ts'
 import { OutputScheduler } from '../../src/mqtt/connection/output-scheduler.ts'
 import { lateMessageOf } from '../../src/mqtt/queues/dead-letter.ts'
-import { metadataOf } from '../../src/mqtt/queues/message-metadata.ts'
 import { QueueDispatcher } from '../../src/mqtt/queues/queue-dispatcher.ts'
 import { QueueSession } from '../../src/mqtt/queues/queue-session.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
@@ -17,7 +17,7 @@ const message: Publication = {
 }
 
 /** Opens an unordered queue with one consumer. Its store commits only when the test calls `commit`. */
-function openQueue(name: string) {
+function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
   const commits: (() => void)[] = []
   const store = new MemoryStore({ clock: { defer: task => void commits.push(task) } })
   const harness = new MqttHarness({}, store, false)
@@ -30,11 +30,12 @@ function openQueue(name: string) {
     journal,
     room,
     scheduler,
+    random: new SeededRandom(1),
     slow: { onQueueShrunk: () => undefined },
     stats: broker.stats,
     options: defaultOptions,
   }
-  const declaration = { name, id: name, inflightMax: 10 } as QueueDeclaration
+  const declaration = { name, id: name, inflightMax: 10, ...options } as QueueDeclaration
   const declarations = { parts: new Map([[name, declaration]]) }
   const token = { epoch: 1, revision: 1 }
   const session = new QueueSession(queueClientId(name), token, true, services as never, declarations as never)
@@ -53,14 +54,14 @@ function openQueue(name: string) {
   session.client = dispatcher
   const delivered: Delivery[] = []
   dispatcher.attach({
-    ...{ clientId: 'consumer', nodeId: 'a', credit: 10, canAccept: () => true },
+    ...{ clientId: 'consumer', nodeId: 'a', credit: 10, isConnector: true, canAccept: () => true },
     deliver: delivery => delivered.push(delivery) > 0,
   })
   const commit = (): Promise<void> => {
     for (const task of commits.splice(0)) task()
     return harness.settle()
   }
-  return { session, delivered, commit, settle: () => harness.settle() }
+  return { session, dispatcher, clock, delivered, commit, settle: () => harness.settle() }
 }
 
 describe('QueueSession', () => {
@@ -92,13 +93,40 @@ describe('QueueSession', () => {
     }
     assert.equal(group.session.queue.size, 0)
     assert.deepEqual(
-      base.delivered.map(({ publication }) => [
-        publication.topic,
-        publication.properties,
-        metadataOf(publication).isRedriven,
-      ]),
-      [['$queue/jobs/t', undefined, false]],
+      base.delivered.map(({ publication }) => [publication.topic, publication.properties]),
+      [['t', undefined]],
     )
+  })
+
+  it("does not restart a connector's maxAgeMs for a message from a replaced partition", async () => {
+    const { session, clock, delivered, commit } = openQueue('out', { connector: {} as never, maxAgeMs: 5000 })
+    session.append(message)
+    await commit()
+    await clock.advance(2000)
+    const late = lateMessageOf(delivered[0] as Delivery, { name: 'out', id: 'replaced' })
+    const options = { noLocal: false, retainAsPublished: false, subscriptionIdentifiers: [] }
+    session.deliver(late, { ...options, subscriber: session, qos: 1 })
+    await commit()
+    const [first = NaN, second = NaN] = delivered.map(({ publication }) => publication.expiresAtMs)
+    assert.ok(Math.abs(second - first) <= 1, `the expiry moved by ${second - first} ms`)
+  })
+
+  it('frees no credit when a consumer acknowledges messages of an earlier attachment', async () => {
+    const { session, dispatcher, commit } = openQueue('jobs', { inflightMax: 2 })
+    const received: Delivery[] = []
+    const consumer = {
+      ...{ clientId: 'again', nodeId: 'b', credit: 10, canAccept: () => true },
+      deliver: (delivery: Delivery) => received.push(delivery) > 0,
+    }
+    dispatcher.attach(consumer)
+    for (let count = 0; count < 10; count++) session.append(message)
+    await commit()
+    for (const position of [100, 101]) dispatcher.settle(consumer, { queueId: 'jobs', position }, 'done')
+    await commit()
+    assert.equal(received.length, 2)
+    dispatcher.settle(consumer, received[0] as Delivery, 'done')
+    await commit()
+    assert.equal(received.length, 3)
   })
 
   it('counts the messages that it drops to make room for a migration tail', () => {

@@ -252,6 +252,8 @@ export interface QueueConsumer {
   requestCredit?(hasPriority: boolean): void
   /** Called when the partition has confirmed the latest credit change, or cannot do so because the consumer is not attached to it. */
   creditConfirmed?(): void
+  /** Called when the partition has closed or become unreachable. It redelivers the consumer's messages, and the next attachment starts empty. */
+  detached?(): void
   /** Tells a stream reader that it is at the partition's end. Later offsets exceed `watermarkUs`, if it is given. */
   caughtUp?(watermarkUs: number | undefined): void
 }
@@ -282,7 +284,7 @@ export interface QueueAttachment {
 export interface PartitionAttachment extends QueueAttachment {
   /** Announces the consumer's credit. If it is unchanged, the partition restarts the consumer's timeout. */
   creditChanged(): void
-  /** Deletes from the partition a message that was delivered to this attachment as a stream reader. */
+  /** Completes a message that the partition does not count as held by this consumer: one read as a stream, or delivered before `detached`. */
   remove(message: MessageRef): void
 }
 
@@ -301,6 +303,8 @@ export interface PartitionConnector extends QueueConnector {
 export interface AttachmentPorts {
   readonly partitions: PartitionConnector
   readonly clock: Pick<Clock, 'schedule' | 'now' | 'wallNow'>
+  /** True while this node may have missed a resize that the other nodes have switched to. */
+  readonly mayMissResize: () => boolean
 }
 
 interface MessageRefs {

@@ -3,8 +3,8 @@
  *
  * Partitions start with equal shares. A partition with a backlog requests more and receives credit that others leave
  * unused. Partitions on the consumer's node, and those without a consumer on their own node, have priority. Invariant:
- * the shares never add up to more than the consumer's credit, because credit is revoked from one before it is granted
- * to another.
+ * the shares and the unsettled messages of earlier attachments never add up to more than the consumer's credit, because
+ * credit is revoked from one share before it is granted to another.
  */
 import type { Timer } from '../../core/ports/clock.ts'
 import type {
@@ -27,10 +27,12 @@ export class ConsumerAttachment implements QueueAttachment {
   readonly #ports: AttachmentPorts
   /** Each partition's share of the credit, by partition id. */
   readonly #shares = new Map<string, CreditShare>()
+  /** Shares of removed partitions whose messages the consumer has yet to settle, as after a timeout. */
+  readonly #removed = new Map<string, CreditShare>()
   #credit = 0
   /** With `ackTopics`, the time after which an unacknowledged message stops using the consumer's credit. */
   #heldMs = Infinity
-  /** Timer for the next rebalance; set while a partition has requested more credit. */
+  /** Timer for the next rebalance; set while a partition has requested more credit, or messages of an earlier attachment can time out. */
   #timer: Timer | undefined
   /** The latest message that `#admit` allowed on its final delivery (`Delivery.isLast`), until the consumer settles it. */
   #last: (MessageRef & { readonly sinceMs: number }) | undefined
@@ -48,6 +50,9 @@ export class ConsumerAttachment implements QueueAttachment {
       if (ids.has(id)) continue
       this.#shares.delete(id)
       share.attachment?.close()
+      share.attachment = undefined
+      share.detached()
+      if (share.earlierCount > 0) this.#removed.set(id, share)
     }
     const [first] = parts
     this.#credit = Math.min(this.#consumer.credit, first?.inflightMax ?? 0)
@@ -57,6 +62,7 @@ export class ConsumerAttachment implements QueueAttachment {
     const events = {
       onCreditRequest: () => this.#onCreditRequest(),
       onFree: () => this.#divide(),
+      onDetached: () => this.#scheduleRebalance(),
       admit: (delivery: Delivery) => this.#admit(delivery),
     }
     for (const { id } of added)
@@ -72,7 +78,7 @@ export class ConsumerAttachment implements QueueAttachment {
     if (this.#last?.position === delivery.position && this.#last.queueId === delivery.queueId)
       this.#last = undefined
     const share = this.#shares.get(delivery.queueId)
-    if (share === undefined) return
+    if (share === undefined) return this.#removed.get(delivery.queueId)?.settle(delivery, outcome)
     share.settle(delivery, outcome)
     this.#reportProgress(share)
     if (this.#timer !== undefined && share.spare > 0 && this.#isAnyStarved) share.change(-1)
@@ -99,8 +105,15 @@ export class ConsumerAttachment implements QueueAttachment {
   #revokeExcess(): void {
     const credits = Array.from(this.#shares.values(), share => [share, share.credit] as const)
     const total = credits.reduce((sum, [, credit]) => sum + credit, 0)
-    if (total <= this.#credit) return
-    for (const [share, credit] of credits) share.change(Math.floor((credit * this.#credit) / total) - credit)
+    const available = Math.max(0, this.#credit - this.#earlierCount)
+    if (total <= available) return
+    for (const [share, credit] of credits) share.change(Math.floor((credit * available) / total) - credit)
+  }
+
+  /** Number of unsettled messages that no current attachment to a partition knows. */
+  get #earlierCount(): number {
+    const all = [...this.#shares.values(), ...this.#removed.values()]
+    return all.reduce((sum, { earlierCount }) => sum + earlierCount, 0)
   }
 
   /** Lets the consumer hold only one of this queue's messages on its last allowed delivery, so that a crash cannot dead-letter several. */
@@ -112,8 +125,12 @@ export class ConsumerAttachment implements QueueAttachment {
     return true
   }
 
-  #onCreditRequest(): void {
+  #scheduleRebalance(): void {
     this.#timer ??= this.#ports.clock.schedule(REBALANCE_MS, () => this.#rebalance())
+  }
+
+  #onCreditRequest(): void {
+    this.#scheduleRebalance()
     if (!this.#isAnyStarved) return
     const nowMs = this.#ports.clock.now()
     const idle = [...this.#shares.values()].find(
@@ -145,7 +162,7 @@ export class ConsumerAttachment implements QueueAttachment {
     const all = [...this.#shares.values()]
     const fair = Math.floor(this.#credit / all.length)
     const nowMs = this.#ports.clock.now()
-    for (const share of all) share.expireHeld(this.#heldMs)
+    for (const share of [...all, ...this.#removed.values()]) share.expireHeld(this.#heldMs)
     const requesting = this.#requesting
     if (requesting.length > 0) {
       const isOneShort = requesting.some(({ credit }) => credit < fair)
@@ -159,10 +176,11 @@ export class ConsumerAttachment implements QueueAttachment {
         const kept = isOneShort ? Math.min(needed, fair) : needed
         if (kept < share.credit) share.change(kept - share.credit)
       }
-      // Credit can become free without an `onFree` call: unsettled messages may still be using it when its revocation is confirmed.
-      this.#divide()
-      this.#onCreditRequest()
     }
+    // Credit can become free without an `onFree` call: unsettled messages may still be using it when its revocation is confirmed.
+    this.#divide()
+    if (requesting.length > 0) this.#onCreditRequest()
+    else if (this.#heldMs < Infinity && this.#earlierCount > 0) this.#scheduleRebalance()
     for (const share of all) share.resetPeak()
   }
 
@@ -171,7 +189,8 @@ export class ConsumerAttachment implements QueueAttachment {
     const all = [...this.#shares.values()]
     const requesting = this.#requesting
     const among = requesting.length > 0 ? requesting : all
-    const free = this.#credit - all.reduce((sum, { taken }) => sum + taken, 0)
+    for (const [id, { earlierCount }] of this.#removed) if (earlierCount === 0) this.#removed.delete(id)
+    const free = this.#credit - this.#earlierCount - all.reduce((sum, { taken }) => sum + taken, 0)
     const credits = new Map(among.map(share => [share, share.credit]))
     for (let left = free; left > 0 && among.length > 0; left--) {
       const [least] = [...credits].reduce((found, one) => (one[1] < found[1] ? one : found))

@@ -10,8 +10,10 @@ import type {
 interface ShareEvents {
   /** Called when the partition has more messages than credit. */
   readonly onCreditRequest: () => void
-  /** Called when a credit reduction takes effect: the partition has confirmed it, or the consumer is not attached to the partition. */
+  /** Called when credit becomes free: a reduction has taken effect, or a message of an earlier attachment is settled. */
   readonly onFree: () => void
+  /** Called when the consumer is left holding messages of an attachment that has ended. */
+  readonly onDetached: () => void
   /** Returns false if the consumer must not receive this message now. */
   readonly admit: (delivery: Delivery) => boolean
 }
@@ -36,6 +38,10 @@ export class CreditShare implements QueueConsumer {
   readonly #events: ShareEvents
   /** Delivery times of the unsettled messages, by position, except those that `expireHeld` has removed. */
   readonly #held = new Map<number, number>()
+  /** Positions that were delivered again, as after a timeout, while they were in `#held`. The consumer settles each delivery. */
+  #repeated: number[] = []
+  /** The unsettled deliveries of earlier attachments. They use the consumer's credit, but the partition does not know them. */
+  #earlier: { readonly position: number; readonly sinceMs: number }[] = []
   /** The credit that the partition may still be using until it confirms the last change. */
   #creditBefore = 0
 
@@ -55,9 +61,25 @@ export class CreditShare implements QueueConsumer {
     return this.#creditBefore > this.credit
   }
 
-  /** The part of the consumer's credit that is unavailable to other partitions, including unconfirmed reductions. */
+  /** The part of the consumer's credit that is unavailable to other partitions, including unconfirmed reductions but not `earlierCount`. */
   get taken(): number {
-    return Math.max(this.credit, this.#creditBefore, this.#held.size)
+    return Math.max(this.credit, this.#creditBefore, this.#held.size + this.#repeated.length)
+  }
+
+  get earlierCount(): number {
+    return this.#earlier.length
+  }
+
+  /** Withholds the credit of the unsettled messages from the next attachment, until the consumer settles them. */
+  detached(): void {
+    const sinceMs = this.#clock.now()
+    const unsettled = [...this.#held, ...this.#repeated.map(position => [position, sinceMs] as const)]
+    if (unsettled.length === 0) return
+    this.#earlier = this.#earlier.concat(unsettled.map(([position, sinceMs]) => ({ position, sinceMs })))
+    this.#held.clear()
+    this.#repeated = []
+    this.credit = Math.max(0, this.credit - unsettled.length)
+    this.#events.onDetached()
   }
 
   change(by: number): void {
@@ -89,18 +111,41 @@ export class CreditShare implements QueueConsumer {
   }
 
   deliver(delivery: Delivery): boolean {
+    // The partition gives a last allowed delivery only to an idle consumer, but it cannot see the earlier deliveries.
+    if (delivery.isLast === true && this.earlierCount > 0) return false
     if (!this.#events.admit(delivery) || !this.#consumer.deliver(delivery)) return false
-    const { position } = delivery
+    const { position, needsTopicAck } = delivery
+    if (needsTopicAck !== true && this.#held.has(position)) this.#repeated.push(position)
     this.usedMs = this.#clock.now()
     this.#held.set(position, this.usedMs)
     this.peakHeld = Math.max(this.peakHeld, this.#held.size)
+    // One response on a topic settles all deliveries of a message.
+    if (needsTopicAck === true && this.#takeEarlier(position)) this.#events.onFree()
     return true
   }
 
   settle(delivery: MessageRef, outcome: Outcome): void {
     this.usedMs = this.#clock.now()
-    this.#held.delete(delivery.position)
+    if (this.#takeEarlier(delivery.position)) {
+      // Any other outcome is moot, because the partition has already taken the message back.
+      if (outcome === 'done') this.attachment?.remove(delivery)
+      this.#events.onFree()
+      return
+    }
+    const index = this.#repeated.indexOf(delivery.position)
+    if (index === -1) this.#held.delete(delivery.position)
+    else this.#repeated.splice(index, 1)
     this.attachment?.settle(delivery, outcome)
+  }
+
+  /** Removes a delivery from `#earlier`. Returns false if it is not there. */
+  #takeEarlier(position: number): boolean {
+    for (let index = 0; index < this.#earlier.length; index++) {
+      if (this.#earlier[index]?.position !== position) continue
+      this.#earlier.splice(index, 1)
+      return true
+    }
+    return false
   }
 
   /**
@@ -110,6 +155,7 @@ export class CreditShare implements QueueConsumer {
   expireHeld(heldMs: number): void {
     const nowMs = this.#clock.now()
     for (const [position, sinceMs] of this.#held) if (nowMs - sinceMs >= heldMs) this.#held.delete(position)
+    this.#earlier = this.#earlier.filter(({ sinceMs }) => nowMs - sinceMs < heldMs)
     if (this.peakHeld < this.credit) this.wantsCredit = false
   }
 

@@ -94,7 +94,8 @@ export class PartitionConnections implements PartitionConnector {
         this.#remote.delete(key)
         this.#ports.links.send(consumer.nodeId, { type: 'gone', taker: consumer.number })
       }
-      for (const attachment of this.#attachments.values()) if (attachment.name === name) attachment.reset()
+      for (const attachment of this.#attachments.values())
+        if (attachment.name === name && attachment.owner === this.nodeId) attachment.reset()
     } else {
       this.#open.set(name, partition)
     }
@@ -339,6 +340,7 @@ class Attachment {
   reset(): void {
     this.owner = undefined
     this.unconfirmedCreditCount = 0
+    this.consumer.detached?.()
     this.creditConfirmed()
   }
 }

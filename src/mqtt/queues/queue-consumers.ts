@@ -33,9 +33,9 @@ export interface Consumer {
   readonly consumer: QueueConsumer
   /** The unacknowledged messages that the consumer holds, in delivery order. */
   readonly held: OrderedInflightTable<Item>
+  /** Positions of the deliveries that still await a response although the consumer no longer holds them, as after a timeout. */
+  readonly released: number[]
   announcedCredit: number
-  /** Deliveries without a response, including messages that have since gone to other consumers. */
-  unacknowledgedCount: number
   /** Start of the timeout for the oldest held message. */
   sinceMs: number
   /** True if the consumer has responded since the last delivery round. */
@@ -48,18 +48,18 @@ export interface Consumer {
 }
 
 export class QueueConsumers {
-  readonly #declaration: () => Pick<QueueDeclaration, 'inflightMax' | 'ackTopics'>
+  readonly #declaration: () => Pick<QueueDeclaration, 'inflightMax'>
   all: readonly Consumer[] = []
   /** Round-robin index. */
   #next = 0
 
-  constructor(declaration: () => Pick<QueueDeclaration, 'inflightMax' | 'ackTopics'>) {
+  constructor(declaration: () => Pick<QueueDeclaration, 'inflightMax'>) {
     this.#declaration = declaration
   }
 
   add(consumer: QueueConsumer): void {
     const flags = { hasResponded: false, isSilent: false, isCreditRequested: false, isExclusive: false }
-    const counts = { announcedCredit: consumer.credit, unacknowledgedCount: 0, sinceMs: 0 }
+    const counts = { announcedCredit: consumer.credit, released: [], sinceMs: 0 }
     this.all = [...this.all, { consumer, held: new OrderedInflightTable(), ...counts, ...flags }]
   }
 
@@ -120,9 +120,25 @@ export class QueueConsumers {
     item.sinceMs = nowMs
     if (found.held.size === 0) found.sinceMs = nowMs
     found.held.set(item.position, item)
-    found.unacknowledgedCount++
     item.holder = found
     return true
+  }
+
+  /** Takes a message from its holder, if it has one. The delivery keeps using credit until `responded`. */
+  release(item: Item): void {
+    const { holder, position } = item
+    if (holder === undefined) return
+    holder.held.delete(position)
+    if (item.needsTopicAck !== true) holder.released.push(position)
+    item.holder = undefined
+  }
+
+  /** Frees the credit of a released delivery. A response to a delivery of an earlier attachment frees none. */
+  responded({ released }: Consumer, position: number): void {
+    const index = released.lastIndexOf(position)
+    if (index === -1) return
+    released[index] = released[released.length - 1] as number
+    released.pop()
   }
 
   /** Restarts the timeout of each consumer that has responded since the last call. */
@@ -147,8 +163,8 @@ export class QueueConsumers {
     }
   }
 
-  /** Returns the credit in use. With `ackTopics` a consumer may never respond, so only held messages count. */
-  #countOf({ held, unacknowledgedCount }: Consumer): number {
-    return this.#declaration().ackTopics === true ? held.size : unacknowledgedCount
+  /** Returns the credit in use. With `ackTopics` a consumer may never respond, so `released` stays empty. */
+  #countOf({ held, released }: Consumer): number {
+    return held.size + released.length
   }
 }

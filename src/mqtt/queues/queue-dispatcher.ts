@@ -36,6 +36,8 @@ const SWEEP_MS = 1000
 const IN_FLIGHT_MAX = 1_000_000
 /** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
 const BLOCKED_MAX = 1000
+/** Most messages that a replaced or orphaned partition passes on at a time. */
+const TRANSFERS_MAX = 1000
 /** Delay before a message is offered again after a consumer declined the last delivery that `deliveriesMax` allows. */
 const DECLINED_MS = 250
 /** After a consumer is lost, its node has this long to report that a message's last allowed delivery (`isLast`) was never made. */
@@ -127,10 +129,10 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
 
   settle(from: QueueConsumer, { queueId, position }: MessageRef, outcome: Outcome | 'expired'): void {
     if (this.#readers.acknowledged(from)) return
-    const item = queueId === this.#declaration().id ? this.#items.get(position) : undefined
+    const isOwn = queueId === this.#declaration().id
+    const item = isOwn ? this.#items.get(position) : undefined
     const consumer = item?.holder?.consumer === from ? item.holder : this.#consumers.find(from)
     if (consumer !== undefined) {
-      consumer.unacknowledgedCount--
       consumer.isSilent = false
       consumer.hasResponded = true
     }
@@ -138,6 +140,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     if (outcome === 'done' || outcome === 'expired') {
       if (item !== undefined) this.#complete(item, outcome)
     } else if (consumer !== undefined && item?.holder === consumer) this.#refuse(item, outcome)
+    if (consumer !== undefined && isOwn) this.#consumers.responded(consumer, position)
     this.#wake()
   }
 
@@ -149,15 +152,15 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   declined(from: QueueConsumer | undefined, { queueId, position }: MessageRef): void {
     if (queueId !== this.#declaration().id) return
     const consumer = from && this.#consumers.find(from)
-    if (consumer !== undefined) consumer.unacknowledgedCount--
     const item = this.#items.get(position)
     const isDeclined = (one: Item): boolean =>
       consumer === undefined ? one.isDue && this.#isExhausted(one) : one.holder === consumer
     if (item !== undefined && isDeclined(item)) {
-      this.#release(item)
+      this.#consumers.release(item)
       this.#counter.uncount(item)
       if (!item.isDue) this.#schedule(item, DECLINED_MS)
     }
+    if (consumer !== undefined) this.#consumers.responded(consumer, position)
     this.#wake()
   }
 
@@ -225,7 +228,8 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     // The last delivery that `deliveriesMax` allows needs an idle consumer, so no new messages are sent while such a delivery is due.
     const [retry] = this.#retries
     const isRetryWaiting = retry !== undefined && retry.isLast && retry.dueMs <= this.#nowMs
-    if (this.#successorQueue !== undefined || (!isRetryWaiting && this.#hasCredit(false))) return true
+    if (this.#successorQueue !== undefined) return this.#items.size < TRANSFERS_MAX
+    if (!isRetryWaiting && this.#hasCredit(false)) return true
     // Messages that have expired or reached `deliveriesMax` need no consumer to leave the queue.
     const publication = this.session.queue.peek()?.publication
     if (publication === undefined) return false
@@ -352,7 +356,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   #refuse(item: Item, outcome: Outcome): void {
     const { attemptsMax, deadLetters } = this.#declaration()
     this.monitor.count('refused')
-    this.#release(item)
+    this.#consumers.release(item)
     if (outcome === 'reject') this.#deadLetter(item, 'rejected')
     else if (deadLetters !== undefined && item.attempt >= attemptsMax) this.#deadLetter(item, 'attempts-max')
     else if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
@@ -400,7 +404,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   #complete(item: Item, how: 'done' | 'transferred' | 'dropped' | 'expired' | 'lost'): void {
-    this.#release(item)
+    this.#consumers.release(item)
     if (item.isDue) this.#retries = this.#retries.filter(other => other !== item)
     this.#releaseKey(item)
     this.#items.delete(item.position)
@@ -431,14 +435,9 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     this.#retries.splice(index === -1 ? this.#retries.length : index, 0, item)
   }
 
-  #release(item: Item): void {
-    item.holder?.held.delete(item.position)
-    item.holder = undefined
-  }
-
   #requeue(consumer: Consumer): void {
     for (const item of [...consumer.held.values()]) {
-      this.#release(item)
+      this.#consumers.release(item)
       this.#schedule(item, item.isLast ? DECLINE_GRACE_MS : 0)
     }
   }

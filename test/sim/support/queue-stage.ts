@@ -17,10 +17,10 @@ export class Stage {
   readonly world: World
   readonly #history = new History()
 
-  constructor(copies: number, nodes = 2) {
+  constructor(copies: number, nodes = 2, queues: readonly QueueOptions[] = []) {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    this.world = new World({ seed: 1, nodes, latency, gossip, isDetailed: false, copies })
+    this.world = new World({ seed: 1, nodes, latency, gossip, isDetailed: false, copies, queues })
   }
 
   pass(seconds: number): Promise<void> {
@@ -39,6 +39,22 @@ export class Stage {
 
   otherThan(node: SimNode): SimNode {
     return this.world.nodes.find(other => other !== node) as SimNode
+  }
+
+  /** Starts the nodes, and waits until they serve. */
+  async boot(nodes = this.world.nodes): Promise<this> {
+    for (const node of nodes) node.boot()
+    await this.pass(6)
+    return this
+  }
+
+  /** Returns the highest number of unacknowledged messages that the client has held. */
+  peakHeld(clientId: string): number {
+    const answers = this.#history.answers.filter(({ connection }) => connection.clientId === clientId)
+    const held = this.#deliveries(clientId).map(
+      (delivery, index) => index + 1 - answers.filter(({ atMs }) => atMs <= delivery.atMs).length,
+    )
+    return Math.max(0, ...held)
   }
 
   /** Declares a queue and returns its name. With `notOn` and no `options.name`, declares queues until one is not owned by that node. */
@@ -66,7 +82,7 @@ export class Stage {
   async #manage(
     task: (queues: NonNullable<SimNode['broker']>['queues']) => Promise<unknown>,
   ): Promise<unknown> {
-    const { broker } = this.world.nodes[0] as SimNode
+    const broker = this.world.nodes.find(node => node.broker !== undefined)?.broker
     let isOver = false
     const outcome = broker && task(broker.queues).finally(() => (isOver = true))
     outcome?.catch(() => undefined)

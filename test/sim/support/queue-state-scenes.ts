@@ -22,7 +22,7 @@ export async function disrupt(stage: Stage, node: SimNode, disruption: Disruptio
   await stage.pass(40)
 }
 
-function stop(node: SimNode): void {
+export function stop(node: SimNode): void {
   node.shouldRestart = false
   node.crash('killed')
 }
@@ -34,7 +34,12 @@ export async function connected(stage: Stage, clientId: string, node: SimNode): 
   return client
 }
 
-async function publish(stage: Stage, publisher: SimClient, queue: string, count: number): Promise<void> {
+export async function publish(
+  stage: Stage,
+  publisher: SimClient,
+  queue: string,
+  count: number,
+): Promise<void> {
   for (let number = 0; number < count; number++) {
     while (!publisher.publish(`$queue/${queue}/topic`, 1)) await stage.pass(0.01)
     await stage.pass(0.01)
@@ -43,7 +48,7 @@ async function publish(stage: Stage, publisher: SimClient, queue: string, count:
 }
 
 /** Starts a stream reader of the queue at `sinceUs`. The returned list grows as messages arrive. */
-function read(node: SimNode, queue: string, sinceUs = 0): { payload: string; offsetUs: number }[] {
+export function read(node: SimNode, queue: string, sinceUs = 0): { payload: string; offsetUs: number }[] {
   const got: { payload: string; offsetUs: number }[] = []
   const attachment: QueueAttachment | undefined = node.broker?.queues.connector.connect(queue, {
     ...{ clientId: 'reader', nodeId: node.nodeId, credit: 10, canAccept: () => true },
