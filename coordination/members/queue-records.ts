@@ -52,6 +52,8 @@ export class QueueRecords {
   #watch: CoordinationWatch | undefined
   /** False until the first read from the store. */
   isKnown = false
+  /** True from `reload` until the declarations have been read again. */
+  isReloading = false
 
   constructor(context: QueueRecordsContext) {
     this.#context = context
@@ -59,13 +61,26 @@ export class QueueRecords {
 
   /** Starts watching the declarations. `own` has the last known declarations of the queues that this node holds. */
   start(own: Iterable<QueueDeclaration>): void {
-    const { store, keys, onChanged } = this.#context
     for (const declaration of own) this.#knowIfCurrent(declaration)
+    this.#startWatch()
+  }
+
+  /** Reads the declarations again, without waiting for a watch that may be behind. */
+  reload(): void {
+    if (this.#watch === undefined || this.#queues.size === 0) return
+    this.isReloading = true
+    this.#watch.close()
+    this.#startWatch()
+  }
+
+  #startWatch(): void {
+    const { store, keys, onChanged } = this.#context
     this.#watch = store.watch(keys.queues, {
       onReset: entries => {
         this.#tombstones.clear()
         for (const entry of entries) this.#learn(entry)
         this.isKnown = true
+        this.isReloading = false
         const stored = new Set(entries.map(({ key }) => key))
         for (const name of this.#queues.keys())
           if (!stored.has(keys.queues + name)) this.#toRepair.set(name, 0)
@@ -89,6 +104,7 @@ export class QueueRecords {
 
   close(): void {
     this.#watch?.close()
+    this.#watch = undefined
   }
 
   all(): Iterable<QueueDeclaration> {

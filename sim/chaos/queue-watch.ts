@@ -5,17 +5,19 @@ import type { World } from '../world/world.ts'
 
 const POLL_INTERVAL_MS = 100
 
-/** Polls the nodes to record when all nodes first route messages to each queue, and whenever two nodes serve the same partition. */
+/** Polls the nodes to record `QueueOutcome.routedMs`, and whenever two nodes serve the same partition. */
 export function watchQueues(world: World): QueueOutcome {
   const routedMs = new Map<string, number>()
   const shared: QueueOutcome['shared'][number][] = []
+  let hasWaitTimedOut = false
   world.clock.repeat(POLL_INTERVAL_MS, () => {
     const isAllRouted = routedMs.size === world.queues.length
     const here = isAllRouted ? [] : world.nodes.flatMap(({ broker }) => broker?.queues.here() ?? [])
+    hasWaitTimedOut ||= world.nodes.some(({ broker }) => broker?.configuredQueues.readiness()[0]?.warns)
     for (const { name, partitions = 1 } of world.queues) {
       const routed = here.filter(queue => queue.name === name && queue.isRouted)
       if (!routedMs.has(name) && new Set(routed.map(({ partition }) => partition)).size === partitions)
-        routedMs.set(name, world.clock.now())
+        routedMs.set(name, hasWaitTimedOut ? world.clock.now() : 0)
     }
     const owners = world.nodes
       .filter(({ broker, isStopped }) => !isStopped && broker?.coordinator.mayAcknowledge() === true)

@@ -8,7 +8,7 @@ import { isDelayedByUnreachableNode, sessionsOf } from './order.ts'
 /** The data recorded for the connector workload (`--connectors`). Every published message matches every connector. */
 export interface ConnectorOutcome {
   readonly history: History
-  /** By connector, when every node first routed to it. Only messages sent after that are checked for loss and order. */
+  /** By connector, `QueueOutcome.routedMs`. Only messages sent after that are checked for loss and order. */
   readonly routedMs: ReadonlyMap<string, number>
   /** By connector, every message that its destination stored, including duplicates. */
   readonly stored: ReadonlyMap<string, readonly StoredMessage[]>

@@ -112,7 +112,7 @@ async function prepareStop(
   { onStop, drainTimeoutMs: timeoutMs }: NodeConfig['sessions'],
   stop: StopRequest,
 ): Promise<boolean> {
-  const isAble = node.readiness().every(({ ok, name }) => ok || name === 'drain')
+  const isAble = node.readiness().every(({ ok, name }) => ok || name === 'drain' || name === 'queues')
   if (timeoutMs === 0 || !stop.isGraceful || !isAble) return false
   const endMs = performance.now() + timeoutMs
   if (onStop === 'keep') {

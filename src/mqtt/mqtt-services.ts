@@ -186,8 +186,9 @@ export interface MqttServices {
   /** Absent if nothing consumes client events. */
   readonly events?: ClientEvents | undefined
   readonly reader: QueueReader
-  /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions. */
-  readonly queues?: { subscriptionsChanged(clientId: ClientId): void } | undefined
+  /** The part of `QueuePort` that is told when a consumer connects, disconnects or changes its subscriptions, or a session is lost. */
+  readonly queues?:
+    { subscriptionsChanged(clientId: ClientId): void; disown(clientId: ClientId): boolean } | undefined
   /** Throttled log of the clients that hit their subscription quota. */
   readonly overQuota: Pick<ThrottledLog, 'note'>
   /** Throttled log of the clients that exceed their publish rate limit. */

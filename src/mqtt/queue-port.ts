@@ -9,6 +9,10 @@ import type { RequestedSubscription, SubscribePacket } from './wire/control-deco
 
 /** The PUBLISH handler calls this port only for topics that begin with `$`. */
 export interface QueuePort {
+  /** Called when another node owns the session. Returns true for a partition that must be kept until its messages have been moved. */
+  disown(clientId: ClientId): boolean
+  /** True while a partition is kept after `disown`. Claiming its name would replace it. */
+  isDisowned(clientId: ClientId): boolean
   /** Creates a `QueueSession` if the id names a queue partition. Returns undefined for an ordinary client id. */
   createSession(...args: Parameters<typeof makeSession>): Session | undefined
   /** Lets a full or unknown queue refuse the PUBLISH that `slot` acknowledges. */

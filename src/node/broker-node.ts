@@ -41,6 +41,7 @@ import type { BrokerConnectors } from './connectors/broker-connectors.ts'
 import type { OfflineNodes } from './offline-nodes.ts'
 import type { BrokerControl } from './operator/broker-control.ts'
 import type { BrokerQueues } from './queues/broker-queues.ts'
+import type { ConfiguredQueues } from './queues/configured-queues.ts'
 import type { BrokerAddresses, BrokerOptions, BrokerPorts } from './broker-ports.ts'
 import { brokerReadiness, workersReadiness, type Phase } from './operator/broker-readiness.ts'
 import type { ClientHistory } from './operator/client-history.ts'
@@ -80,6 +81,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly offlineNodes: OfflineNodes
   readonly bans: Bans
   readonly queues: BrokerQueues
+  readonly configuredQueues: ConfiguredQueues
   readonly connectors: BrokerConnectors
   readonly #links: InboundLinks
   readonly #ports: BrokerPorts
@@ -121,6 +123,7 @@ export class BrokerNode implements NodeStatusSource {
     this.retainedSync = mqtt.retainedSync
     this.bans = mqtt.bans
     this.queues = mqtt.queues
+    this.configuredQueues = mqtt.configuredQueues
     this.connectors = mqtt.connectors
     this.#links = mqtt.links
     this.history = mqtt.history
@@ -221,7 +224,7 @@ export class BrokerNode implements NodeStatusSource {
     this.mqtt.sessions.accept(stream, listener)
   }
 
-  /** Calls back once, when the node begins to serve clients. */
+  /** Calls back once, when the node begins to serve. Clients and other publishers wait further, for `configuredQueues`. */
   whenServing(listener: () => void): void {
     if (this.#phase === 'serving') listener()
     else this.#onServing.push(listener)
@@ -257,6 +260,7 @@ export class BrokerNode implements NodeStatusSource {
         copy: this.copy,
       }),
       this.control.readiness(),
+      ...this.configuredQueues.readiness(),
       ...workersReadiness(this.#options, this.coordinator.members),
     ]
   }
@@ -287,6 +291,7 @@ export class BrokerNode implements NodeStatusSource {
     this.bans.close()
     this.connectors.stop()
     this.queues.stop()
+    this.configuredQueues.stop()
     this.#links.stop()
     this.tracer.close()
     this.topics.stop()
@@ -417,6 +422,7 @@ export class BrokerNode implements NodeStatusSource {
     if (this.#options.standIn === undefined) this.#links.start(this.mqtt)
     this.forwarder.peers.startRouting()
     this.mqtt.serve(this.#options.version)
+    this.configuredQueues.start()
     this.#nodeEvents.joined()
     for (const listener of this.#onServing.splice(0)) listener()
   }

@@ -21,7 +21,7 @@ export interface GrapevineNode extends NodeStatusSource, Messaging, NodeEventSou
   readonly adminUrl: string
   /** True while every readiness check passes. */
   readonly isReady: boolean
-  /** Resolves when the node first serves clients; rejects if it stops before that. */
+  /** Resolves when the node first serves clients, after any wait for its configured queues; rejects if it stops before that. */
   whenReady(): Promise<void>
   /** Resolves when the node has stopped: with the fatal error, or with undefined after `stop`. */
   readonly stopped: Promise<Error | undefined>

@@ -54,7 +54,13 @@ function openQueue(name: string, options: Partial<QueueDeclaration> = {}) {
   session.client = dispatcher
   const delivered: Delivery[] = []
   dispatcher.attach({
-    ...{ clientId: 'consumer', nodeId: 'a', credit: 10, isConnector: true, canAccept: () => true },
+    ...{
+      clientId: 'consumer',
+      nodeId: 'a',
+      credit: 10,
+      isConnector: 'connector' in options,
+      canAccept: () => true,
+    },
     deliver: delivery => delivered.push(delivery) > 0,
   })
   const commit = (): Promise<void> => {

@@ -92,6 +92,7 @@ export class SessionEstablisher {
     offeredBy?: NodeId,
   ): Promise<boolean> {
     if (this.#held.get(clientId)?.isClaimed === true) return true
+    if (this.#services.queues?.isDisowned(clientId) === true) return false
     if (this.#claims.has(clientId) || !this.#services.ownership.mayAcknowledge()) return false
     this.#claims.set(clientId, undefined)
     const claim = { clientId, cleanStart: false, expiryIntervalSeconds, will: undefined, offeredBy }

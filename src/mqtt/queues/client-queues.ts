@@ -13,6 +13,8 @@ import { refusalOf, storedForm, unsubscribe } from './queue-subscribe.ts'
 interface ClientQueuesPorts {
   readonly declarations: QueueDeclarations
   readonly connector: QueueConnector
+  /** The current epoch of the coordination store. */
+  readonly epoch: () => number
   readonly sessionOf: (clientId: ClientId) => Session | undefined
 }
 
@@ -37,6 +39,16 @@ export class ClientQueues implements QueuePort {
     return queueNameOf(args[0]) === undefined
       ? undefined
       : new QueueSession(...args, this.#ports.declarations)
+  }
+
+  disown(clientId: ClientId): boolean {
+    const session = this.#ports.sessionOf(clientId)
+    return session instanceof QueueSession && session.disown(this.#ports.epoch())
+  }
+
+  isDisowned(clientId: ClientId): boolean {
+    const session = this.#ports.sessionOf(clientId)
+    return session instanceof QueueSession && session.isDisowned
   }
 
   holdConsumers({ clientId, client }: Session): () => void {

@@ -8,19 +8,18 @@
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import type { NodeId } from '../../core/ids.ts'
 import { mix32, TopicHasher } from '../../core/interest-hash.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type {
   QueueCounters,
   QueueDeclaration,
   QueueDeclarations,
   QueueStatus,
 } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
 import { resizeMarkerTopic, queueClientId, queueFeeds, queueNameOf } from '../../core/queue-names.ts'
 import { queueOfPartition, sumCounters } from '../../core/queue-partitions.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import type { SessionRegistry } from '../session/session-registry.ts'
 import { deadLetterOf, lateMessageOf } from './dead-letter.ts'
+import { OrphanedPartitions, type OrphanedPartitionsPorts } from './orphaned-partitions.ts'
 import type { Item } from './queue-consumers.ts'
 import { QueueDispatcher } from './queue-dispatcher.ts'
 import { QueueSession } from './queue-session.ts'
@@ -34,10 +33,7 @@ const SUBSCRIPTION_OPTIONS = {
   subscriptionIdentifier: undefined,
 } as const
 
-export interface OwnedQueuesPorts {
-  readonly clock: Clock
-  readonly nodeId: NodeId
-  readonly sessions: SessionRegistry
+export interface OwnedQueuesPorts extends OrphanedPartitionsPorts {
   readonly services: Pick<MqttServices, 'ownership' | 'barrier'>
   readonly queues: DeclaredQueues
   /** The ready members that support queues. This node is among them only while it is ready. */
@@ -50,8 +46,6 @@ export interface OwnedQueuesPorts {
    */
   readonly ownerOf: (clientId: string) => Promise<NodeId | undefined>
   readonly isRetired: (nodeId: NodeId) => boolean
-  /** Resolves to true once the message is stored on, or in the outbox for, each destination node; to false if its queue refuses it. */
-  readonly publish: (publication: Publication) => Promise<boolean>
   /** Called when a partition opens here, and without a dispatcher when it closes. */
   readonly onOpenChanged: (name: string, dispatcher: QueueDispatcher | undefined) => void
   /** Called when the declaration of an open partition has been updated. */
@@ -91,10 +85,12 @@ export class OwnedQueues {
   /** Partitions that are declared or may have a session here. */
   readonly #known = new Set<string>()
   readonly #hasher = new TopicHasher('queues')
+  readonly #orphans: OrphanedPartitions
   #timer: Timer | undefined
 
   constructor(ports: OwnedQueuesPorts) {
     this.#ports = ports
+    this.#orphans = new OrphanedPartitions(ports, this.totals)
   }
 
   start(): void {
@@ -110,6 +106,7 @@ export class OwnedQueues {
     this.#timer?.cancel()
     for (const { dispatcher } of this.#open.values()) dispatcher.close()
     this.#open.clear()
+    this.#orphans.stop()
   }
 
   here(): readonly QueueStatus[] {
@@ -147,10 +144,12 @@ export class OwnedQueues {
     for (const name of queues.parts.keys()) this.#known.add(name)
     for (const name of this.#known) {
       const session = sessions.sessions.get(queueClientId(name))
-      const declaration = queues.parts.get(name)
+      const isDisowned = session instanceof QueueSession && session.isDisowned
+      const declaration = isDisowned ? undefined : queues.parts.get(name)
       if (declaration === undefined && session === undefined) this.#known.delete(name)
       if (!(session instanceof QueueSession)) {
         this.#close(name)
+        this.#orphans.close(name)
         continue
       }
       // The session is obsolete if its queue was deleted, even if the name was declared again while this node was down.
@@ -163,6 +162,12 @@ export class OwnedQueues {
       else if (open !== undefined && open.declaration.id !== declaration?.id) this.#detach(name, session)
       if (session.departure !== undefined) continue
       session.abandonTails(this.#ports.isRetired)
+      const { declaredAs, successor } = session
+      if (declaredAs !== undefined && successor !== undefined) {
+        this.#orphans.advance(session, declaredAs, successor)
+        continue
+      }
+      this.#orphans.close(name)
       if (isOver) sessions.held.endOwned(session, 'anew')
       else if (sessions.isDraining) this.#detach(name, session)
       else if (!session.isClaimed) this.#claim(name)
@@ -242,6 +247,7 @@ export class OwnedQueues {
       announcementCount: 0,
     }
     this.#open.set(name, open)
+    session.setRoute(declaration)
     this.#subscribe(open)
     session.disconnectedAtMs = undefined
     session.open(declaration)

@@ -47,6 +47,8 @@ const POSITIONS = 1_000_000
  * session takes no new messages.
  */
 export class QueueSession extends Session {
+  /** Shared with `#declaration`, which is created before `this` exists. */
+  readonly #state: { isDisowned: boolean }
   readonly #declaration: () => QueueDeclaration | undefined
   readonly #declarations: QueueDeclarations
   readonly #queueName: string
@@ -74,8 +76,10 @@ export class QueueSession extends Session {
   onChanged: () => void = () => this.send()
   /** Set while a connector runs here. A routed message for which it returns false is not enqueued, unless a queue transferred it. */
   wants: ((publication: Publication) => boolean) | undefined
+  /** Set once this partition is orphaned and the members route their messages to the queue's current partitions. */
+  isMember: ((incarnation: Incarnation) => boolean) | undefined
   /** Ids that may arrive twice: those of restored messages, of transferred ones such as dead letters, and of all after a resize. */
-  readonly #recentIds = new RecentIds()
+  #recentIds = new RecentIds()
 
   constructor(
     clientId: ClientId,
@@ -85,7 +89,9 @@ export class QueueSession extends Session {
     declarations: QueueDeclarations,
   ) {
     const name = queueNameOf(clientId) ?? ''
-    const declaration = (): QueueDeclaration | undefined => declarations.parts.get(name)
+    const state = { isDisowned: false }
+    const declaration = (): QueueDeclaration | undefined =>
+      state.isDisowned ? undefined : declarations.parts.get(name)
     const options = {
       ...services.options,
       get queueBytesMax() {
@@ -99,6 +105,7 @@ export class QueueSession extends Session {
       queueDrop: 'oldest' as const,
     }
     super(clientId, token, isClaimed, { ...services, options })
+    this.#state = state
     this.#declaration = declaration
     this.#declarations = declarations
     this.#queueName = queueOfPartition(name)
@@ -162,6 +169,14 @@ export class QueueSession extends Session {
     return (this.#partitionRoute ??= partitionRoute(this.declaredAs ?? this.#declaration()))
   }
 
+  /** Withdraws the subscriptions if their route does not fit, as when the queue was declared again with another number of partitions. */
+  setRoute(declaration: QueueDeclaration): void {
+    const route = partitionRoute(declaration)
+    if (route === this.partitionRoute) return
+    for (const [filter] of [...this.subscriptions]) this.subscriptions.remove(filter)
+    this.#partitionRoute = route
+  }
+
   /** Packet identifiers come from the consumers' connections, so they do not limit the queue. */
   protected override get positionsInFlight(): number {
     return Number.MAX_SAFE_INTEGER
@@ -189,6 +204,9 @@ export class QueueSession extends Session {
   }
 
   open(declaration: QueueDeclaration): void {
+    // The queue was declared again in an emptied coordination store, which may have issued the same incarnations, and so the same ids.
+    if (this.declaredAs !== undefined && this.declaredAs.id !== declaration.id)
+      this.#recentIds = new RecentIds()
     this.#mark = { ...this.#mark, declaration, positionsTo: this.queue.nextPosition + POSITIONS }
     this.saveRecord()
     this.reservedAt = this.#queueServices.journal.appended
@@ -260,8 +278,50 @@ export class QueueSession extends Session {
     return now?.id === (part?.of.id ?? id) && (now.growth ?? 0) > (part?.growth ?? growth)
   }
 
+  /** True if another node owns the partition of this name, and this session is kept only as an orphan. */
+  get isDisowned(): boolean {
+    return this.#state.isDisowned
+  }
+
+  /**
+   * Called when another node owns the partition. Returns true if this session must be kept, because that node created its own partition
+   * in a replaced coordination store and lacks these messages. `epoch` is the store's current one.
+   */
+  disown(epoch: number): boolean {
+    const { declaredAs } = this
+    const queue = this.#declarations.get(this.#queueName)
+    if (declaredAs === undefined || queue === undefined || this.queue.size === 0) return false
+    const { id } = declaredAs.part?.of ?? declaredAs
+    if (queue.former?.includes(id) === true) return false
+    if (id === queue.id) {
+      if (!this.isClaimed || this.token.epoch >= epoch) return false
+      // With an id of its own, the session is still recognized as an orphan after a restart.
+      const { part } = declaredAs
+      this.open({
+        ...declaredAs,
+        id: `${declaredAs.id}~`,
+        part: part && { ...part, of: { ...part.of, id: `${id}~` } },
+      })
+    }
+    this.isClaimed = false
+    return (this.#state.isDisowned = true)
+  }
+
+  /** If this partition is orphaned (see orphaned-partitions.ts), the queue that now has its queue's name. */
+  get successor(): QueueDeclaration | undefined {
+    if (this.#declaration() !== undefined || this.declaredAs === undefined) return undefined
+    const { id } = this.declaredAs.part?.of ?? this.declaredAs
+    const queue = this.#declarations.get(this.#queueName)
+    return queue === undefined || queue.id === id || queue.former?.includes(id) === true ? undefined : queue
+  }
+
   /** False if the publication belongs to another partition. */
   #isForThisPartition(publication: Publication): boolean {
+    if (this.isMember !== undefined) {
+      // An orphaned partition still takes the messages that an earlier incarnation spooled for it.
+      const { id } = publication
+      if (id === undefined || isTransferred(publication) || this.isMember(id.incarnation)) return false
+    }
     const declaration = this.#declaration() ?? this.declaredAs
     return declaration === undefined || (!this.#isReplaced && isFor(declaration, publication))
   }

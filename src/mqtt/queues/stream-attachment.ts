@@ -3,7 +3,8 @@
  *
  * Invariant, if node clocks are synchronized: the offset passed on with a message is no later than the enqueue time of any message that the
  * reader has yet to receive from the partitions in `#partitions`. A reader that resumes from that offset skips none of those messages, but
- * may see others again. The merge does not wait long for an unreachable partition; offsets stop advancing instead.
+ * may see others again. The merge does not wait long for an unreachable partition; offsets stop advancing instead. They also stop while
+ * `#partitions` may lack the new partitions of a resize that are already in use.
  */
 import type { Timer } from '../../core/ports/clock.ts'
 import type {
@@ -44,6 +45,8 @@ export class StreamAttachment implements QueueAttachment {
   readonly #openedMs: number
   /** The requested start, with `latest` or any future time resolved to the time of the subscription. */
   readonly #resolvedMs: number
+  /** The offset that was passed on last. */
+  #offsetUs: number
   #unacknowledgedCount = 0
   #timer: Timer | undefined
 
@@ -53,6 +56,7 @@ export class StreamAttachment implements QueueAttachment {
     this.#sinceMs = sinceMs
     this.#openedMs = ports.clock.now()
     this.#resolvedMs = Math.min(sinceMs, Math.floor(ports.clock.wallNow()))
+    this.#offsetUs = Math.round(this.#resolvedMs * 1000)
   }
 
   setPartitions(parts: readonly QueueDeclaration[]): void {
@@ -137,7 +141,7 @@ export class StreamAttachment implements QueueAttachment {
   #merge(): void {
     while (this.#unacknowledgedCount < this.#consumer.credit) {
       let oldest: Partition | undefined
-      let offsetUs = Infinity
+      let offsetUs = this.#ports.mayMissResize() ? this.#offsetUs : Infinity
       let awaitedUntilMs = -Infinity
       for (const partition of this.#partitions.values()) {
         offsetUs = Math.min(offsetUs, resumeUs(partition))
@@ -156,6 +160,7 @@ export class StreamAttachment implements QueueAttachment {
         return
       }
       if (!this.#consumer.deliver({ ...delivery, offsetUs })) return
+      this.#offsetUs = offsetUs
       this.#unacknowledgedCount++
       oldest.buffer.shift()
     }

@@ -17,7 +17,7 @@ import { willRecord } from './will.ts'
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
 
-type HeldServices = Pick<MqttServices, 'ownership' | 'clock' | 'timeline' | 'events' | 'stats'>
+type HeldServices = Pick<MqttServices, 'ownership' | 'clock' | 'timeline' | 'events' | 'stats' | 'queues'>
 
 export class HeldSessions implements SessionHolder {
   readonly #services: HeldServices
@@ -130,7 +130,7 @@ export class HeldSessions implements SessionHolder {
 
   surrender(clientId: ClientId, isWillDue = false): void {
     const session = this.#byId.get(clientId)
-    if (session === undefined) return
+    if (session === undefined || this.#services.queues?.disown(clientId) === true) return
     this.cancelConnect(clientId)
     if (!isWillDue) this.#wills.cancel(clientId)
     this.#dropClient(session, 'the session was taken over on another node')

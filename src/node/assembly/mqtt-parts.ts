@@ -11,6 +11,7 @@ import { BrokerConnectors, NO_CONNECTORS } from '../connectors/broker-connectors
 import { ClientEventRelay } from '../events/client-event-relay.ts'
 import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../queues/broker-queues.ts'
+import { ConfiguredQueues } from '../queues/configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
@@ -18,6 +19,7 @@ export interface MqttParts {
   readonly retainedPlacement: RetainedPlacement
   readonly bans: Bans
   readonly queues: BrokerQueues
+  readonly configuredQueues: ConfiguredQueues
   readonly connectors: BrokerConnectors
   readonly links: InboundLinks
   readonly history: ClientHistory
@@ -82,6 +84,13 @@ export function assembleMqtt(
     { transport, replica: mqtt.retained, placement: retainedPlacement, clock, timeline, logger },
     retained,
   )
+  const configured = (options.declared ?? []).map(({ name }) => name)
+  const configuredQueues = new ConfiguredQueues(configured, {
+    clock,
+    logger,
+    isRouted: name => queues.isRouted(name),
+  })
+  if (configured.length > 0) void mqtt.sessions.delayConnects(configuredQueues.ready)
   const connectors = new BrokerConnectors(queues, {
     adapters: ports.connectors ?? NO_CONNECTORS,
     timeline,
@@ -96,5 +105,5 @@ export function assembleMqtt(
     forwarder.publishers.setEnabled(connectors.needsPublishers)
     links.declarationsChanged()
   })
-  return { retainedPlacement, bans, queues, connectors, links, history, mqtt, retainedSync }
+  return { retainedPlacement, bans, queues, configuredQueues, connectors, links, history, mqtt, retainedSync }
 }

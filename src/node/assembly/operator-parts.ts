@@ -43,7 +43,7 @@ export function assembleOperator(
     topics: new TopicSampler({ clock, point: parts.localRouter.point, retained }),
     messages: new OperatorMessages({
       ...{ clock, random, timeline, retained, publications, options: options.mqtt },
-      isServing: () => isServing() && coordinator.mayAcknowledge(),
+      isServing: () => isServing() && parts.configuredQueues.isReady && coordinator.mayAcknowledge(),
     }),
   }
 }

@@ -2,7 +2,7 @@
 import { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
-import { decodeOwnership } from '../../../coordination/records/session-record.ts'
+import { decodeOwnership, type StoredOwnership } from '../../../coordination/records/session-record.ts'
 import { QueueChannel } from '../../../coordination/transfer/queue-channel.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
@@ -41,6 +41,8 @@ import { putBack, redrive, type RedrivePorts } from '../../mqtt/queues/redrive.t
 import { QueueResizer, type ResizerPorts } from './queue-resizer.ts'
 import { updatedDeclaration } from './queue-update.ts'
 import { PartitionBalancer } from './partition-balancer.ts'
+import { ReclaimWatch } from './reclaim-watch.ts'
+import { hasRoutesTo, type PartitionRoutesPorts } from './partition-routes.ts'
 
 export { isForRoute } from '../../mqtt/queues/key-order.ts'
 
@@ -61,7 +63,8 @@ interface QueuePorts {
   readonly growth: Omit<
     ResizerPorts,
     'clock' | 'incarnations' | 'memory' | 'countersOf' | 'onReady' | 'others' | 'announceRouted'
-  >
+  > &
+    Pick<PartitionRoutesPorts, 'remote'>
 }
 
 export class BrokerQueues implements QueueControl {
@@ -81,6 +84,8 @@ export class BrokerQueues implements QueueControl {
   #owned: OwnedQueues | undefined
   #resizer: QueueResizer | undefined
   #checkTimer: Timer | undefined
+  /** Set by `load`, because stored partitions can lose their ownership before `start`. */
+  #sessions: MqttBroker['sessions']['sessions'] | undefined
   #mqtt: MqttBroker | undefined
   readonly #publish = (message: Publication): Promise<boolean> =>
     this.#mqtt?.publications.publishAndWait(message) ?? Promise.reject(new Error('the node has not joined'))
@@ -109,11 +114,13 @@ export class BrokerQueues implements QueueControl {
       ...ports,
       partitions: this.partitionConnections,
       partsOf: name => this.records.partsOf(name),
+      mayMissResize: () => this.records.isReloading || !coordinator.mayAcknowledge(),
     })
     this.clients = new ClientQueues({
       declarations: this.records,
       connector: this.connector,
-      sessionOf: clientId => this.#mqtt?.sessions.sessions.get(clientId),
+      epoch: () => coordinator.epoch.current,
+      sessionOf: clientId => this.#sessions?.get(clientId),
     })
     transport.addPeerListener({
       onPeerUp: (peer, features) => {
@@ -136,6 +143,7 @@ export class BrokerQueues implements QueueControl {
    * resize, and would otherwise take the new partitions' messages too. Rejects with COORDINATION_UNAVAILABLE.
    */
   load(mqtt: MqttBroker): Promise<void> {
+    this.#sessions = mqtt.sessions.sessions
     return new Promise((resolve, reject) => {
       const timer = this.#ports.clock.schedule(LOAD_TIMEOUT_MS, () =>
         reject(
@@ -174,6 +182,12 @@ export class BrokerQueues implements QueueControl {
       },
       isRetired: id => coordinator.knownNodes.retired.has(id) && !this.#ports.transport.isUp(id),
       publish: this.#publish,
+      isRouted: name => this.isRouted(name),
+      isMember: incarnation => coordinator.members.some(member => member.incarnation === incarnation),
+      whenFlushed: done => {
+        if (coordinator.ownership.awaitedOwners().length > 0) return
+        this.#ports.growth.forwarder.whenFlushed(unflushed => unflushed.length === 0 && done())
+      },
       onOpenChanged: (name, dispatcher) => {
         this.partitionConnections.setOpen(name, dispatcher)
         this.onPartitionChanged(name, dispatcher)
@@ -183,7 +197,14 @@ export class BrokerQueues implements QueueControl {
     this.#owned.start()
     // After the store is replaced, retry a failed repair as soon as this node re-registers. Other nodes refuse new queue names only until
     // this node has also reclaimed its sessions (see `#declare`).
-    coordinator.addListener({ onMembersChanged: () => this.records.repair() })
+    coordinator.addListener({
+      onMembersChanged: () => this.records.repair(),
+      // While this node was not a member, the others did not wait for it before they switched to new partitions.
+      onResumed: (lost, wasAway) => {
+        if (wasAway) this.records.reload()
+        if (lost.some(clientId => queueNameOf(clientId) !== undefined)) this.#changed()
+      },
+    })
     const memory = coordinator.epoch
     this.#resizer = new QueueResizer(
       {
@@ -206,10 +227,23 @@ export class BrokerQueues implements QueueControl {
       canOwn: (member, declaration) => this.#canOwn(member, declaration),
       migrate: async (partition, to) => this.#owned?.migrate(partition, to),
     })
+    const reclaims = new ReclaimWatch({
+      nodeId,
+      epoch: () => coordinator.epoch.current,
+      members: () => coordinator.members,
+      partitions: () =>
+        [...this.records.parts.keys()].flatMap(name => mqtt.sessions.sessions.get(queueClientId(name)) ?? []),
+      recordOf: clientId => this.#recordOf(clientId),
+      surrender: clientId => {
+        coordinator.ownership.claims.surrender([clientId])
+        this.#changed()
+      },
+    })
     this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
       this.records.repair()
       this.#declareMissing()
       this.#resizer?.check()
+      reclaims.check()
       if (!mqtt.sessions.isDraining) balancer.check()
     })
     this.#declareMissing()
@@ -218,6 +252,17 @@ export class BrokerQueues implements QueueControl {
   /** True once this node publishes to the new partitions of every resized ordered queue, or its wait at startup has timed out. */
   isReady(): boolean {
     return this.#resizer?.isReady() ?? false
+  }
+
+  /** Resolves to true if the queue is declared, and this node routes messages to all its partitions. */
+  async isRouted(name: string): Promise<boolean> {
+    const queue = this.records.get(name)
+    if (queue === undefined) return false
+    return hasRoutesTo(queue, {
+      remote: this.#ports.growth.remote,
+      sessionOf: clientId => (this.clients.isDisowned(clientId) ? undefined : this.#sessions?.get(clientId)),
+      ownerOf: clientId => this.#ownerOf(clientId),
+    })
   }
 
   stop(): void {
@@ -407,8 +452,12 @@ export class BrokerQueues implements QueueControl {
   }
 
   async #ownerOf(clientId: string): Promise<NodeId | undefined> {
+    return (await this.#recordOf(clientId))?.node
+  }
+
+  async #recordOf(clientId: string): Promise<StoredOwnership | undefined> {
     const { entry } = await this.#ports.store.get(this.#keys.session(clientId))
-    return entry && decodeOwnership(entry)?.node
+    return entry && decodeOwnership(entry)
   }
 }
 

@@ -1,10 +1,11 @@
 /**
  * Resizes a queue: the old and new partitions coexist until the old ones are empty.
  *
- * Each node switches once it has routes to all new partitions, then sends the old ones a marker message, after its earlier publications.
- * For an ordered queue it first waits until all members have those routes, so that they switch together and a publisher can move between
- * nodes. Invariant: only the publishing node chooses between old and new partitions. The new partitions of an ordered queue deliver nothing
- * until every node has switched and the old partitions are empty. An offline node gets `OFFLINE_WAIT_MS` to switch.
+ * Each node switches once all members have routes to all new partitions, then sends the old ones a marker message, after its earlier
+ * publications. Nodes therefore switch together, so that a publisher can move between them, and the new partitions stay empty while any
+ * member issues stream offsets that cover only the old ones. Invariant: only the publishing node chooses between old and new partitions.
+ * The new partitions of an ordered queue deliver nothing until every node has switched and the old partitions are empty. An offline node
+ * gets `OFFLINE_WAIT_MS` to switch.
  */
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
 import type { Incarnation } from '../../core/ids.ts'
@@ -123,11 +124,12 @@ export class QueueResizer {
       const mayWait = growth > memory.growth && older !== undefined && older.open.length > 0
       if (mayWait && !this.#isRouted(declaration)) break
       if (growth > this.#routedGrowth) this.#ports.announceRouted((this.#routedGrowth = growth))
-      if (mayWait && ordered === true && !this.#areOthersRouted(growth)) break
+      if (mayWait && !this.#areOthersRouted(growth, ordered === true)) break
       router.growth = growth
       memory.noteGrowth(growth)
     }
-    if (this.#isBehind()) this.#pollTimer ??= this.#ports.clock.schedule(SWITCH_POLL_MS, () => this.#poll())
+    if (this.#resized().some(({ growth = 0 }) => growth > router.growth))
+      this.#pollTimer ??= this.#ports.clock.schedule(SWITCH_POLL_MS, () => this.#poll())
   }
 
   #poll(): void {
@@ -136,11 +138,16 @@ export class QueueResizer {
     if (!this.#isBehind() || this.#ports.clock.now() >= (this.#startByMs ?? Infinity)) this.#ports.onReady()
   }
 
-  /** Ignores starting members, which wait up to `START_WAIT_MS` for routes before serving, and older releases, which report none. */
-  #areOthersRouted(growth: number): boolean {
+  /**
+   * Ignores release 0.1.0, which reports no routes. For an ordered queue it also ignores starting members, which wait up to
+   * `START_WAIT_MS` for routes before serving.
+   */
+  #areOthersRouted(growth: number, isOrdered: boolean): boolean {
     return this.#ports
       .others()
-      .every(({ state, routedGrowth = growth }) => state === 'joining' || routedGrowth >= growth)
+      .every(
+        ({ state, routedGrowth = growth }) => (isOrdered && state === 'joining') || routedGrowth >= growth,
+      )
   }
 
   #isRouted(declaration: QueueDeclaration): boolean {

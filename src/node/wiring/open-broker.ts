@@ -24,7 +24,6 @@ import type { NodeMembership } from './open-membership.ts'
 import type { NodeReplication } from './open-replication.ts'
 import type { NodeStorage } from './open-storage.ts'
 import type { Startup } from './startup.ts'
-import { whenQueuesExist } from './when-queues-exist.ts'
 
 export interface OpenBroker {
   readonly broker: BrokerNode
@@ -100,7 +99,7 @@ export async function openBroker(
     options,
   )
   closers.add(() => broker.stop())
-  const ready = broker.mqtt.sessions.delayConnects(whenQueuesExist(broker, options.declared ?? [], clock))
+  const ready = broker.configuredQueues.ready
   const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready }, options.mqtt)
   closers.add(() => messaging.close())
   return { broker, mesh, replication, events, messaging, webhooks, listeners }

@@ -14,6 +14,7 @@ export interface ReadinessCheck {
     | 'drain'
     | 'copy'
     | 'workers'
+    | 'queues'
   readonly ok: boolean
   /** Marks a problem that needs operator action but does not itself fail the check. */
   readonly warns?: boolean

@@ -1,0 +1,89 @@
+/**
+ * Holds back all publishers of a starting node until it routes to the queues and connectors in its configuration. Only a serving node
+ * creates partitions, so without this wait the first messages could be acknowledged and miss them.
+ */
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+
+const POLL_MS = 20
+/** The wait is bounded, because a queue may be impossible to create, as while a member runs an older release. */
+const TIMEOUT_MS = 5000
+const POLL_AFTER_TIMEOUT_MS = 1000
+
+interface ConfiguredQueuesPorts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly isRouted: (name: string) => Promise<boolean>
+}
+
+export class ConfiguredQueues {
+  /** True once the node may accept messages from any source: it serves, and the queues exist or the wait has timed out. */
+  isReady = false
+  readonly #ready = Promise.withResolvers<void>()
+  readonly #ports: ConfiguredQueuesPorts
+  readonly #isAnyConfigured: boolean
+  readonly #missing: Set<string>
+  #pollTimer: Timer | undefined
+  #timeoutTimer: Timer | undefined
+  #isStopped = false
+
+  constructor(names: readonly string[], ports: ConfiguredQueuesPorts) {
+    this.#ports = ports
+    this.#missing = new Set(names)
+    this.#isAnyConfigured = names.length > 0
+  }
+
+  /** Resolves when `isReady` becomes true. */
+  get ready(): Promise<void> {
+    return this.#ready.promise
+  }
+
+  /** Call when the node begins to serve. */
+  start(): void {
+    if (!this.#isAnyConfigured) return this.#open()
+    this.#timeoutTimer = this.#ports.clock.schedule(TIMEOUT_MS, () => {
+      this.#ports.logger.warn(
+        'accepting messages although configured queues or connectors are not available: they miss the messages published until then; see grapevine queues list',
+        { event: 'queue.missing', queues: [...this.#missing] },
+      )
+      this.#open()
+    })
+    void this.#poll()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#pollTimer?.cancel()
+    this.#timeoutTimer?.cancel()
+  }
+
+  /** After the timeout the check only warns, so that it cannot block the rolling upgrade that the queue may be waiting for. */
+  readiness(): ReadinessCheck[] {
+    if (!this.#isAnyConfigured) return []
+    const missing = [...this.#missing].join(', ')
+    if (!this.isReady) return [{ name: 'queues', ok: false, detail: `waiting for ${missing}` }]
+    if (missing === '')
+      return [
+        { name: 'queues', ok: true, detail: 'the configured queues and connectors were found at startup' },
+      ]
+    const detail = `configured but not available, so their messages are not stored: ${missing}`
+    return [{ name: 'queues', ok: true, warns: true, detail }]
+  }
+
+  async #poll(): Promise<void> {
+    const { clock, isRouted } = this.#ports
+    const names = [...this.#missing]
+    const routed = await Promise.all(names.map(name => isRouted(name)))
+    if (this.#isStopped) return
+    for (const [index, name] of names.entries()) if (routed[index] === true) this.#missing.delete(name)
+    if (this.#missing.size === 0) return this.#open()
+    this.#pollTimer = clock.schedule(this.isReady ? POLL_AFTER_TIMEOUT_MS : POLL_MS, () => void this.#poll())
+  }
+
+  #open(): void {
+    this.#timeoutTimer?.cancel()
+    this.isReady = true
+    this.#ready.resolve()
+  }
+}

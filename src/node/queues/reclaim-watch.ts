@@ -1,0 +1,51 @@
+/**
+ * Finds local partitions whose ownership record another node has overwritten in a replaced coordination store.
+ *
+ * A node with an empty data directory does not wait for the nodes that are down, so it may create a partition that one of them holds. If
+ * that node returns with the higher token, it reclaims the record without telling anyone, and both would serve the partition.
+ */
+import type { StoredOwnership } from '../../../coordination/records/session-record.ts'
+import { compareTokens, type ClientId, type NodeId } from '../../core/ids.ts'
+import type { Member } from '../../core/ports/membership.ts'
+import type { Session } from '../../mqtt/session/session.ts'
+
+interface ReclaimWatchPorts {
+  readonly nodeId: NodeId
+  readonly epoch: () => number
+  readonly members: () => readonly Pick<Member, 'incarnation' | 'claimedEpoch'>[]
+  /** The local sessions of all declared partitions. */
+  readonly partitions: () => readonly Session[]
+  readonly recordOf: (clientId: ClientId) => Promise<StoredOwnership | undefined>
+  readonly surrender: (clientId: ClientId) => void
+}
+
+export class ReclaimWatch {
+  readonly #ports: ReclaimWatchPorts
+  /** Identifies the members that had reclaimed their sessions when the records were last read. */
+  #checked = ''
+
+  constructor(ports: ReclaimWatchPorts) {
+    this.#ports = ports
+  }
+
+  /** Reads the records of the partitions from earlier epochs whenever a further member has reclaimed its sessions. Call periodically. */
+  check(): void {
+    const { members, partitions } = this.#ports
+    const epoch = this.#ports.epoch()
+    const reclaimed = members().filter(({ claimedEpoch }) => claimedEpoch === epoch)
+    const state = [epoch, ...reclaimed.map(({ incarnation }) => incarnation)].join()
+    if (state === this.#checked) return
+    this.#checked = state
+    for (const session of partitions())
+      if (session.isClaimed && session.token.epoch < epoch)
+        this.#verify(session).catch(() => (this.#checked = ''))
+  }
+
+  async #verify(session: Session): Promise<void> {
+    const { nodeId, recordOf, partitions, surrender } = this.#ports
+    const record = await recordOf(session.clientId)
+    if (record?.how !== 'reclaimed' || record.node === nodeId) return
+    const isHeld = partitions().includes(session) && session.isClaimed && session.departure === undefined
+    if (isHeld && compareTokens(record.token, session.token) > 0) surrender(session.clientId)
+  }
+}
