@@ -56,6 +56,12 @@ export const retainedInOrder: Checker = outcome => {
     if (!isRetained)
       newestLive.set(key, live !== undefined && live.sequence > publish.sequence ? live : publish)
     else if (live !== undefined && live.sequence > publish.sequence && !mayBeAfter(publish, live)) {
+      // After a refused SUBSCRIBE, the next one is a new subscription. A message without RETAIN has not replaced its stored message.
+      const wasResubscribed = history.attempts.some(
+        ({ clientId, refusedMs = 0 }) =>
+          clientId === connection.clientId && refusedMs > (live.sends[0]?.atMs ?? 0) && refusedMs < atMs,
+      )
+      if (wasResubscribed && !live.retain) continue
       const detail = `${connection.clientId} received the stored ${payload} on ${topic} after the live ${nameOf(live)}`
       violations.push({ invariant: 24, atMs, detail })
     }
