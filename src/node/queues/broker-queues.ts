@@ -4,6 +4,7 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { decodeOwnership, type StoredOwnership } from '../../../coordination/records/session-record.ts'
 import { QueueChannel } from '../../../coordination/transfer/queue-channel.ts'
+import { connectorFeature } from '../../core/connector-queue.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
@@ -298,8 +299,8 @@ export class BrokerQueues implements QueueControl {
   }
 
   #canOwn(member: NodeId, { connector }: QueueDeclaration): boolean {
-    const isCapable = member === this.#ports.nodeId || this.#supports(member, peerFeatures.connectors)
-    return isCapable || connector === undefined
+    if (connector === undefined || member === this.#ports.nodeId) return true
+    return this.#supports(member, connectorFeature(connector))
   }
 
   async declare(options: QueueOptions): ReturnType<QueueControl['declare']> {
@@ -355,7 +356,7 @@ export class BrokerQueues implements QueueControl {
   }
 
   #incompatibleMembers({ partitions = 1, connector }: QueueOptions): readonly NodeId[] {
-    if (connector !== undefined) return this.lacking(peerFeatures.connectors)
+    if (connector !== undefined) return this.lacking(connectorFeature(connector))
     return partitions === 1 ? [] : this.lacking(peerFeatures.partitions)
   }
 
