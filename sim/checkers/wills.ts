@@ -13,6 +13,8 @@ const KEEP_ALIVE_TIMEOUT_MS = 45_000
 const AFTER_FAULT_MS = 65_000
 /** Time allowed for a broker that has read a DISCONNECT to delete the will from the coordination store. */
 const DISCONNECT_RECORDED_MS = 1000
+/** Longest time for which a node pursues the claim of a CONNECT, even if its connection has closed. */
+const CLAIM_MS = 30_000
 /** Longest delay tolerated after a will is due. Each fault lasts under 30 s, so a leader should publish the will between faults. */
 const LATEST_MS = 600_000
 
@@ -121,12 +123,19 @@ function delayMsOf({ will, expirySeconds }: ConnectionRecord): number {
   return Math.min(will?.delaySeconds ?? 0, expirySeconds) * 1000
 }
 
-/** When the client next requested Clean Start, which ends the session; Infinity if it never did. */
-function cleanStartMs({ history }: Outcome, { clientId, number }: ConnectionRecord): number {
-  const next = history.connections.find(
-    other => other.clientId === clientId && other.number > number && other.cleanStart,
+/** When a Clean Start may first have ended the connection's session; Infinity if none did. An earlier CONNECT may still be claiming it. */
+function cleanStartMs({ history }: Outcome, connection: ConnectionRecord): number {
+  const isEffectiveLater = ({
+    number,
+    connackWrittenMs,
+    connectReadMs = -Infinity,
+  }: ConnectionRecord): boolean =>
+    number > connection.number ||
+    (connackWrittenMs ?? connectReadMs + CLAIM_MS) > (connection.connackWrittenMs ?? 0)
+  const first = history.connections.find(
+    other => other.clientId === connection.clientId && other.cleanStart && isEffectiveLater(other),
   )
-  return next?.connectSentMs ?? Infinity
+  return first?.connectSentMs ?? Infinity
 }
 
 function earliestMs({ faultPeriods, clockAheadMs }: Outcome, connection: ConnectionRecord): number {

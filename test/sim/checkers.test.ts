@@ -453,6 +453,18 @@ describe('Invariant checkers of chaos runs', () => {
       finds(run)
     })
 
+    it('allows an early will if the Clean Start of an earlier, unanswered CONNECT took the session over', () => {
+      const { run, watcher, will } = withWill()
+      const unanswered = { reasonCode: undefined, connackMs: undefined, connackWrittenMs: undefined }
+      const early = run.connect('x', 'node-2', 100, { ...unanswered, cleanStart: true })
+      const ownWill = { topic: 'w/x', payload: 'will:x:4', delaySeconds: 3 }
+      run.connect('x', 'node-1', 200, { will: ownWill, sessionPresent: false, closedMs: 500 })
+      run.deliver(watcher, will, 510, { payload: ownWill.payload, topic: ownWill.topic })
+      finds(run, 'wills')
+      early.connectReadMs = 101
+      finds(run)
+    })
+
     it('reports a will published while its client was connected', () => {
       const { run, watcher, will } = withWill()
       run.deliver(watcher, will, 9000, { payload: 'will:mortal:2' })
