@@ -31,7 +31,10 @@ describe('a message whose copies for offline clients exceed limits.atomicWriteBy
   beforeEach(async () => {
     payload = Buffer.alloc(limits.atomicWriteBytesMax / COPIES_PER_WRITE)
     commits = undefined
-    const defer = (task: () => void): void => void (commits?.push(task) ?? queueMicrotask(task))
+    const defer = (task: () => void): void => {
+      if (commits === undefined) queueMicrotask(task)
+      else commits.push(task)
+    }
     store = new RecordingStore({ clock: { defer } })
     harness = new MqttHarness({ packetBytesMax: 2 ** 25, queueBytesMax: 2 ** 26 }, new PacedStore(store))
     for (const device of DEVICES) {

@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { clientPrefix, queuedKey } from '../../../src/storage/session-keys.ts'
 import type { MqttOptions } from '../../../src/mqtt/mqtt-services.ts'
