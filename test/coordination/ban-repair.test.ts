@@ -12,8 +12,7 @@ describe('bans in a replaced coordination store', () => {
   let service: SimCoordinationService
   let nodes: { readonly store: CutOffStore; readonly bans: Bans }[]
 
-  const settled = async (work: Promise<unknown>): Promise<void> =>
-    void (await Promise.all([work, clock.advance(2000)]))
+  const settled = (work: Promise<unknown>): Promise<unknown> => Promise.all([work, clock.advance(2000)])
   const write = (...success: CoordinationOperation[]) =>
     settled(service.connect().transact({ compare: [], success, failure: [] }))
   const put = (key: string, text: string) => write({ type: 'put', key, value: Buffer.from(text) })

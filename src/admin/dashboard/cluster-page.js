@@ -42,8 +42,9 @@ export function clusterPage(main) {
   )
   return {
     async update(status) {
-      /** @type {[StatsView, ConnectorsView]} */
-      const [stats, { connectors }] = await Promise.all([ask('api/v1/stats'), ask('api/v1/connectors')])
+      /** @type {[Promise<StatsView>, Promise<ConnectorsView>]} */
+      const requests = [ask('api/v1/stats'), ask('api/v1/connectors')]
+      const [stats, { connectors }] = await Promise.all(requests)
       warnings.replaceChildren(...checkWarnings(status), ...connectors.flatMap(connectorWarning))
       const { intervalMs, history } = stats
       missing.replaceChildren(missingData(stats, 'Message rates and resource use there are missing.'))
