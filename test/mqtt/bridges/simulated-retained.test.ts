@@ -218,7 +218,10 @@ describe('retained values of a bridge in a simulated cluster', () => {
         const payload = topic.includes('shared') && pick(4) === 0 ? '' : step
         ;(side === 0 ? here : there).publish(topic, payload, { retain: true, qos: pick(2) === 0 ? 0 : 1 })
         if (topic.includes('own')) expected.set(topic, step)
-        if (pick(8) === 0) mend = mend === undefined ? regions.cut(cloud) : void mend()
+        if (pick(8) === 0) {
+          mend?.()
+          mend = mend === undefined ? regions.cut(cloud) : undefined
+        }
         await regions.pass([0.01, 0.06, 0.3][pick(3)] as number)
       }
       await reconnect(mend ?? (() => undefined))
