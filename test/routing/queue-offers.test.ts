@@ -17,7 +17,7 @@ describe('Messages addressed to a durable queue on another node', () => {
     a = new ForwardingNode({ network, clock, nodeId: 'a', incarnation: 1 })
     b = new ForwardingNode({ network, clock, nodeId: 'b', incarnation: 2 })
     refusals = 0
-    acceptance = Object.assign(new CountedAcceptance(), { refuse: () => void refusals++ })
+    acceptance = Object.assign(new CountedAcceptance(), { refuse: () => (refusals += 1) })
     a.know(b)
     b.know(a)
     await clock.advance(200)
