@@ -12,7 +12,7 @@ const RETRY_MS = 250
 const WRITES_PER_TRANSACTION = 50
 
 /** A ban that this node knew, and that the store lacks or has with an earlier end. */
-export interface MissingBan {
+interface MissingBan {
   readonly value: Uint8Array
   /** Mod revision of the store's entry; 0 if there is none. */
   readonly atRevision: number
