@@ -11,7 +11,7 @@ import { BrokerConnectors, NO_CONNECTORS } from '../connectors/broker-connectors
 import { ClientEventRelay } from '../events/client-event-relay.ts'
 import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../queues/broker-queues.ts'
-import { ConfiguredQueues } from '../queues/configured-queues.ts'
+import { ConfiguredQueues } from '../configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 
