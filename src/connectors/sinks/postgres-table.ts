@@ -37,7 +37,7 @@ export interface Table {
   readonly keys: readonly Key[]
 }
 
-// In `tgtype`, 7 selects row-level BEFORE INSERT triggers.
+// In `tgtype`, 7 selects row-level BEFORE INSERT triggers. `indclass` has one element per key column, without INCLUDE columns.
 const QUERY = `
   WITH RECURSIVE tree (oid) AS (
     SELECT to_regclass($1)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid)
@@ -52,7 +52,7 @@ const QUERY = `
       SELECT (SELECT relname FROM pg_class WHERE oid = indexrelid) AS name, json_agg(attname) AS columns,
         indrelid = own.oid AND indisunique AND indisvalid AND indpred IS NULL AS "isArbiter", NOT indimmediate AS "isDeferrable",
         bool_and(has_column_privilege(indrelid, attnum, 'SELECT')) AS "canSelect"
-      FROM pg_index JOIN tree ON indrelid = tree.oid CROSS JOIN generate_series(0, indnkeyatts - 1) AS at
+      FROM pg_index JOIN tree ON indrelid = tree.oid CROSS JOIN generate_subscripts(indclass, 1) AS at
         LEFT JOIN pg_attribute ON attrelid = indrelid AND attnum = indkey[at]
       WHERE indisunique OR indisexclusion GROUP BY indexrelid, 3, 4) AS found) AS keys
   FROM pg_class AS own WHERE oid = to_regclass($1)`

@@ -44,15 +44,16 @@ export class LinkReceiver {
   route(received: Publication, slot: AcknowledgementSlot): boolean {
     const header = splitHeader(received.properties)
     if (header === undefined) return false
-    const { retained, router, journal, stats } = this.#connection.services
+    const { retained, router, journal } = this.#connection.services
     const { qos, properties, isResync } = header
     const plain = { ...received, qos, properties, retain: false }
     const entry =
       received.retain && header.stamp !== undefined
         ? { ...plain, retain: true, stamp: header.stamp }
         : undefined
-    const hasRoom = entry !== undefined && retained.hasRoomFor(entry.topic, entry.payload.length)
-    if (entry !== undefined && !hasRoom) stats.retainedRefused++
+    const hasRoom =
+      entry !== undefined && retained.hasRoomFor(entry.topic, entry.payload.length, properties?.length)
+    if (entry !== undefined && !hasRoom) retained.limits.report(entry.topic)
     const isNewer = hasRoom && retained.apply(entry)
     if (entry !== undefined) slot.requireCommitted(journal.appended)
     if (isResync && !isNewer) return true
