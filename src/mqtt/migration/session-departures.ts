@@ -82,6 +82,7 @@ export class SessionDepartures implements DepartingSessions {
     if (!isOwnedUnder(session, token)) return isClaimedAgain(session, token) ? 'busy' : 'nothing'
     if (session.departure === undefined) {
       held.stopServing(session)
+      held.publishDueWill(session)
       // The client may reconnect to the new owner before this node is notified. The will delay resumes if the session
       // stays.
       wills.cancel(clientId)

@@ -12,7 +12,7 @@ import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
-import { willRecord } from './will.ts'
+import { willRecord, type Will } from './will.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
@@ -199,12 +199,25 @@ export class HeldSessions implements SessionHolder {
 
   /** Publishes or schedules an offline client's will, with the delay counted from its disconnect time. Does nothing before `serve`. */
   resumeWill(session: Session): void {
-    const { will, disconnectedAtMs } = session
-    if (!this.#isServing || will === undefined || disconnectedAtMs === undefined) return
-    const goneSeconds = Math.max(0, this.#services.timeline.now() - disconnectedAtMs) / 1000
-    const delaySeconds = Math.max(0, will.delaySeconds - goneSeconds)
-    this.#wills.connectionLost(session, { ...will, delaySeconds })
+    const will = this.#isServing ? this.#remainingWill(session) : undefined
+    if (will === undefined) return
+    this.#wills.connectionLost(session, will)
     if (!this.#wills.isPending(session.clientId)) session.saveWill(undefined)
+  }
+
+  /** Call when a session begins to migrate. A will that waits only for `serve` is published now, or the client's return would cancel it. */
+  publishDueWill(session: Session): void {
+    const will = this.#isServing ? undefined : this.#remainingWill(session)
+    if (will?.delaySeconds !== 0) return
+    this.#wills.connectionLost(session, will, true)
+    session.saveWill(undefined)
+  }
+
+  /** Returns an offline client's will with the rest of its delay. */
+  #remainingWill({ will, disconnectedAtMs }: Session): Will | undefined {
+    if (will === undefined || disconnectedAtMs === undefined) return undefined
+    const offlineSeconds = Math.max(0, this.#services.timeline.now() - disconnectedAtMs) / 1000
+    return { ...will, delaySeconds: Math.max(0, will.delaySeconds - offlineSeconds) }
   }
 
   /** A live view: a session that is claimed or begins to migrate before the iteration reaches it is skipped. */
