@@ -22,7 +22,7 @@ const cases: readonly (readonly [bug: PlantedBug, seed: number, checker: string]
   ['shared groups receive nothing', 2, 'shared-groups'],
   ['orphaned shared-subscription messages are dropped', 3, 'shared-groups'],
   ['Receive Maximum is ignored', 3, 'flow-control'],
-  ['expiry intervals are ignored', 7, 'expiry'],
+  ['expiry intervals are ignored', 8, 'expiry'],
   ['a lost lease goes unnoticed', 8, 'registered'],
   ['a fenced node never resumes', 1, 'comes-to-rest'],
   ['disk corruption goes unnoticed', 27, 'damage-detected'],
