@@ -68,6 +68,7 @@ export class SimNode {
   #lastName: NodeId
   #processCount = 0
   #endedAtMs = 0
+  #endedWithOffsetMs = 0
   #clockSetAtMs = -Infinity
   /** While false, an exited process is not restarted. */
   shouldRestart = true
@@ -121,7 +122,11 @@ export class SimNode {
     this.#noteStart(this.nodeId)
     const wallOffsetMs = this.#world.wallOffsetOf(this.nodeId)
     if (this.#clockSetAtMs > this.#endedAtMs - CLOCK_SAVED_MS)
-      this.#world.downtimeErrorMs = Math.max(this.#world.downtimeErrorMs, Math.abs(wallOffsetMs))
+      this.#world.downtimeErrorMs = Math.max(
+        this.#world.downtimeErrorMs,
+        Math.abs(wallOffsetMs),
+        Math.abs(wallOffsetMs - this.#endedWithOffsetMs),
+      )
     const clock = new ProcessClock(world, wallOffsetMs, error => {
       this.#world.reportUncaught(`${this.nodeId} threw: ${stackOf(error)}`)
       this.crash('uncaught exception')
@@ -329,6 +334,7 @@ export class SimNode {
     this.#world.trace.note(this.nodeId, `process ends: ${why}`)
     this.#process = undefined
     this.#endedAtMs = this.#world.clock.now()
+    this.#endedWithOffsetMs = this.#world.wallOffsetOf(this.nodeId)
     process.clock.kill()
     for (const part of [process.main, ...process.standIns]) part.crash()
     this.#disk.crash()

@@ -103,7 +103,7 @@ export class World {
   readonly #wallOffsets = new Map<NodeId, number>()
   /**
    * Estimate of the largest error in a node's measurement of its downtime: the largest absolute wall clock offset with which a process
-   * started, among nodes whose clock was set during the downtime or just before it.
+   * started, or by which that differs from its predecessor's, among nodes whose clock was set during the downtime or just before it.
    */
   downtimeErrorMs = 0
 
