@@ -230,7 +230,7 @@ class Deployment {
 
   async #sync(firstBridge: number): Promise<void> {
     const site = this.brokers[0] as Observed
-    for (const { relay } of this.#remotes.slice(firstBridge)) relay.mend()
+    for (const { relay } of this.#remotes.slice(firstBridge)) relay.heal()
     for (const { name, remote } of this.#remotes.slice(firstBridge))
       for (const [from, to] of [
         [remote, site],

@@ -43,7 +43,7 @@ export class TcpRelay {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  mend(): void {
+  heal(): void {
     this.#isCut = false
   }
 
