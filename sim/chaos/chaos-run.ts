@@ -143,6 +143,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
   })
   const longLived = retainedWork && {
     history: retainedWork.history,
+    lostMachines: world.nodes.reduce((sum, node) => sum + node.lostMachines, 0),
     values: unsettled.length === 0 ? await readRetained(world, 'k/#') : [],
   }
   const outcome: Outcome = {

@@ -5,6 +5,8 @@ import { type Checker, seconds, type Violation } from './checker.ts'
 
 export interface RetainedOutcome {
   readonly history: History
+  /** Number of machines that were permanently lost with their disks. */
+  readonly lostMachines: number
   /** Per node: topic → payload, as received by a new subscriber after the run. Empty if the run did not settle. */
   readonly values: readonly ReadonlyMap<string, string>[]
 }
@@ -12,7 +14,8 @@ export interface RetainedOutcome {
 /**
  * Invariant 10: at the end, every node has each topic's last acknowledged retained message, or one that may be later. That holds after a
  * long shutdown, after a long absence that outlasts a deletion's tombstone, and at `retained.bytesMax`. Exempt: runs with a clock jump,
- * after which stamps need not follow the order of publication.
+ * after which stamps need not follow the order of publication; and a large payload after the permanent loss of two machines, which may have
+ * been its holders (PROTOCOL 10.3).
  */
 export const retainedSurvives: Checker = ({ longLived, clockAheadMs, endMs }) => {
   if (longLived === undefined || clockAheadMs > 0) return []
@@ -26,6 +29,7 @@ export const retainedSurvives: Checker = ({ longLived, clockAheadMs, endMs }) =>
         publish => !publish.isRefused && (publish.sequence >= last.sequence || mayBeAfter(publish, last)),
       )
       .map(publish => (publish.isEmpty ? undefined : nameOf(publish)))
+    if (last.isLarge && longLived.lostMachines >= 2) allowed.push(undefined)
     for (const [index, values] of longLived.values.entries()) {
       const value = values.get(topic)
       if (allowed.includes(value)) continue

@@ -181,6 +181,11 @@ export class SimNode {
     )
   }
 
+  /** How often this node's machine was permanently lost. */
+  get lostMachines(): number {
+    return this.#lostMachines
+  }
+
   /** The disk's id in the coordination store. */
   get diskId(): string {
     return `disk-of-${this.nodeId}${this.#lostMachines === 0 ? '' : `-${this.#lostMachines}`}`
