@@ -23,9 +23,9 @@ describe('retained values of a bridge in a simulated cluster', () => {
     await regions.pass(3)
   }
 
-  async function reconnect(heal: () => void): Promise<void> {
+  async function reconnect(restoreLink: () => void): Promise<void> {
     await regions.pass(1)
-    heal()
+    restoreLink()
     await regions.until(() => plant.statuses[0]?.state === 'connected')
     await regions.pass(8)
   }
@@ -43,14 +43,14 @@ describe('retained values of a bridge in a simulated cluster', () => {
           there.publish(`fleet/${name}-2`, 'old', RETAIN)
         }
         await regions.pass(1)
-        const heal = regions.cut(cloud)
+        const restoreLink = regions.cut(cloud)
         here.messages.length = there.messages.length = 0
         for (const number of [1, 2]) {
           here.publish(`fleet/local-${number}`, 'new', RETAIN)
           here.publish(`fleet/deleted-${number}`, '', RETAIN)
           there.publish(`fleet/remote-${number}`, 'new', RETAIN_QOS_0)
         }
-        await reconnect(heal)
+        await reconnect(restoreLink)
         assertRetained(...['local-1', 'local-2', 'remote-1', 'remote-2'].map(name => `fleet/${name}=new`))
         assert.deepEqual(
           [...here.received, ...there.received].filter(text => text.endsWith('=old')),
@@ -60,10 +60,10 @@ describe('retained values of a bridge in a simulated cluster', () => {
 
   it('converge on the local value if both sides changed it, and subscribers get both', async () => {
     await start({})
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     here.publish('fleet/a', 'local', RETAIN)
     there.publish('fleet/a', 'remote', RETAIN)
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assertRetained('fleet/a=local')
     for (const { received } of [here, there])
       assert.deepEqual(new Set(received), new Set(['fleet/a=local', 'fleet/a=remote']))
@@ -87,9 +87,9 @@ describe('retained values of a bridge in a simulated cluster', () => {
     here.publish('fleet/b', '', RETAIN)
     await regions.pass(1)
     assert.equal(plant.statuses[0]?.queue.messages, 0)
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     heal()
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assertRetained('fleet/a=new')
   })
 
@@ -101,9 +101,9 @@ describe('retained values of a bridge in a simulated cluster', () => {
     regions.traffic = ''
     for (let i = 0; i < 500 && !regions.traffic.includes('fleet/a'); i++) await regions.pass(0.02)
     assert.match(regions.traffic, /fleet\/a/)
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     there.publish('fleet/a', 'new', RETAIN_QOS_0)
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assertRetained('fleet/a=new')
   })
 
@@ -111,10 +111,10 @@ describe('retained values of a bridge in a simulated cluster', () => {
     await start({}, { maxAgeMs: 1000 })
     there.publish('fleet/a', 'old', RETAIN)
     await regions.pass(1)
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     here.publish('fleet/a', 'new', RETAIN)
     await regions.until(() => plant.statuses[0]?.queue.expired === 1)
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assertRetained('fleet/a=new')
   })
 
@@ -122,7 +122,7 @@ describe('retained values of a bridge in a simulated cluster', () => {
     await start({})
     for (const topic of ['fleet/a', 'fleet/b', 'fleet/c']) here.publish(topic, 'old', RETAIN)
     await regions.pass(1)
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     here.publish('fleet/a', 'new', RETAIN)
     there.publish('fleet/b', 'new', RETAIN_QOS_0)
     there.publish('fleet/c', '', RETAIN)
@@ -130,7 +130,7 @@ describe('retained values of a bridge in a simulated cluster', () => {
     const { owner } = plant.roles
     owner.crash('test')
     await regions.until(() => owner.isReady)
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assertRetained('fleet/a=new', 'fleet/b=new')
   })
 
@@ -139,10 +139,10 @@ describe('retained values of a bridge in a simulated cluster', () => {
       await start({ direction, qos: 0 })
       for (const topic of ['fleet/a', 'fleet/b']) there.publish(topic, 1, RETAIN)
       await regions.pass(1)
-      const heal = regions.cut(cloud)
+      const restoreLink = regions.cut(cloud)
       await regions.pass(1)
       there.publish('fleet/a', '', RETAIN_QOS_0)
-      await reconnect(heal)
+      await reconnect(restoreLink)
       assertRetained('fleet/b=1')
       assert.deepEqual(here.received, ['fleet/a=1', 'fleet/b=1', 'fleet/a='])
     })
@@ -151,10 +151,10 @@ describe('retained values of a bridge in a simulated cluster', () => {
     await start({ direction: 'in' })
     for (const topic of ['fleet/quiet', 'fleet/busy']) there.publish(topic, 'a', RETAIN)
     await regions.pass(1)
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     here.messages.length = 0
     for (const payload of ['a', 'b']) there.publish('fleet/busy', payload, RETAIN)
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assert.deepEqual([...new Set(here.received)], ['fleet/busy=a', 'fleet/busy=b'])
   })
 
@@ -181,12 +181,12 @@ describe('retained values of a bridge in a simulated cluster', () => {
     })
     for (const topic of ['fleet/a', 'fleet/b']) there.publish(topic, 'old', RETAIN)
     await regions.pass(3)
-    const heal = regions.cut(cloud)
+    const restoreLink = regions.cut(cloud)
     await regions.pass(5)
     here.publish('fleet/a', 'new', RETAIN)
     await regions.pass(1)
     assert.deepEqual(backup.retained(), [['fleet/a=new', 'fleet/b=old']])
-    await reconnect(heal)
+    await reconnect(restoreLink)
     assertRetained('fleet/a=new', 'fleet/b=old')
   })
 
@@ -211,7 +211,7 @@ describe('retained values of a bridge in a simulated cluster', () => {
         { ...Object.values(VERSIONS)[pick(2)], sessionExpiryInterval: pick(2) * 600 },
       )
       const expected = new Map<string, number>()
-      let heal: (() => void) | undefined
+      let restoreLink: (() => void) | undefined
       for (let step = 1; step <= 80; step++) {
         const side = pick(2)
         const topic = pick(2) === 0 ? `fleet/shared-${pick(2)}` : `fleet/own-${side}-${pick(2)}`
@@ -219,12 +219,12 @@ describe('retained values of a bridge in a simulated cluster', () => {
         ;(side === 0 ? here : there).publish(topic, payload, { retain: true, qos: pick(2) === 0 ? 0 : 1 })
         if (topic.includes('own')) expected.set(topic, step)
         if (pick(8) === 0) {
-          heal?.()
-          heal = heal === undefined ? regions.cut(cloud) : undefined
+          restoreLink?.()
+          restoreLink = restoreLink === undefined ? regions.cut(cloud) : undefined
         }
         await regions.pass([0.01, 0.06, 0.3][pick(3)] as number)
       }
-      await reconnect(heal ?? (() => undefined))
+      await reconnect(restoreLink ?? (() => undefined))
       assert.deepEqual(plant.retained(), cloud.retained())
       assert.deepEqual(
         plant.retained()[0]?.filter(text => text.includes('own')),
