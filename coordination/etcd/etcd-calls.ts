@@ -93,8 +93,7 @@ export class EtcdCalls {
     const backoff = new Backoff(this.#clock, this.#random, RETRY_PAUSE_FIRST_MS, RETRY_PAUSE_MAX_MS)
     const endpointCount = this.#endpoints.all.length
     let logins = 0
-    // A rejected certificate shows as a TLS alert or as a plain reset, so report the most informative fault.
-    let mostInformative: EtcdFault | undefined
+    const faults = new Map<EtcdEndpoint, EtcdFault>()
     for (let attempt = 1; ; attempt++) {
       const endpoint = this.#endpoints.current
       const leftMs = Math.min(attemptMs, endMs - this.#clock.now())
@@ -114,7 +113,12 @@ export class EtcdCalls {
         // A refusal from an endpoint not verified to be in this cluster is not final in the first round: the next endpoint may accept.
         const isFinal = this.#cluster.isAdmitted(endpoint) || attempt >= endpointCount
         if (kind === 'refused' && isFinal) return { fault }
-        if (mostInformative === undefined || weight(fault) >= weight(mostInformative)) mostInformative = fault
+        // Keep a diagnosis: a rejected certificate can also show as a plain reset, and the last attempt may only run out of time.
+        const earlier = faults.get(endpoint)
+        if (earlier === undefined || !NEEDS_OPERATOR.has(earlier.name) || NEEDS_OPERATOR.has(fault.name)) {
+          faults.delete(endpoint)
+          faults.set(endpoint, fault)
+        }
         let pauseMs = 0
         if (isTokenOver) {
           // Back off: users and roles may be changed repeatedly, and with JWT each change invalidates all tokens.
@@ -127,7 +131,7 @@ export class EtcdCalls {
         }
         const isLast = this.#isClosed || this.#clock.now() + pauseMs >= endMs
         if (isLast || (kind === 'unknown' && repeatable === 'notSent'))
-          return { fault: { ...mostInformative, kind } }
+          return { fault: { ...mostInformative([...faults.values()]), kind } }
         if (pauseMs > 0) await pause(this.#clock, pauseMs)
       }
     }
@@ -142,6 +146,11 @@ export class EtcdCalls {
       reason,
     })
   }
+}
+
+/** Returns the last fault of the highest weight. */
+function mostInformative(faults: readonly EtcdFault[]): EtcdFault {
+  return faults.reduce((best, fault) => (weight(fault) >= weight(best) ? fault : best))
 }
 
 /** Ranks a fault by how well it explains why no endpoint succeeded. */
