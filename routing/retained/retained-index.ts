@@ -1,36 +1,45 @@
 /**
  * Stores retained messages by topic and finds them by filter. It enforces neither expiry nor limits.
  *
- * If a message has no properties and its payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a
+ * If a message's payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a
  * new object. Other messages are stored as objects. Invariant: `size` and `byteCount` describe the stored messages.
  */
-import { grown } from './topic-names.ts'
-import type { RetainedEntry, RetainedIndex } from '../../src/core/ports/retained.ts'
+import type { RetainedCursor, RetainedEntry, RetainedIndex } from '../../src/core/ports/retained.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import type { QoS } from '../../src/core/qos.ts'
 import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../src/core/retained-buckets.ts'
-import { TopicTable } from './topic-table.ts'
+import { withoutPayload } from '../../src/core/retained-entry.ts'
+import { BytesColumn, grown } from './columns.ts'
+import { TopicCursor } from './topic-cursor.ts'
+import { NONE, TopicTable } from './topic-table.ts'
 
-const NONE = -1
 const LENGTH_MIN = 16
 
 /** Flag in `#kinds`: the payload is in this node's journal. */
 const IN_JOURNAL = 4
 /** Flag in `#kinds`: only other nodes hold the payload. */
 const ELSEWHERE = 8
+const HAS_PROPERTIES = 16
+const EXPIRES = 32
 const QOS = 3
+/** Limits of `#properties`, per message and in total. A message whose properties do not fit is stored as an object. */
+const PROPERTY_BYTES_MAX = 65_535
+const PROPERTY_COLUMN_BYTES_MAX = 2 ** 30
+/** Topics that `expiredAt` checks in one step. */
+const EXPIRY_CHECKS_PER_STEP = 64
 
 export class TopicTreeRetainedIndex implements RetainedIndex {
   readonly #topics: TopicTable
   /** Messages stored as objects, by topic number. */
   readonly #whole = new Map<number, Publication>()
-  /** Payload location flag and QoS by topic number; 0 if the message is in `#whole`, or if there is no message. */
+  /** Flags and QoS by topic number; 0 if the message is in `#whole`, or if there is no message. */
   #kinds = new Uint8Array(LENGTH_MIN)
   #payloadBytes = new Uint32Array(LENGTH_MIN)
   #times = new Float64Array(LENGTH_MIN)
   #origins = new Float64Array(LENGTH_MIN)
-  /** Expiry times by topic number; allocated when the first message with one is stored in the typed arrays. */
-  #expiries: Float64Array | undefined
+  /** Grows only for messages that expire. */
+  #expiries = new Float64Array()
+  readonly #properties = new BytesColumn()
   /** The first topic of each anti-entropy bucket. `#nexts` and `#previous` link a bucket's topics. */
   readonly #buckets = new Int32Array(RETAINED_BUCKETS).fill(NONE)
   #nexts = new Int32Array(LENGTH_MIN)
@@ -57,10 +66,10 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     const node = known ?? this.#topics.add(topic)
     this.#grow()
     if (known === undefined) this.#size++
-    else this.#byteCount -= this.#bytesAt(node, topic)
+    this.#byteCount += known === undefined ? Buffer.byteLength(topic) : -this.#bytesAt(node)
     const wasCompared = known !== undefined && this.#isCompared(node)
     this.#put(node, publication)
-    this.#byteCount += this.#bytesAt(node, topic)
+    this.#byteCount += this.#bytesAt(node)
     if (this.#isCompared(node) === wasCompared) return
     if (wasCompared) this.#leaveBucket(node, topic)
     else this.#enterBucket(node, topic)
@@ -70,9 +79,10 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     const node = this.#topics.find(topic)
     if (node === undefined) return false
     this.#size--
-    this.#byteCount -= this.#bytesAt(node, topic)
+    this.#byteCount -= Buffer.byteLength(topic) + this.#bytesAt(node)
     if (this.#isCompared(node)) this.#leaveBucket(node, topic)
     this.#whole.delete(node)
+    this.#properties.delete(node)
     this.#kinds[node] = 0
     this.#topics.remove(node)
     return true
@@ -90,85 +100,84 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return topics
   }
 
-  expiredAt(nowMs: number): readonly string[] {
-    const topics: string[] = []
-    for (const { topic, expiresAtMs = Infinity } of this.#whole.values())
-      if (expiresAtMs <= nowMs) topics.push(topic)
-    const expiries = this.#expiries ?? []
-    for (let node = 0; node < expiries.length; node++)
-      if ((expiries[node] as number) <= nowMs && this.#kinds[node] !== 0)
-        topics.push(this.#topics.topicOf(node))
-    return topics
-  }
-
-  match(filter: string, visit: (publication: Publication) => boolean): void {
-    const next = this.walk(filter)
-    for (let found = next(); found !== undefined; found = next()) if (!visit(found)) return
-  }
-
-  walk(filter: string): () => Publication | undefined {
-    const walk = this.#topics.walk(filter)
-    return () => {
-      const node = walk.next()
-      return node === undefined ? undefined : this.#at(node, walk.topic)
+  *expiredAt(nowMs: number): Generator<string | undefined> {
+    for (let node = 1; node < this.#topics.end; node++) {
+      const expiresAtMs = this.#kinds[node] === 0 ? this.#whole.get(node)?.expiresAtMs : this.#expiryAt(node)
+      if (expiresAtMs !== undefined && expiresAtMs <= nowMs) yield this.#topics.topicOf(node)
+      else if (node % EXPIRY_CHECKS_PER_STEP === 0) yield undefined
     }
+  }
+
+  *entries(): Generator<RetainedEntry | undefined> {
+    for (let node = 1; node < this.#topics.end; node++)
+      yield this.#isCompared(node) ? (this.#at(node) as RetainedEntry) : undefined
+  }
+
+  cursor(filter: string): RetainedCursor {
+    return new TopicCursor(this.#topics, filter, node => this.#at(node))
   }
 
   #put(node: number, publication: Publication): void {
     const { qos, properties, expiresAtMs, stamp } = publication
     const { storedBytes, absentBytes, whole } = publication as RetainedEntry
     const payloadBytes = storedBytes ?? absentBytes
-    if (
-      payloadBytes === undefined ||
-      whole !== undefined ||
-      properties !== undefined ||
-      stamp === undefined
-    ) {
+    this.#properties.delete(node)
+    const isOversized =
+      properties !== undefined &&
+      (properties.length > PROPERTY_BYTES_MAX || this.#properties.byteCount > PROPERTY_COLUMN_BYTES_MAX)
+    if (payloadBytes === undefined || whole !== undefined || stamp === undefined || isOversized) {
       this.#whole.set(node, publication)
       this.#kinds[node] = 0
       return
     }
-    this.#whole.delete(node)
-    this.#kinds[node] = (storedBytes === undefined ? ELSEWHERE : IN_JOURNAL) | qos
+    if (this.#kinds[node] === 0) this.#whole.delete(node)
+    let kind = (storedBytes === undefined ? ELSEWHERE : IN_JOURNAL) | qos
+    if (properties !== undefined) {
+      kind |= HAS_PROPERTIES
+      this.#properties.set(node, properties, 0, properties.length)
+    }
+    if (expiresAtMs !== undefined) {
+      kind |= EXPIRES
+      this.#expiries = grown(this.#expiries, node + 1)
+      this.#expiries[node] = expiresAtMs
+    }
+    this.#kinds[node] = kind
     this.#payloadBytes[node] = payloadBytes
     this.#times[node] = stamp.time
     this.#origins[node] = stamp.origin
-    if (expiresAtMs !== undefined) this.#expiries ??= new Float64Array(this.#kinds.length).fill(Infinity)
-    if (this.#expiries !== undefined) this.#expiries[node] = expiresAtMs ?? Infinity
   }
 
-  #at(node: number, topic: string): Publication | undefined {
+  #at(node: number, topic?: string): Publication | undefined {
     const kind = this.#kinds[node] as number
     if (kind === 0) return this.#whole.get(node)
-    const expiresAtMs = this.#expiries?.[node] ?? Infinity
-    const payloadBytes = this.#payloadBytes[node] as number
-    const entry = {
-      topic,
+    const entry: RetainedEntry = {
+      topic: topic ?? this.#topics.topicOf(node),
       payload: NO_PAYLOAD,
       qos: (kind & QOS) as QoS,
       retain: true,
-      properties: undefined,
-      expiresAtMs: expiresAtMs === Infinity ? undefined : expiresAtMs,
+      properties: (kind & HAS_PROPERTIES) === 0 ? undefined : this.#properties.copyOf(node),
+      expiresAtMs: this.#expiryAt(node),
       publisher: '',
       stamp: { time: this.#times[node] as number, origin: this.#origins[node] as number },
+      storedBytes: this.#payloadBytes[node] as number,
+      whole: undefined,
     }
-    const whole: RetainedEntry =
-      (kind & IN_JOURNAL) === 0
-        ? { ...entry, absentBytes: payloadBytes }
-        : { ...entry, storedBytes: payloadBytes, whole: undefined }
-    return whole
+    return (kind & IN_JOURNAL) === 0 ? withoutPayload(entry) : entry
   }
 
-  #bytesAt(node: number, topic: string): number {
-    const whole = this.#whole.get(node)
-    if (whole === undefined) return Buffer.byteLength(topic) + this.#heldBytes(node)
-    const payloadBytes = (whole as RetainedEntry).storedBytes ?? whole.payload.length
-    return Buffer.byteLength(topic) + payloadBytes + (whole.properties?.length ?? 0)
+  #expiryAt(node: number): number | undefined {
+    return ((this.#kinds[node] as number) & EXPIRES) === 0 ? undefined : this.#expiries[node]
   }
 
-  /** Returns the payload size of an entry stored in the typed arrays; 0 if only other nodes hold the payload. */
-  #heldBytes(node: number): number {
-    return ((this.#kinds[node] as number) & IN_JOURNAL) === 0 ? 0 : (this.#payloadBytes[node] as number)
+  /** Returns the size of the message's properties and, unless only other nodes hold it, of its payload. */
+  #bytesAt(node: number): number {
+    const kind = this.#kinds[node] as number
+    if (kind === 0) {
+      const { storedBytes, payload, properties } = this.#whole.get(node) as RetainedEntry
+      return (storedBytes ?? payload.length) + (properties?.length ?? 0)
+    }
+    const payloadBytes = (kind & IN_JOURNAL) === 0 ? 0 : (this.#payloadBytes[node] as number)
+    return payloadBytes + ((kind & HAS_PROPERTIES) === 0 ? 0 : this.#properties.lengthOf(node))
   }
 
   /** True if anti-entropy compares the entry between nodes. The node's own `$SYS` statistics have no version stamp and are exempt. */
@@ -194,16 +203,14 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   }
 
   #grow(): void {
-    if (this.#topics.end <= this.#kinds.length) return
-    const length = Math.ceil(this.#topics.end * 1.25)
-    this.#kinds = grown(this.#kinds, new Uint8Array(length))
-    this.#payloadBytes = grown(this.#payloadBytes, new Uint32Array(length))
-    this.#times = grown(this.#times, new Float64Array(length))
-    this.#origins = grown(this.#origins, new Float64Array(length))
-    this.#nexts = grown(this.#nexts, new Int32Array(length))
-    this.#previous = grown(this.#previous, new Int32Array(length))
-    if (this.#expiries !== undefined)
-      this.#expiries = grown(this.#expiries, new Float64Array(length).fill(Infinity))
+    const { end } = this.#topics
+    if (end <= this.#kinds.length) return
+    this.#kinds = grown(this.#kinds, end)
+    this.#payloadBytes = grown(this.#payloadBytes, end)
+    this.#times = grown(this.#times, end)
+    this.#origins = grown(this.#origins, end)
+    this.#nexts = grown(this.#nexts, end)
+    this.#previous = grown(this.#previous, end)
   }
 }
 

@@ -1,58 +1,46 @@
 /**
- * A radix tree of topics in flat arrays. Each node takes about 40 bytes plus its name, and no string or object.
+ * A radix tree of topics in flat arrays. Each node takes about 35 bytes plus its name, and no string or object.
  *
  * A node is a number, and its name is one or more levels, split where topics diverge. One hash table finds nodes by
- * parent and first level, and siblings form a linked list. Invariants: every branch leads to a topic in use; a topic
+ * parent and first level, and siblings form a linked list. Invariants: every branch leads to a topic in use or a pinned node; a topic
  * keeps its number while it is in use, and the numbers of deleted nodes are reused.
  */
 import { mix32 } from '../../src/core/interest-hash.ts'
-import { grown, hashLevel, levelEnd, TopicNames, type FilterLevels } from './topic-names.ts'
+import { grown } from './columns.ts'
+import { hashLevel, levelEnd, TopicNames } from './topic-names.ts'
 
-const ROOT = 0
-const NONE = -1
+export const ROOT = 0
+export const NONE = -1
 const NODES_MIN = 16
 /** The longest topic that MQTT allows. */
 const TOPIC_BYTES_MAX = 65_535
 
-/**
- * `next` returns the next matching node and sets `topic`, or returns undefined at the end. The table may change between
- * calls: a topic that exists throughout the walk is returned exactly once.
- */
-export interface TopicWalk {
-  topic: string
-  next(): number | undefined
-}
-
-/** The children of one node during a walk. `path` is the prefix of their topics and has `depth` levels. */
-interface Branch {
-  readonly parent: number
-  readonly nodes: Int32Array
-  /** The nodes' `#generations` when the walk arrived, to detect numbers that were reused since. */
-  readonly generations: Uint8Array
-  next: number
-  readonly path: string
-  readonly depth: number
-}
-
 export class TopicTable {
+  readonly names = new TopicNames()
+  readonly removalListeners = new Set<{ onRemoved(node: number): void }>()
   #parents = new Int32Array(NODES_MIN)
+  /** The oldest child of each node. `#nexts` and `#previous` link the children in a ring. */
   #children = new Int32Array(NODES_MIN).fill(NONE)
   #nexts = new Int32Array(NODES_MIN)
   #previous = new Int32Array(NODES_MIN)
-  readonly #names = new TopicNames(NODES_MIN)
   #isUsed = new Uint8Array(NODES_MIN)
-  /** How often each node number has been freed, modulo 256. */
-  #generations = new Uint8Array(NODES_MIN)
+  /** The number of cursors at each node that has any. */
+  readonly #pins = new Map<number, number>()
   /** The lowest node number that has never been assigned. */
   #end = 1
   /** Head of the free list, which is linked through `#nexts`. */
   #free = NONE
-  #count = 1
-  /** Node numbers by the hash of parent and first level; 0 if free. At most half full. */
-  #slots = new Int32Array(2 * NODES_MIN)
+  /** The first node in each of the hash table's `#end` slots, or 0. The table grows one slot at a time, by linear hashing. */
+  #slots = new Int32Array(NODES_MIN)
+  /** The next node in the same slot, or 0. */
+  #chains = new Int32Array(NODES_MIN)
+  #hashes = new Int32Array(NODES_MIN)
+  /** The latest lookup, because storing one message looks its topic up several times. */
+  #lastTopic: string | undefined
+  #lastNode: number | undefined
 
-  /** Scratch buffer for the current topic. */
-  readonly #text = Buffer.allocUnsafeSlow(TOPIC_BYTES_MAX)
+  /** Scratch buffer for the current topic and one more slash. */
+  readonly #text = Buffer.allocUnsafeSlow(TOPIC_BYTES_MAX + 1)
   readonly #secret: number
   readonly #multiplier: number
 
@@ -79,15 +67,23 @@ export class TopicTable {
         node = this.#addChild(node, bytes, start, length)
         break
       }
-      const shared = this.#names.sharedLength(child, bytes, start, length)
-      node = shared === this.#names.lengthOf(child) ? child : this.#split(child, shared)
+      const shared = this.names.sharedLength(child, bytes, start, length)
+      node = shared === this.names.lengthOf(child) ? child : this.#split(child, shared)
       start += shared + 1
     }
     this.#isUsed[node] = 1
+    this.#lastTopic = topic
+    this.#lastNode = node
     return node
   }
 
   find(topic: string): number | undefined {
+    if (topic !== this.#lastTopic) this.#lastNode = this.#lookUp(topic)
+    this.#lastTopic = topic
+    return this.#lastNode
+  }
+
+  #lookUp(topic: string): number | undefined {
     const bytes = this.#text
     const length = bytes.write(topic)
     let node = ROOT
@@ -95,8 +91,8 @@ export class TopicTable {
     while (start <= length) {
       node = this.#find(node, bytes, start, levelEnd(bytes, start, length))
       if (node === NONE) return undefined
-      const shared = this.#names.sharedLength(node, bytes, start, length)
-      if (shared !== this.#names.lengthOf(node)) return undefined
+      const shared = this.names.sharedLength(node, bytes, start, length)
+      if (shared !== this.names.lengthOf(node)) return undefined
       start += shared + 1
     }
     return this.#isUsed[node] === 1 ? node : undefined
@@ -106,150 +102,84 @@ export class TopicTable {
   remove(node: number): void {
     // Split names are not merged, because devices that come and go would split them again.
     this.#isUsed[node] = 0
-    let gone = node
-    while (gone !== ROOT && this.#isUsed[gone] === 0 && this.#children[gone] === NONE) {
-      const parent = this.#parents[gone] as number
-      this.#unlink(gone, parent)
-      gone = parent
-    }
+    this.#lastTopic = undefined
+    for (const listener of this.removalListeners) listener.onRemoved(node)
+    this.#prune(node)
   }
 
   topicOf(node: number): string {
-    const levels: string[] = []
-    for (let at = node; at !== ROOT; at = this.#parents[at] as number) levels.push(this.#names.textOf(at))
-    return levels.reverse().join('/')
+    let start = this.#text.length
+    for (let at = node; at !== ROOT; at = this.parentOf(at)) start = this.names.prepend(at, this.#text, start)
+    return this.#text.toString('utf8', start + 1)
   }
 
-  /** Iterates over the topics that match `filter`. The table may change during the walk. */
-  walk(filter: string): TopicWalk {
-    const wanted = levelsOf(filter)
-    const { levels, isOpen } = wanted
-    const below = (parent: number, depth: number, path: string): Branch => {
-      const level = levels[depth]
-      const nodes = level === undefined ? this.#childrenOf(parent) : this.#childNamed(parent, level)
-      const generations = new Uint8Array(nodes.length)
-      for (const [index, node] of nodes.entries()) generations[index] = this.#generations[node] as number
-      return { parent, nodes, generations, next: 0, path, depth }
+  isUsed(node: number): boolean {
+    return this.#isUsed[node] === 1
+  }
+
+  parentOf(node: number): number {
+    return this.#parents[node] as number
+  }
+
+  /** Returns the child whose name begins with `level`, or without a level the oldest child; `NONE` if there is none. */
+  childOf(node: number, level: Buffer | undefined): number {
+    return level === undefined ? (this.#children[node] as number) : this.#find(node, level, 0, level.length)
+  }
+
+  /** Returns the next younger sibling, or `NONE`. */
+  siblingOf(node: number): number {
+    const next = this.#nexts[node] as number
+    return next === this.#children[this.parentOf(node)] ? NONE : next
+  }
+
+  /** Pins `to`, so that it is not pruned, and releases one pin of `from`. `ROOT` needs no pin. */
+  movePin(from: number, to: number): void {
+    if (to !== ROOT) this.#pins.set(to, (this.#pins.get(to) ?? 0) + 1)
+    const count = this.#pins.get(from) ?? 0
+    if (count > 1) this.#pins.set(from, count - 1)
+    else if (this.#pins.delete(from)) this.#prune(from)
+  }
+
+  #prune(leaf: number): void {
+    let node = leaf
+    while (node !== ROOT && !this.isUsed(node) && this.#children[node] === NONE && !this.#pins.has(node)) {
+      this.#unlink(node)
+      this.names.delete(node)
+      this.#nexts[node] = this.#free
+      this.#free = node
+      node = this.parentOf(node)
     }
-    const stack = [below(ROOT, 0, '')]
-    const walk: TopicWalk = {
-      topic: '',
-      next: () => {
-        for (let top = stack.at(-1); top !== undefined; top = stack.at(-1)) {
-          const generation = top.generations[top.next]
-          const node = top.nodes[top.next++]
-          if (node === undefined) {
-            stack.pop()
-            continue
-          }
-          const chain = this.#generations[node] === generation ? this.#chain(top.parent, node) : []
-          if (chain.length === 0) continue // deleted during the walk
-          // A leading wildcard does not match topics that begin with $ [MQTT-4.7.2-1].
-          if (top.depth === 0 && levels[0] === undefined && this.#names.isReserved(chain[0] as number))
-            continue
-          const depth = this.#matchedDepth(chain, wanted, top.depth)
-          if (depth === undefined) continue
-          const isWanted = depth >= levels.length && this.#isUsed[node] === 1
-          const isBranch = this.#children[node] !== NONE && (depth < levels.length || isOpen)
-          if (!isWanted && !isBranch) continue
-          const path = top.path + chain.map(at => this.#names.textOf(at)).join('/')
-          if (isBranch) stack.push(below(node, depth, `${path}/`))
-          if (!isWanted) continue
-          walk.topic = path
-          return node
-        }
-        return undefined
-      },
-    }
-    return walk
-  }
-
-  /** Returns the path from `parent` (exclusive) to `node`: several nodes if `node` was split during the walk, none if it was deleted. */
-  #chain(parent: number, node: number): number[] {
-    const chain = [node]
-    for (let at = this.#parents[node] as number; at !== parent; at = this.#parents[at] as number) {
-      if (at === ROOT || at === NONE) return []
-      chain.push(at)
-    }
-    return chain.reverse()
-  }
-
-  #matchedDepth(chain: readonly number[], wanted: FilterLevels, from: number): number | undefined {
-    let depth: number | undefined = from
-    for (const node of chain) {
-      depth = this.#names.matchedDepth(node, wanted, depth)
-      if (depth === undefined) return undefined
-    }
-    return depth
-  }
-
-  #childNamed(parent: number, name: Buffer): Int32Array {
-    const child = this.#find(parent, name, 0, name.length)
-    return child === NONE ? new Int32Array() : Int32Array.of(child)
-  }
-
-  #childrenOf(parent: number): Int32Array {
-    let count = 0
-    for (let at = this.#children[parent] as number; at !== NONE; at = this.#nexts[at] as number) count++
-    const nodes = new Int32Array(count)
-    // The list starts with the newest child, so fill the array backwards to get insertion order.
-    for (let at = this.#children[parent] as number; at !== NONE; at = this.#nexts[at] as number)
-      nodes[--count] = at
-    return nodes
   }
 
   #find(parent: number, bytes: Buffer, start: number, end: number): number {
-    const mask = this.#slots.length - 1
-    for (let at = this.#hash(parent, bytes, start, end) & mask; ; at = (at + 1) & mask) {
-      const node = this.#slots[at] as number
-      if (node === 0) return NONE
-      if (this.#parents[node] === parent && this.#names.beginsWith(node, bytes, start, end)) return node
+    const hash = this.#hash(parent, bytes, start, end) | 0
+    for (
+      let node = this.#slots[this.#slotOf(hash)] as number;
+      node !== 0;
+      node = this.#chains[node] as number
+    ) {
+      if (this.#hashes[node] !== hash || this.#parents[node] !== parent) continue
+      if (this.names.beginsWith(node, bytes, start, end)) return node
     }
+    return NONE
   }
 
   /** Splits a node's name. Returns a new parent that has the first `length` bytes and takes the node's place. */
   #split(node: number, length: number): number {
     const upper = this.#newNode()
-    const parent = this.#parents[node] as number
-    const next = this.#nexts[node] as number
-    const previous = this.#previous[node] as number
-    this.#leave(node)
-    this.#parents[upper] = parent
-    this.#children[upper] = node
-    this.#nexts[upper] = next
-    this.#previous[upper] = previous
-    if (previous === NONE) this.#children[parent] = upper
-    else this.#nexts[previous] = upper
-    if (next !== NONE) this.#previous[next] = upper
-    this.#isUsed[upper] = 0
-    this.#parents[node] = upper
-    this.#nexts[node] = NONE
-    this.#previous[node] = NONE
-    this.#names.split(node, upper, length)
-    this.#enter(node)
-    this.#enterNew(upper)
+    this.names.split(node, upper, length)
+    this.#link(upper, this.parentOf(node), node)
+    this.#unlink(node)
+    this.#link(node, upper, NONE)
     return upper
   }
 
   #addChild(parent: number, bytes: Buffer, start: number, end: number): number {
     const node = this.#newNode()
-    const next = this.#children[parent] as number
-    this.#parents[node] = parent
-    this.#children[node] = NONE
-    this.#children[parent] = node
-    this.#nexts[node] = next
-    this.#previous[node] = NONE
-    if (next !== NONE) this.#previous[next] = node
-    this.#isUsed[node] = 0
-    this.#names.set(node, bytes, start, end)
-    this.#enterNew(node)
+    const oldest = this.#children[parent] as number
+    this.names.set(node, bytes, start, end)
+    this.#link(node, parent, oldest === NONE ? NONE : (this.#previous[oldest] as number))
     return node
-  }
-
-  #enterNew(node: number): void {
-    this.#count++
-    if (this.#count * 2 > this.#slots.length) this.#resize(this.#slots.length * 2)
-    else this.#enter(node)
   }
 
   #newNode(): number {
@@ -258,49 +188,64 @@ export class TopicTable {
       this.#free = this.#nexts[free] as number
       return free
     }
-    if (this.#end === this.#parents.length) this.#grow()
-    return this.#end++
+    const node = this.#end++
+    if (node === this.#parents.length) this.#grow()
+    this.#children[node] = NONE
+    // The new slot takes its nodes from the slot whose number differs only in the highest bit.
+    this.#rehash(node ^ (1 << (31 - Math.clz32(node))))
+    return node
   }
 
-  #unlink(node: number, parent: number): void {
-    const next = this.#nexts[node] as number
-    const previous = this.#previous[node] as number
-    if (previous === NONE) this.#children[parent] = next
-    else this.#nexts[previous] = next
-    if (next !== NONE) this.#previous[next] = previous
-    this.#leave(node)
-    this.#names.delete(node)
-    this.#parents[node] = NONE
-    this.#generations[node] = (this.#generations[node] as number) + 1
-    this.#nexts[node] = this.#free
-    this.#free = node
-    this.#count--
+  /** Inserts a named node after its sibling `previous`, which is `NONE` for an only child. */
+  #link(node: number, parent: number, previous: number): void {
+    this.#parents[node] = parent
+    if (previous === NONE) {
+      this.#children[parent] = node
+      this.#join(node, node)
+    } else {
+      this.#join(node, this.#nexts[previous] as number)
+      this.#join(previous, node)
+    }
+    this.#hashes[node] = this.#hashOfNode(node)
+    this.#enter(node)
+  }
+
+  #unlink(node: number): void {
+    const parent = this.parentOf(node)
+    if (this.#children[parent] === node) this.#children[parent] = this.siblingOf(node)
+    this.#join(this.#previous[node] as number, this.#nexts[node] as number)
+    this.#rehash(this.#slotOf(this.#hashes[node] as number), node)
+  }
+
+  #join(previous: number, next: number): void {
+    this.#nexts[previous] = next
+    this.#previous[next] = previous
   }
 
   #enter(node: number): void {
-    const mask = this.#slots.length - 1
-    let at = this.#hashOfNode(node) & mask
-    while (this.#slots[at] !== 0) at = (at + 1) & mask
-    this.#slots[at] = node
+    const slot = this.#slotOf(this.#hashes[node] as number)
+    this.#chains[node] = this.#slots[slot] as number
+    this.#slots[slot] = node
   }
 
-  /** Removes the node from the hash table and closes the gap, so that probing still finds later entries. */
-  #leave(node: number): void {
-    const slots = this.#slots
-    const mask = slots.length - 1
-    let gap = this.#hashOfNode(node) & mask
-    while (slots[gap] !== node) gap = (gap + 1) & mask
-    for (let at = (gap + 1) & mask; slots[at] !== 0; at = (at + 1) & mask) {
-      const home = this.#hashOfNode(slots[at] as number) & mask
-      if (((at - home) & mask) < ((at - gap) & mask)) continue
-      slots[gap] = slots[at] as number
-      gap = at
+  /** Empties a slot and enters its nodes again, except `removed`. */
+  #rehash(slot: number, removed = NONE): void {
+    let node = this.#slots[slot] as number
+    this.#slots[slot] = 0
+    while (node !== 0) {
+      const next = this.#chains[node] as number
+      if (node !== removed) this.#enter(node)
+      node = next
     }
-    slots[gap] = 0
+  }
+
+  #slotOf(hash: number): number {
+    const mask = -1 >>> Math.clz32(this.#end)
+    return (hash & mask) < this.#end ? hash & mask : hash & (mask >>> 1)
   }
 
   #hashOfNode(node: number): number {
-    return mix32(this.#names.hashOf(node, this.#seedBelow(this.#parents[node] as number), this.#multiplier))
+    return mix32(this.names.hashOf(node, this.#seedBelow(this.#parents[node] as number), this.#multiplier))
   }
 
   #hash(parent: number, bytes: Buffer, start: number, end: number): number {
@@ -311,27 +256,14 @@ export class TopicTable {
     return this.#secret ^ Math.imul(parent, 0x9e3779b1)
   }
 
-  #resize(slotCount: number): void {
-    this.#slots = new Int32Array(slotCount)
-    for (let node = 1; node < this.#end; node++) if (this.#parents[node] !== NONE) this.#enter(node)
-  }
-
   #grow(): void {
-    // Grow by a quarter: doubling would waste too much with millions of topics.
-    const length = Math.ceil(this.#parents.length * 1.25)
-    this.#parents = grown(this.#parents, new Int32Array(length))
-    this.#children = grown(this.#children, new Int32Array(length))
-    this.#nexts = grown(this.#nexts, new Int32Array(length))
-    this.#previous = grown(this.#previous, new Int32Array(length))
-    this.#names.grow(length)
-    this.#isUsed = grown(this.#isUsed, new Uint8Array(length))
-    this.#generations = grown(this.#generations, new Uint8Array(length))
+    this.#parents = grown(this.#parents, this.#end)
+    this.#children = grown(this.#children, this.#end)
+    this.#nexts = grown(this.#nexts, this.#end)
+    this.#previous = grown(this.#previous, this.#end)
+    this.#isUsed = grown(this.#isUsed, this.#end)
+    this.#slots = grown(this.#slots, this.#end)
+    this.#chains = grown(this.#chains, this.#end)
+    this.#hashes = grown(this.#hashes, this.#end)
   }
-}
-
-function levelsOf(filter: string): FilterLevels {
-  const levels = filter.split('/')
-  const isOpen = levels.at(-1) === '#'
-  if (isOpen) levels.pop()
-  return { levels: levels.map(level => (level === '+' ? undefined : Buffer.from(level))), isOpen }
 }

@@ -42,8 +42,10 @@ export function inJournal(entry: RetainedEntry): RetainedEntry {
 }
 
 /** Returns a copy whose payload is marked as stored on other nodes. */
-export function withoutPayload({ storedBytes, whole: _, ...entry }: RetainedEntry): AbsentEntry {
-  return { ...entry, payload: NO_PAYLOAD, absentBytes: storedBytes ?? payloadBytesOf(entry) }
+export function withoutPayload(entry: RetainedEntry): AbsentEntry {
+  const { topic, qos, retain, properties, expiresAtMs, publisher, stamp } = entry
+  const absentBytes = payloadBytesOf(entry)
+  return { topic, payload: NO_PAYLOAD, qos, retain, properties, expiresAtMs, publisher, stamp, absentBytes }
 }
 
 export function withPayload({ absentBytes: _, ...entry }: AbsentEntry, payload: Uint8Array): RetainedEntry {

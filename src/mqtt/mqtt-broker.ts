@@ -231,6 +231,7 @@ export class MqttBroker {
     this.#sys?.stop()
     this.presence?.stop()
     this.#retainedSweep.cancel()
+    this.retained.stop()
     this.sessions.stop()
     this.ended.summarize(true)
     this.#reader.stop()

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
-import type { LocalMatch } from '../../src/core/ports/routing.ts'
+import { TopicTreeRetainedIndex } from '../../routing/retained/retained-index.ts'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import type { LocalSubscription } from '../../src/core/ports/routing.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import { RetainedDelivery } from '../../src/mqtt/retained/retained-delivery.ts'
+import { ScanBudget } from '../../src/mqtt/retained/scan-budget.ts'
 
-const match = {} as LocalMatch
+const match = { filter: '#' } as LocalSubscription
 
 function message(topic: string, absentBytes?: number): Publication {
   return { topic, payload: Buffer.from(absentBytes === undefined ? 'here' : ''), absentBytes } as never
@@ -14,6 +17,7 @@ describe('RetainedDelivery', () => {
   let room: number
   let denied: string | undefined
   let asked: Map<string, (whole: Publication | undefined) => void>
+  let index: TopicTreeRetainedIndex
   let delivery: RetainedDelivery
 
   beforeEach(() => {
@@ -25,6 +29,7 @@ describe('RetainedDelivery', () => {
       get canTakeRetained(): boolean {
         return room > 0
       },
+      isExpired: () => false,
       mayRead: (topic: string) => topic !== denied,
       deliverRetained({ topic, payload }: Publication): void {
         room--
@@ -36,11 +41,20 @@ describe('RetainedDelivery', () => {
     }
     /** A message counts as the client's own if its payload is `own`. */
     const publishedBy = () => (message: Publication) => String(message.payload) === 'own'
-    delivery = new RetainedDelivery(session as never, { complete, publishedBy })
+    index = new TopicTreeRetainedIndex()
+    delivery = new RetainedDelivery(session as never, {
+      complete,
+      publishedBy,
+      cursor: filter => index.cursor(filter),
+      get: topic => index.get(topic),
+      budget: new ScanBudget(new VirtualClock()),
+    })
   })
 
-  const add = (messages: Publication[], options: LocalMatch): void =>
-    delivery.release(delivery.hold(messages, options), true)
+  const add = (messages: Publication[], options: LocalSubscription): void => {
+    for (const each of messages) index.set(each)
+    delivery.release(delivery.hold(options), true)
+  }
 
   const come = (topic: string, payload?: string): void => {
     asked.get(topic)?.(

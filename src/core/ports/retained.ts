@@ -45,6 +45,20 @@ export interface OwnCoverage {
   readonly rejections: number
 }
 
+/**
+ * A position among the messages that match a filter, in no particular order. The index may change between calls; a topic present
+ * throughout is returned exactly once, with the message that it has at that time.
+ */
+export interface RetainedCursor {
+  readonly isDone: boolean
+  /** Does a bounded amount of work, and returns undefined if that found no message. Only `isDone` marks the end. */
+  next(): Publication | undefined
+  /** Omits the topic, if it has a message, until that is deleted. Takes at most one bit of memory per topic in the index. */
+  skip(topic: string): void
+  /** Must be called on a cursor that is abandoned before its end. Idempotent. */
+  close(): void
+}
+
 /** In-memory index of retained messages that matches a filter without scanning every topic. */
 export interface RetainedIndex {
   /** Stores or replaces the topic's message. */
@@ -55,15 +69,14 @@ export interface RetainedIndex {
   get(topic: string): Publication | undefined
   /** Returns the topics in one anti-entropy bucket (retained-buckets.ts) whose messages have a `stamp`. */
   topicsOf(bucket: number): readonly string[]
-  /** Calls `visit`, which must not modify the index, for each matching message until it returns false. */
-  match(filter: string, visit: (publication: Publication) => boolean): void
+  cursor(filter: string): RetainedCursor
   /**
-   * Returns an iterator function that yields matching messages in no particular order, then undefined. The index may
-   * change between calls; a message present throughout is returned exactly once.
+   * Yields the messages that have a `stamp`. The index may change meanwhile; a topic present throughout is yielded exactly once. Each step
+   * does a bounded amount of work, and yields undefined if that found nothing.
    */
-  walk(filter: string): () => Publication | undefined
-  /** Returns the topics whose message expires at or before `nowMs` on the node's timeline. */
-  expiredAt(nowMs: number): readonly string[]
+  entries(): Iterable<RetainedEntry | undefined>
+  /** Yields the topics whose message expires at or before `nowMs` on the node's timeline, in steps like `entries`. */
+  expiredAt(nowMs: number): Iterable<string | undefined>
   readonly size: number
   /** Bytes of topics, properties and payloads, except payloads that only other nodes store. */
   readonly byteCount: number

@@ -348,7 +348,8 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
       this.session?.pump()
     }
     this.#sendOutput()
-    if (this.pendingRetained?.isDone === false) this.pendingRetained.pump()
+    this.pendingRetained?.pump()
+    if (this.pendingRetained?.isDone === true) this.pendingRetained = undefined
     if (!this.#isReading) this.#readAhead()
   }
 

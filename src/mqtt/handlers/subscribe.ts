@@ -8,7 +8,7 @@ import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
-import type { Pending } from '../retained/retained-delivery.ts'
+import type { RetainedReplay } from '../retained/retained-replay.ts'
 import type { Session } from '../session/session.ts'
 import { isMalformedFilter, parseFilter } from '../session/shared-filter.ts'
 import type { RequestedSubscription, SubscribePacket, UnsubscribePacket } from '../wire/control-decoder.ts'
@@ -66,7 +66,7 @@ export function handleSubscribe(
   const asked = userPropertiesNamed(BARRIER_PROPERTY, properties, packetType.subscribe)
   const barrier = barrierLevelOf(asked, services.options.subackBarrier)
   const startConsumers = queues?.holdConsumers(session)
-  const retained: Pending[] = []
+  const retained: RetainedReplay[] = []
   const created: CreatedSubscription[] = []
   const codes = subscriptions.map((requested, i) => {
     if (barrier === undefined) return reason.implementationSpecificError
@@ -87,11 +87,8 @@ export function handleSubscribe(
     // Queue subscriptions need no routes, so they do not wait for the barrier.
     if (!isQueue) created.push({ index: i, text: topic, subscription, before })
     emitChange(connection, session, topic, qos)
-    if (shouldSendRetained(requested, subscription, before === undefined)) {
-      const messages = services.retained.match(subscription.filter)
-      if (messages.length > 0)
-        retained.push(connection.retainedDelivery(session).hold(messages, subscription))
-    }
+    if (shouldSendRetained(requested, subscription, before === undefined))
+      retained.push(connection.retainedDelivery(session).hold(subscription))
     return isQueue ? 1 : qos
   })
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
@@ -101,7 +98,7 @@ export function handleSubscribe(
       ? startConsumers
       : (isGranted = true): void => {
           startConsumers?.()
-          for (const pending of retained) connection.pendingRetained?.release(pending, isGranted)
+          for (const replay of retained) connection.pendingRetained?.release(replay, isGranted)
         }
   slot.afterwards = begin
   if (barrier === undefined || barrier === 'local' || created.length === 0) connection.slotReady()
@@ -216,8 +213,8 @@ function shouldSendRetained(
 }
 
 /**
- * Handles UNSUBSCRIBE. The filter matches no new messages [MQTT-3.10.4-2]. Messages already in the session's queue, and retained messages
- * that were matched but not yet sent, are still delivered. A durable queue's unsent messages are not.
+ * Handles UNSUBSCRIBE. The filter matches no new messages [MQTT-3.10.4-2]. Messages already in the session's queue, and at most one batch
+ * of retained messages, are still delivered. A durable queue's unsent messages are not.
  */
 export function handleUnsubscribe(
   connection: ClientConnection,
@@ -234,6 +231,7 @@ export function handleUnsubscribe(
   const codes = unsubscriptions.map(filter => {
     if (!session.subscriptions.remove(filter) && services.queues?.unsubscribe(session, filter) !== true)
       return reason.noSubscriptionExisted
+    connection.pendingRetained?.unsubscribed(filter)
     emitChange(connection, session, filter, undefined)
     return reason.success
   })

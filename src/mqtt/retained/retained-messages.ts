@@ -10,6 +10,7 @@ import { HybridClock, wallMsOf } from '../../core/hybrid-clock.ts'
 import type { ClientId, Incarnation } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
+  RetainedCursor,
   RetainedEntry,
   RetainedIndex,
   RetainedJournal,
@@ -32,20 +33,24 @@ import {
   withPayload,
 } from '../../core/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { BackgroundScans } from './background-scans.ts'
 import { CoverageTracker, type Reception } from './coverage-tracker.ts'
 import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
 import { RetainedChecksums } from './retained-checksums.ts'
+import { ScanBudget } from './scan-budget.ts'
 import { StoredPayloads } from './stored-payloads.ts'
 
 type RetainedServices = Pick<MqttServices, 'clock' | 'timeline' | 'room' | 'stats' | 'options' | 'logger'> & {
-  readonly journal: Pick<SessionJournal, 'committed' | 'onCommitted'>
+  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
 }
 
 export class RetainedMessages implements RetainedReplica {
   readonly bucketCount = RETAINED_BUCKETS
   readonly coverage: CoverageTracker
   readonly limits: RetainedLimits
+  readonly budget: ScanBudget
+  readonly #scans: BackgroundScans
   readonly #index: RetainedIndex
   readonly #journal: RetainedJournal
   readonly #payloads: RetainedPayloads
@@ -74,15 +79,17 @@ export class RetainedMessages implements RetainedReplica {
       retainedJournal: journal,
       // The index stores cached messages as objects but may keep only metadata for the rest, so a cache change updates it.
       onChanged: entry => {
-        // `release` keeps the stamp, so the stamp alone does not show that the journal still has the payload.
+        // `release` and expiry keep the stamp, so the stamp alone does not show that the journal still has the payload.
         const current = this.entryOf(entry.topic)
-        if (current === undefined || isAbsent(current)) return
+        if (current === undefined || isAbsent(current) || isTombstone(current)) return
         if (compareStamps(current.stamp, entry.stamp) === 0) this.#index.set(entry)
       },
     })
     this.#hybridClock = new HybridClock(services.clock)
     this.coverage = new CoverageTracker(services.clock, journal)
     this.limits = new RetainedLimits(index, services)
+    this.budget = new ScanBudget(services.clock)
+    this.#scans = new BackgroundScans(this.budget, services.journal)
   }
 
   get tombstoneTtlMs(): number {
@@ -114,6 +121,10 @@ export class RetainedMessages implements RetainedReplica {
   start(incarnation: Incarnation, reception: Reception): void {
     this.#incarnation = incarnation
     this.coverage.start(reception)
+  }
+
+  stop(): void {
+    this.#scans.stop()
   }
 
   /** Loads the journal. Calls `onEntry`, which may throw, before each entry. */
@@ -266,24 +277,31 @@ export class RetainedMessages implements RetainedReplica {
     this.#index.set(publication)
   }
 
-  /** Returns the unexpired messages that match a filter. Payloads may be missing; see `complete`. */
-  match(filter: string): Publication[] {
-    const found: Publication[] = []
-    this.#index.match(filter, publication => {
-      if (!this.#isExpired(publication)) found.push(publication)
-      return true
-    })
-    return found
+  /** Returns the topic's message unless it has expired. Its payload may be missing; see `complete`. */
+  get(topic: string): Publication | undefined {
+    const message = this.#index.get(topic)
+    return message === undefined || this.#isExpired(message) ? undefined : message
   }
 
-  /** Like `match`, but incremental; see `RetainedIndex.walk`. */
-  walk(filter: string): () => Publication | undefined {
-    const next = this.#index.walk(filter)
-    return () => {
-      let found = next()
-      while (found !== undefined && this.#isExpired(found)) found = next()
-      return found
+  /** The cursor also returns expired messages that `sweep` has not removed yet. */
+  cursor(filter: string): RetainedCursor {
+    return this.#index.cursor(filter)
+  }
+
+  /** Yields the unexpired messages that match a filter, and undefined for each step that finds none. Payloads may be missing. */
+  *walk(filter: string): Generator<Publication | undefined> {
+    const cursor = this.cursor(filter)
+    try {
+      for (let found = cursor.next(); !cursor.isDone; found = cursor.next())
+        yield found === undefined || this.#isExpired(found) ? undefined : found
+    } finally {
+      cursor.close()
     }
+  }
+
+  /** Returns all messages of `walk` at once. It blocks until the end, so the filter must not come from a client. */
+  match(filter: string): Publication[] {
+    return [...this.walk(filter)].filter(message => message !== undefined)
   }
 
   /** Returns a predicate that is true for retained messages known to have been published by this client. */
@@ -311,16 +329,23 @@ export class RetainedMessages implements RetainedReplica {
 
   /** Removes expired tombstones. An expired message becomes a tombstone, or a node with the topic's previous message would restore that. */
   sweep(): void {
+    if (this.#scans.isIdle) this.#scans.run(this.#expire())
+  }
+
+  *#expire(): Generator<void> {
     for (const topic of this.#index.expiredAt(this.#services.timeline.now())) {
-      const entry = this.entryOf(topic)
-      if (entry === undefined) this.#remove(topic)
-      else this.#store(tombstoneOf(entry))
+      const entry = topic === undefined ? undefined : this.entryOf(topic)
+      if (entry !== undefined) this.#store(tombstoneOf(entry))
+      else if (topic !== undefined) this.#remove(topic)
+      yield
     }
-    this.#forgetTombstones([...this.#tombstones.values()].filter(entry => this.#isExpired(entry)))
+    for (const tombstone of this.#tombstones.values()) {
+      if (this.#isExpired(tombstone)) this.#forgetTombstones([tombstone])
+      yield
+    }
   }
 
   #forgetTombstones(tombstones: readonly RetainedEntry[]): void {
-    if (tombstones.length === 0) return
     for (const { stamp } of tombstones) this.coverage.forgot(wallMsOf(stamp.time))
     // Saved first, so that no crash leaves a deletion without either record of it.
     this.coverage.save()
@@ -329,13 +354,17 @@ export class RetainedMessages implements RetainedReplica {
 
   clockConfirmed(): void {
     const excess = this.#hybridClock.settle()
-    if (excess === 0) return
-    for (const topic of this.#topics()) {
-      const entry = this.entryOf(topic)
-      if (entry === undefined || !this.#hybridClock.isAhead(entry.stamp.time)) continue
-      // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
-      if (isAbsent(entry)) this.#remove(topic)
-      else this.read(entry, whole => this.#rewindStamp(entry, whole, excess))
+    if (excess !== 0) this.#scans.run(this.#restamp(excess))
+  }
+
+  *#restamp(excess: number): Generator<void> {
+    for (const entry of this.#entries()) {
+      if (entry !== undefined && this.#hybridClock.isAhead(entry.stamp.time)) {
+        // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
+        if (isAbsent(entry)) this.#remove(entry.topic)
+        else this.read(entry, whole => this.#rewindStamp(entry, whole, excess))
+      }
+      yield
     }
   }
 
@@ -345,12 +374,10 @@ export class RetainedMessages implements RetainedReplica {
     this.#store({ ...whole, stamp: { ...whole.stamp, time: Math.max(1, whole.stamp.time - excess) } })
   }
 
-  /** Returns the topics of all entries, including tombstones. */
-  #topics(): readonly string[] {
-    const topics: string[] = []
-    for (let bucket = 0; bucket < RETAINED_BUCKETS; bucket++)
-      for (const topic of this.#index.topicsOf(bucket)) topics.push(topic)
-    return [...topics, ...this.#tombstones.topics()]
+  /** Like `RetainedIndex.entries`, including tombstones. */
+  *#entries(): Generator<RetainedEntry | undefined> {
+    yield* this.#index.entries()
+    yield* this.#tombstones.values()
   }
 
   #store(given: RetainedEntry): void {

@@ -14,10 +14,6 @@ export class RetainedTombstones {
     return this.#entries.get(topic)
   }
 
-  topics(): IterableIterator<string> {
-    return this.#entries.keys()
-  }
-
   values(): IterableIterator<RetainedEntry> {
     return this.#entries.values()
   }

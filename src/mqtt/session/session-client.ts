@@ -19,7 +19,12 @@ export interface SessionClient {
   readonly requiresCommit: boolean
   /** Retained messages that wait to be sent. They must be told of every live message, so that none follows a newer one. */
   readonly pendingRetained?:
-    Record<'beforeLive' | 'afterLive', (publication: Publication) => void> | undefined
+    | {
+        beforeLive(publication: Publication): void
+        afterLive(publication: Publication): void
+        unsubscribed(filter: string): void
+      }
+    | undefined
   /** Whether QoS ≥ 1 may be sent now. For a connection, that requires that the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
   /** Sends at QoS 0. Returns false if the message is dropped: the client is too slow or the packet too large. */

@@ -125,8 +125,11 @@ export class Session implements LocalDelivery {
     this.#setRights(SessionRights.of(this.clientId, this.#services.access.policy, username, ownRules))
     // Delivery checks only topics, so subscriptions that the client's own ACL now refuses must be removed.
     if (typeof ownRules === 'object')
-      for (const [text, { filter }] of [...this.subscriptions])
-        if (!this.rights.maySubscribe(filter)) this.subscriptions.remove(text)
+      for (const [text, { filter }] of [...this.subscriptions]) {
+        if (this.rights.maySubscribe(filter)) continue
+        this.subscriptions.remove(text)
+        this.#client?.pendingRetained?.unsubscribed(text)
+      }
     if ((wasLimited || this.rights.isLimited) && this.subscriptions.size > 0)
       this.#services.index.clearMatchCache()
   }

@@ -58,7 +58,10 @@ export class Listings<Item> {
     const name = Buffer.from(this.#random.bytes(NAME_BYTES)).toString('hex')
     this.#open.set(name, listing)
     const [oldest] = this.#open.keys()
-    if (this.#open.size > limits.listingsOpenMax && oldest !== undefined) this.#open.delete(oldest)
+    if (this.#open.size > limits.listingsOpenMax && oldest !== undefined) {
+      this.#open.get(oldest)?.items.return?.()
+      this.#open.delete(oldest)
+    }
     return name
   }
 }

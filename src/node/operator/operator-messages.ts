@@ -84,7 +84,7 @@ export class OperatorMessages implements MessageControl {
 
   async retainedAt(topic: string): Promise<WholeRetained | undefined> {
     const { retained } = this.#context
-    const [found] = retained.match(topic)
+    const found = retained.get(topic)
     if (found === undefined) return undefined
     const message = this.#describe(found)
     const known = wholeOf(found)
@@ -103,10 +103,9 @@ export class OperatorMessages implements MessageControl {
   *#matching({ filter, text }: RetainedQuery): Generator<RetainedMessage | undefined> {
     const part = text.toLowerCase()
     const levels = filter.split('/')
-    const next = this.#context.retained.walk(widenedForWalk(filter))
-    for (let found = next(); found !== undefined; found = next()) {
-      const { topic } = found
-      const isMatch = topic.toLowerCase().includes(part) && levelsMatch(levels, topic.split('/'))
+    for (const found of this.#context.retained.walk(widenedForWalk(filter))) {
+      const isMatch =
+        found?.topic.toLowerCase().includes(part) === true && levelsMatch(levels, found.topic.split('/'))
       yield isMatch ? this.#describe(found) : undefined
     }
   }

@@ -54,13 +54,15 @@ export class TopicSampler implements TopicSampling {
 
   retained(filter: string, limit: number): TopicSamples {
     const levels = filter.split('/')
-    const next = this.#components.retained.walk(widenedForWalk(filter))
     const topics: TopicSample[] = []
-    let found = next()
-    for (let left = limits.sampledPerSecondMax; found !== undefined && left > 0; left--, found = next()) {
+    const truncated = { topics, hasMore: true, hasSkipped: false }
+    let steps = 0
+    for (const found of this.#components.retained.walk(widenedForWalk(filter))) {
+      if (++steps > limits.sampledPerSecondMax) return truncated
+      if (found === undefined) continue
       const { topic, qos, stamp } = found
       if (topic.length > limits.sampledTopicLengthMax || !levelsMatch(levels, topic.split('/'))) continue
-      if (topics.length === limit) break
+      if (topics.length === limit) return truncated
       topics.push({
         ...{ topic, qos, count: 0, publisher: '', retain: true },
         atMs: stamp && wallMsOf(stamp.time),
@@ -68,7 +70,7 @@ export class TopicSampler implements TopicSampling {
         head: wholeOf(found)?.payload.subarray(0, limits.shownPayloadBytesMax) ?? NO_PAYLOAD,
       })
     }
-    return { topics, hasMore: found !== undefined, hasSkipped: false }
+    return { topics, hasMore: false, hasSkipped: false }
   }
 
   /** Discards all samples and detaches the sampler from the publish path. */

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict'
-import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { limits } from '../../../src/core/limits.ts'
 import { OperatorMessages } from '../../../src/node/operator/operator-messages.ts'
+import { MqttHarness } from '../../mqtt/support/mqtt-harness.ts'
 
 type Context = ConstructorParameters<typeof OperatorMessages>[0]
 
 describe('a listing of retained messages', () => {
   it('scans a limited number of topics per page, even if a filter with + matches few', () => {
-    const retained = new TopicTreeRetainedIndex()
+    const { retained } = new MqttHarness().broker
     const message = { payload: Buffer.from('1'), qos: 0, retain: true, publisher: '' } as const
     const add = (topic: string): unknown =>
-      retained.set({ ...message, topic, properties: undefined, expiresAtMs: undefined })
+      retained.announce({ ...message, topic, properties: undefined, expiresAtMs: undefined })
     for (let i = 0; i < limits.listedPerPageMax + 5; i++) add(`site/${i}/state`)
     add('site/7/alarm')
     add('$SYS/7/alarm')

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
-import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { TracePoint } from '../../../routing/trace/trace-point.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../src/core/limits.ts'
 import type { Publication } from '../../../src/core/publication.ts'
 import { TopicSampler } from '../../../src/node/operator/topic-sampler.ts'
+import type { RetainedMessages } from '../../../src/mqtt/retained/retained-messages.ts'
+import { MqttHarness } from '../../mqtt/support/mqtt-harness.ts'
 
 const ONE = Buffer.from('1')
 
@@ -23,13 +24,13 @@ function message(topic: string, payload: Uint8Array = ONE): Publication {
 describe('TopicSampler', () => {
   let clock: VirtualClock
   let point: TracePoint
-  let retained: TopicTreeRetainedIndex
+  let retained: RetainedMessages
   let sampler: TopicSampler
 
   beforeEach(() => {
     clock = new VirtualClock()
     point = new TracePoint()
-    retained = new TopicTreeRetainedIndex()
+    retained = new MqttHarness().broker.retained
     sampler = new TopicSampler({ clock, point, retained })
   })
 
@@ -116,7 +117,7 @@ describe('TopicSampler', () => {
 
   it('returns a bounded number of matching retained messages', () => {
     for (let i = 0; i < 20; i++)
-      for (const leaf of ['state', 'other']) retained.set(message(`site/${i}/${leaf}`))
+      for (const leaf of ['state', 'other']) retained.announce(message(`site/${i}/${leaf}`))
     const whole = sampler.retained('site/+/state', 100)
     assert.deepEqual([whole.topics.length, whole.hasMore], [20, false])
     const part = sampler.retained('#', 5)

@@ -62,15 +62,6 @@ describe('TopicTreeRetainedIndex', () => {
     assert.deepEqual(found(index, '$SYS/+'), ['$SYS/a'])
   })
 
-  it('stops matching when the visitor returns false', () => {
-    const index = indexOf('a/1', 'a/2', 'a/3', 'b/1')
-    for (const text of ['#', 'a/+', '+/+']) {
-      let visits = 0
-      index.match(text, () => ++visits < 2)
-      assert.equal(visits, 2, text)
-    }
-  })
-
   it('includes properties in its byte count, and updates it on replacement', () => {
     const index = indexOf('a')
     index.set({ ...retained('a', 3), properties: Uint8Array.of(1, 2) })
@@ -82,7 +73,7 @@ describe('TopicTreeRetainedIndex', () => {
 
   it('continues an incremental match (walk) past topics that are deleted during it', () => {
     const index = indexOf('a/1', 'a/2', 'b', 'c/1', 'c/2')
-    const next = index.walk('#')
+    const next = walkOf(index, '#')
     assert.equal(next()?.topic, 'a/1')
     for (const topic of ['a/1', 'a/2', 'c/1', 'c/2']) index.delete(topic)
     index.set(retained('d', 1))
@@ -93,7 +84,7 @@ describe('TopicTreeRetainedIndex', () => {
   it('does not return a topic that was deleted during a walk, even if other topics are then added', () => {
     const index = new TopicTreeRetainedIndex()
     for (const topic of ['a/1', 'a/2']) index.set(keptElsewhere(topic))
-    const next = index.walk('#')
+    const next = walkOf(index, '#')
     next()
     for (const topic of ['a/1', 'a/2']) index.delete(topic)
     for (const topic of ['b/3', 'b/4']) index.set(keptElsewhere(topic))
@@ -112,7 +103,7 @@ describe('TopicTreeRetainedIndex', () => {
           const index = new TopicTreeRetainedIndex()
           for (const name of names) index.set(keptElsewhere(name))
           const staying = new Set(names.filter(name => topicMatches(text, name)))
-          const walk = index.walk(text)
+          const walk = walkOf(index, text)
           const answered: string[] = []
           const next = (): boolean => {
             const found = walk()
@@ -168,14 +159,21 @@ describe('TopicTreeRetainedIndex', () => {
             continue
           }
           const lying = kind === 0 ? { storedBytes: bytes, whole: undefined } : { absentBytes: bytes }
-          const entry = stamped(name, time, { ...lying, expiresAtMs: bytes === 3 ? 1000 : undefined })
+          const entry = stamped(name, time, {
+            ...lying,
+            properties: time % 3 === 0 ? undefined : Buffer.alloc(time % 5, time),
+            expiresAtMs: bytes === 3 ? 1000 : undefined,
+          })
           model.set(name, entry)
           index.set(entry)
         }
         for (const [name, entry] of model) assert.deepEqual({ ...index.get(name) }, { ...entry })
         const expired = [...model.values()].filter(entry => entry.expiresAtMs !== undefined)
-        assert.deepEqual([...index.expiredAt(1000)].sort(), expired.map(entry => entry.topic).sort())
-        assert.deepEqual(index.expiredAt(999), [])
+        assert.deepEqual(
+          [...index.expiredAt(1000)].filter(Boolean).sort(),
+          expired.map(entry => entry.topic).sort(),
+        )
+        assert.deepEqual([...index.expiredAt(999)].filter(Boolean), [])
         const topics = Array.from({ length: RETAINED_BUCKETS }, (_, bucket) => [
           ...index.topicsOf(bucket),
         ]).flat()
@@ -226,6 +224,17 @@ function indexOf(...topics: string[]): TopicTreeRetainedIndex {
 
 function found(index: TopicTreeRetainedIndex, filter: string): string[] {
   const topics: string[] = []
-  index.match(filter, publication => topics.push(publication.topic) > 0)
+  const next = walkOf(index, filter)
+  for (let message = next(); message !== undefined; message = next()) topics.push(message.topic)
   return topics
+}
+
+/** Returns a function that returns the next matching message, or undefined at the end. */
+function walkOf(index: TopicTreeRetainedIndex, filter: string): () => Publication | undefined {
+  const cursor = index.cursor(filter)
+  return () => {
+    let message = cursor.next()
+    while (message === undefined && !cursor.isDone) message = cursor.next()
+    return message
+  }
 }

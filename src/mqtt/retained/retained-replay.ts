@@ -1,0 +1,179 @@
+import type { RetainedCursor, RetainedEntry } from '../../core/ports/retained.ts'
+import type { LocalSubscription } from '../../core/ports/routing.ts'
+import type { Publication, RetainedStamp } from '../../core/publication.ts'
+import { compareStamps, isAbsent, payloadBytesOf, wholeOf } from '../../core/retained-entry.ts'
+import type { Session } from '../session/session.ts'
+import type { RetainedMessages } from './retained-messages.ts'
+
+export type ReplaySource = Pick<RetainedMessages, 'cursor' | 'get' | 'complete' | 'publishedBy' | 'budget'>
+
+/** Size at which a batch is complete. */
+const BATCH_BYTES = 256 * 1024
+/** Size of `#live` at which its topics are passed to the cursor, which needs only a bit for each. */
+const LIVE_BYTES_MAX = 256 * 1024
+/** Estimated memory of an item in a batch or in `#live`, apart from its topic, properties and payload. */
+const ITEM_BYTES = 250
+/** Steps that are not taken from the `ScanBudget`, so that a narrow subscription never waits for other clients' wide ones. */
+const FREE_STEPS = 16
+/** Payloads held by other nodes are requested at most this many messages ahead of delivery. */
+const REMOTE_PREFETCH = 8
+/** Larger payloads are not prefetched, so that slow clients do not pin many of them. */
+const PREFETCH_BYTES_MAX = 32 * 1024
+/** After this many steps, the replay's reads no longer evict cached payloads. */
+const CACHED_STEPS_MAX = 10_000
+/** Stands for a live message without RETAIN, which has no stamp and counts as newer than any stored message. */
+const NEWEST: RetainedStamp = { time: Number.MAX_VALUE, origin: 0 }
+
+/**
+ * Sends the retained messages of one new subscription. It reads the index one batch at a time, when the client can take more. A message
+ * whose payload must be fetched from disk or another node blocks later ones. If the topic's message changes during the fetch, the newer
+ * one is delivered.
+ */
+export class RetainedReplay {
+  readonly subscription: LocalSubscription
+  readonly filterLevels: readonly string[]
+  /** True until the subscription's SUBACK is written. */
+  isHeld = true
+  readonly #session: Session
+  readonly #retained: ReplaySource
+  readonly #resume: () => void
+  readonly #cursor: RetainedCursor
+  /** Set for a No Local subscription: returns true for messages that the client published itself [MQTT-3.8.3-3]. */
+  readonly #isOwnMessage: ((message: Publication) => boolean) | undefined
+  /** An element becomes undefined once it is delivered or dropped. One that lacks its payload is replaced when that arrives. */
+  #batch: (Publication | undefined)[] = []
+  #next = 0
+  /** The missing payloads of `#batch` before this index have been requested. */
+  #requested = 0
+  #steps = 0
+  /** The stamp of the newest live message that the client got, by topic. */
+  #live: Map<string, RetainedStamp> | undefined
+  #liveBytes = 0
+  /** False once topics have been moved from `#live` to the cursor. */
+  #isLiveComplete = true
+  #isUnsubscribed = false
+
+  /** `resume` is called when `send` can make progress again, unless it waited for the client. */
+  constructor(subscription: LocalSubscription, session: Session, retained: ReplaySource, resume: () => void) {
+    this.subscription = subscription
+    this.filterLevels = subscription.filter.split('/')
+    this.#session = session
+    this.#retained = retained
+    this.#resume = resume
+    this.#cursor = retained.cursor(subscription.filter)
+    this.#isOwnMessage = subscription.noLocal ? retained.publishedBy(session.clientId) : undefined
+  }
+
+  /** Returns true once everything is sent; false if it must wait for the client, a payload or its turn. */
+  send(): boolean {
+    while (this.#next < this.#batch.length || !this.#cursor.isDone) {
+      if (!this.#session.canTakeRetained) return false
+      if (this.#next === this.#batch.length && !this.#readBatch()) return this.#cursor.isDone
+      this.#prefetch()
+      const message = this.#batch[this.#next]
+      if (message !== undefined && !this.#deliver(message)) return false
+      this.#batch[this.#next++] = undefined
+    }
+    return true
+  }
+
+  /** Sends the topic's stored message out of turn, if it is known to be unsent and its payload is in memory. */
+  sendEarly(topic: string): void {
+    const message =
+      this.#steps === 0 && this.#isLiveComplete
+        ? this.#retained.get(topic)
+        : this.#batch.find(message => message?.topic === topic)
+    if (message !== undefined && this.#deliver(message)) this.supersede(message)
+  }
+
+  /** Records that the client got this message, so that only a newer stored message of its topic may follow. */
+  supersede(message: Publication): void {
+    const { topic, stamp = NEWEST } = message
+    const live = (this.#live ??= new Map<string, RetainedStamp>())
+    const known = live.get(topic)
+    if (known === undefined) this.#liveBytes += ITEM_BYTES + topic.length
+    if (known === undefined || compareStamps(stamp, known) > 0) live.set(topic, stamp)
+    if (this.#liveBytes > LIVE_BYTES_MAX) this.#moveToCursor(live)
+  }
+
+  /** Limits the replay to the current batch, or the first, so that nothing published from now on is sent [MQTT-3.10.4-2]. */
+  unsubscribe(): void {
+    if (this.#steps === 0) this.#readBatch()
+    this.#isUnsubscribed = true
+    this.close()
+  }
+
+  close(): void {
+    this.#cursor.close()
+  }
+
+  #moveToCursor(live: Map<string, RetainedStamp>): void {
+    for (const [index, message] of this.#batch.entries())
+      if (message !== undefined && this.#isSuperseded(message)) this.#batch[index] = undefined
+    for (const [topic, stamp] of live) {
+      const stored = this.#retained.get(topic)
+      if (stored === undefined || !this.#isSuperseded(stored)) continue
+      // The barrier may still bring a newer value, which must not be skipped. Repeating the current one does no harm.
+      const mayRepeat = this.isHeld && stored.stamp !== undefined && compareStamps(stored.stamp, stamp) === 0
+      if (!mayRepeat) this.#cursor.skip(topic)
+    }
+    live.clear()
+    this.#liveBytes = 0
+    this.#isLiveComplete = false
+  }
+
+  /** Returns false if the new batch is empty. */
+  #readBatch(): boolean {
+    this.#batch = []
+    this.#next = this.#requested = 0
+    for (let bytes = 0; bytes < BATCH_BYTES && !this.#cursor.isDone; this.#steps++) {
+      if (this.#steps >= FREE_STEPS && !this.#retained.budget.take(this.#resume)) break
+      const message = this.#cursor.next()
+      if (message === undefined || !this.#isWanted(message)) continue
+      this.#batch.push(message)
+      const { topic, properties } = message
+      bytes +=
+        ITEM_BYTES + topic.length + (properties?.length ?? 0) + payloadBytesOf(message as RetainedEntry)
+    }
+    return this.#batch.length > 0
+  }
+
+  #prefetch(): void {
+    const batch = this.#batch
+    for (; this.#requested < batch.length; this.#requested++) {
+      const index = this.#requested
+      const message = batch[index] as RetainedEntry | undefined
+      const known = message && wholeOf(message)
+      if (message === undefined || known !== undefined) {
+        batch[index] = known // keep a reference, as the cache may evict it before its turn
+        continue
+      }
+      if (isAbsent(message) && index >= this.#next + REMOTE_PREFETCH) return
+      if (payloadBytesOf(message) > PREFETCH_BYTES_MAX && index > this.#next) return
+      const take = (whole: Publication | undefined): void => {
+        const isTooNew = this.#isUnsubscribed && whole?.stamp?.time !== message.stamp.time
+        if (batch[index] !== undefined) batch[index] = isTooNew ? undefined : whole
+        this.#resume()
+      }
+      this.#retained.complete(message.topic, take, this.#steps > CACHED_STEPS_MAX)
+    }
+  }
+
+  /** Delivers the message, or drops it if it is no longer wanted. Returns false if it must wait for its payload. */
+  #deliver(message: Publication): boolean {
+    if (!this.#isWanted(message)) return true
+    const whole = wholeOf(message)
+    if (whole !== undefined) this.#session.deliverRetained(whole, this.subscription)
+    return whole !== undefined
+  }
+
+  #isWanted(message: Publication): boolean {
+    if (this.#isSuperseded(message) || this.#isOwnMessage?.(message) === true) return false
+    return !this.#session.isExpired(message) && this.#session.mayRead(message.topic)
+  }
+
+  #isSuperseded({ topic, stamp }: Publication): boolean {
+    const live = this.#live?.get(topic)
+    return live !== undefined && (stamp === undefined || compareStamps(stamp, live) <= 0)
+  }
+}
