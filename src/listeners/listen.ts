@@ -20,6 +20,7 @@ import { remoteOf } from './remote-address.ts'
 import type { Listener, ListenerComponents, ListenerOptions, TlsOptions } from './listener.ts'
 import { ReadBuffers } from './read-buffers.ts'
 import { SocketStream } from './socket-stream.ts'
+import { TicketKeys } from './ticket-keys.ts'
 import { tlsFailure } from './tls-failure.ts'
 import { certificateExpiryMs, readTlsFiles, type LoadedTls } from './tls-files.ts'
 
@@ -198,6 +199,13 @@ async function bindTls(
   server.prependListener('connection', remoteOf) // caches the address for logging a failed handshake
   let { revocations } = loaded
   screenCertificates(server, options.tls.requiresCertificate === true, () => revocations, components)
+  const ticketKeys =
+    components.handed &&
+    new TicketKeys(server, components.handed, {
+      key: listenerKey(options),
+      isHandedOver: isHandedOver(options),
+      filesDigest: loaded.filesDigest,
+    })
   const listener = await bind(server, options, components)
   // Prepended, so that an HTTPS server does not try to send an HTTP response first.
   server.prependListener('tlsClientError', (error, socket) => {
@@ -215,6 +223,7 @@ async function bindTls(
       const context = await readTlsFiles(options.tls, components)
       return () => {
         server.setSecureContext(context)
+        ticketKeys?.renew(context.filesDigest)
         endsMs = certificateExpiryMs(context)
         revocations = context.revocations
       }

@@ -1,4 +1,4 @@
-import { constants, createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto'
+import { constants, createHash, createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { decodePem } from '../core/decode-text.ts'
@@ -16,6 +16,8 @@ const CRL_BYTES_MAX = 8 * MIB
 export interface LoadedTls extends SecureContextOptions {
   /** The CRLs of `clientCrlFile`; undefined if that is not set. */
   revocations?: Revocations
+  /** SHA-256 of the certificate, CA and CRL files. */
+  readonly filesDigest: string
 }
 
 /** Paths of PEM files: the server certificate with its chain, and its unencrypted private key. */
@@ -46,10 +48,12 @@ export async function readTlsFiles(
     const what = `is not the key of the certificate in ${certFile}; use a matching certificate and key`
     throw unusable(files, 'keyFile', what)
   }
-  const options: LoadedTls = { cert, key, minVersion: 'TLSv1.2' }
+  const digest = createHash('sha256').update(cert)
+  const options: Omit<LoadedTls, 'filesDigest'> = { cert, key, minVersion: 'TLSv1.2' }
   if (clientCaFile !== undefined) {
     options.ca = await readPem(files, 'clientCaFile')
     parseCertificate(files, 'clientCaFile', options.ca)
+    digest.update(options.ca)
   }
   try {
     createSecureContext(options)
@@ -63,13 +67,14 @@ export async function readTlsFiles(
   }
   if (clientCrlFile !== undefined) {
     const { crl, lists } = parseCrls(files, await readPem(files, 'clientCrlFile'))
+    for (const list of crl) digest.update(list)
     options.revocations = new Revocations(lists, authoritiesOf(String(options.ca)))
     if (options.revocations.coversWholeChains) options.crl = crl
     // Disable TLS session resumption: a resumed session lacks the client's intermediate certificates, which `Revocations.check` needs.
     else options.secureOptions = constants.SSL_OP_NO_TICKET
   }
   warnIfOutOfDate(certificate, certFile, clock.wallNow(), logger)
-  return options
+  return { ...options, filesDigest: digest.digest('hex') }
 }
 
 /** Returns the server certificate's expiry time, in ms since the epoch. */

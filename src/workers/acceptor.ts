@@ -1,5 +1,5 @@
 /**
- * Accepts client connections in the primary process of a node with workers. On a plain MQTT port, reads until it has the client id, then
+ * Accepts client connections in the primary process of a node with workers. Reads until it can choose a worker, then
  * hands over the socket with the bytes read. It validates nothing: invalid or silent connections also go to a worker if they stay open.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
@@ -7,8 +7,8 @@ import { limits } from '../core/limits.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import type { ListenerComponents } from '../listeners/listener.ts'
 import { withDescriptorReserve } from '../listeners/open-files.ts'
-import { parseProxyHeader } from '../listeners/proxy-header.ts'
-import { findClientId } from './client-id.ts'
+import { remoteOf } from '../listeners/remote-address.ts'
+import type { Affinity, AffinityReader } from './affinity.ts'
 import { stopReading } from '../listeners/socket-handle.ts'
 
 /** An accepted connection that is no longer being read and is ready for handover. */
@@ -16,8 +16,7 @@ export interface AcceptedConnection {
   readonly socket: Socket
   /** The `listenerKey` of the listener that accepted the connection. */
   readonly listener: string
-  /** Undefined if the client id is empty or was not found. */
-  readonly clientId: string | undefined
+  readonly affinity: Affinity
   readonly read: Buffer
 }
 
@@ -28,16 +27,13 @@ export interface AcceptorOptions {
   /** 0 selects a free port. */
   readonly port: number
   readonly listener: string
-  /** False for TLS and WebSocket, which hide the client id: those sockets are handed over unread. */
-  readonly isPlain: boolean
-  /** If true, a PROXY header may precede CONNECT. The header is skipped here and validated by the worker. */
-  readonly isBehindProxy: boolean
+  readonly readAffinity: AffinityReader
 }
 
-/** Once a connection has sent more than this many bytes without a client id, it is handed to any worker. */
+/** Once a connection has sent more than this many bytes without revealing its affinity, it is handed to any worker. */
 const READ_BYTES_MAX = 64 * 1024
-/** A connection with no client id after this long is handed to any worker, which applies its own CONNECT timeout. */
-const CLIENT_ID_TIMEOUT_MS = 2000
+/** A connection whose affinity is unknown after this long is handed to any worker, which applies its own timeouts. */
+const READ_TIMEOUT_MS = 2000
 
 export class Acceptor {
   readonly #server: Server
@@ -74,7 +70,7 @@ export class Acceptor {
     // A client may half-close after its last packet, which must still be processed.
     this.#server = createServer(
       { noDelay: true, allowHalfOpen: true },
-      withDescriptorReserve(ports, socket => this.#readClientId(socket)),
+      withDescriptorReserve(ports, socket => this.#read(socket)),
     )
   }
 
@@ -87,30 +83,22 @@ export class Acceptor {
     this.#server.close()
   }
 
-  #readClientId(socket: Socket): void {
+  #read(socket: Socket): void {
     let read: Buffer = Buffer.alloc(0)
-    const handOver = (clientId: string | undefined): void => {
+    const handOver = (affinity: Affinity = {}): void => {
       timeout.cancel()
       socket.removeAllListeners('data').removeAllListeners('end').removeAllListeners('close')
       stopReading(socket)
-      this.#onArrival({ socket, listener: this.#options.listener, clientId, read })
+      this.#onArrival({ socket, listener: this.#options.listener, affinity, read })
     }
-    const timeout = this.#clock.schedule(CLIENT_ID_TIMEOUT_MS, () => handOver(undefined))
+    const timeout = this.#clock.schedule(READ_TIMEOUT_MS, () => handOver())
     socket.on('data', (chunk: Buffer) => {
       read = read.length === 0 ? chunk : Buffer.concat([read, chunk])
-      const clientId = findClientId(this.#options.isBehindProxy ? skipProxyHeader(read) : read)
-      if (clientId !== undefined || read.length > READ_BYTES_MAX) handOver(clientId || undefined)
+      const affinity = this.#options.readAffinity(read, () => remoteOf(socket))
+      if (affinity !== undefined || read.length > READ_BYTES_MAX) handOver(affinity)
     })
     socket.on('end', () => socket.destroy())
     socket.on('close', () => timeout.cancel())
     socket.on('error', () => undefined) // a close event follows
-    if (!this.#options.isPlain) handOver(undefined)
   }
-}
-
-/** Returns the bytes after the PROXY header: all of them if it is missing or malformed, none while it is incomplete. */
-function skipProxyHeader(read: Buffer): Buffer {
-  const header = parseProxyHeader(read)
-  if (typeof header === 'string') return read
-  return read.subarray(header?.byteCount ?? read.length)
 }

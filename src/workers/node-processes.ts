@@ -20,6 +20,7 @@ export interface NodeProcessesOptions {
   /** Called when a node starts listening, and again with the new process after each restart. */
   readonly onListening: (node: NodeEndpoints, child: ChildProcess) => void
   readonly onReady?: (nodeId: string) => void
+  readonly onTlsReloaded?: () => void
   /** Called when a stopping node has migrated all its sessions. */
   readonly onDrained?: (nodeId: string) => void
   /** Called when a process exits unexpectedly. It will be restarted. */
@@ -42,6 +43,8 @@ export function startNodeProcesses(options: NodeProcessesOptions): RunningNodes 
       if (message.type === 'ready') {
         wasReady = true
         options.onReady?.(nodeId)
+      } else if (message.type === 'tls-reloaded') {
+        options.onTlsReloaded?.()
       } else if (message.type === 'drained') {
         options.onDrained?.(nodeId)
       } else if (message.type === 'listening') {

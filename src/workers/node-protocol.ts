@@ -20,12 +20,21 @@ export interface HandedClient {
   readonly listener: string
   /** The bytes that the primary process has already read from the socket. */
   readonly read: Uint8Array
+  /** Index of the worker that issued the TLS session ticket in `read`. */
+  readonly ticketIssuer: number | undefined
+}
+
+/** The IPC message that gives a worker the secret from which it derives its TLS session ticket keys. */
+export interface TicketSecret {
+  readonly ticketSecret: Uint8Array
 }
 
 /** IPC messages from a node or worker process to its parent. */
 export type FromNodeProcess =
   | { readonly type: 'listening'; readonly mqttAddress: string; readonly adminUrl: string }
   | { readonly type: 'ready' }
+  /** A worker has reloaded a listener's TLS files. */
+  | { readonly type: 'tls-reloaded' }
   /** The process is stopping and has migrated all its sessions. */
   | { readonly type: 'drained' }
   /** The process is exiting. `code` is set if the error is a `GrapevineError`. */

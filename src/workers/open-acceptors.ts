@@ -3,6 +3,7 @@ import { isHandedOver, listenerKey } from '../listeners/handed-sockets.ts'
 import { listenError } from '../listeners/listen.ts'
 import { listenerOptions } from '../node/wiring/listener-options.ts'
 import { Acceptor, type AcceptedConnection, type AcceptorPorts } from './acceptor.ts'
+import { affinityReader } from './affinity.ts'
 import { canSharePorts, reservePort } from './reserve-port.ts'
 
 export interface Acceptors {
@@ -28,12 +29,12 @@ export async function openAcceptors(
   /** The bound ports, by `listenerKey`. */
   const ports = new Map<string, number>()
   for (const options of listenerOptions(config)) {
-    const { host, port, protocol, proxies = [] } = options
+    const { host, port } = options
     const key = listenerKey(options)
     try {
       if (isHandedOver(options) || !(await canSharePorts(host))) {
         const acceptor = await Acceptor.open(
-          { host, port, listener: key, isPlain: protocol === 'mqtt', isBehindProxy: proxies.length > 0 },
+          { host, port, listener: key, readAffinity: affinityReader(options) },
           components,
           onArrival,
         )

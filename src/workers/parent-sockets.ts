@@ -1,22 +1,54 @@
+import { randomBytes } from 'node:crypto'
 import { Socket } from 'node:net'
 import type { HandedSockets } from '../listeners/handed-sockets.ts'
-import type { HandedClient } from './node-protocol.ts'
+import type { FromNodeProcess, HandedClient, TicketSecret } from './node-protocol.ts'
 
-/** Receives the client sockets that the primary process sends to this worker over IPC. */
+/** Receives the client sockets and the TLS ticket secret that the primary process sends to this worker over IPC. */
 export class ParentSockets implements HandedSockets {
+  readonly workerIndex: number
+  /** Private to this worker until the primary process sends the shared secret, which precedes the first socket. */
+  secret: Uint8Array = randomBytes(32)
+  readonly #notifyParent: (message: FromNodeProcess) => void
   readonly #handlers = new Map<string, (socket: Socket) => void>()
+  readonly #secretListeners: (() => void)[] = []
+  readonly #otherIssuers = new WeakMap<Socket, number>()
 
-  constructor() {
-    process.on('message', (message: HandedClient, socket: unknown) => {
-      if (!(socket instanceof Socket)) return
-      if (message.read.length > 0) socket.unshift(message.read)
-      const take = this.#handlers.get(message.listener)
-      if (take === undefined) socket.destroy()
-      else take(socket)
+  constructor(workerIndex: number, notifyParent: (message: FromNodeProcess) => void) {
+    this.workerIndex = workerIndex
+    this.#notifyParent = notifyParent
+    process.on('message', (message: HandedClient | TicketSecret, socket: unknown) => {
+      if ('ticketSecret' in message) this.#setSecret(message.ticketSecret)
+      else if (socket instanceof Socket) this.#receive(message, socket)
     })
   }
 
   onSocket(listener: string, take: (socket: Socket) => void): void {
     this.#handlers.set(listener, take)
+  }
+
+  onSecretChanged(listener: () => void): void {
+    this.#secretListeners.push(listener)
+  }
+
+  renewSecret(): void {
+    this.secret = randomBytes(32)
+    this.#notifyParent({ type: 'tls-reloaded' })
+  }
+
+  otherIssuerOf(socket: Socket): number | undefined {
+    return this.#otherIssuers.get(socket)
+  }
+
+  #setSecret(secret: Uint8Array): void {
+    this.secret = secret
+    for (const listener of this.#secretListeners) listener()
+  }
+
+  #receive({ listener, read, ticketIssuer = this.workerIndex }: HandedClient, socket: Socket): void {
+    if (read.length > 0) socket.unshift(read)
+    if (ticketIssuer !== this.workerIndex) this.#otherIssuers.set(socket, ticketIssuer)
+    const take = this.#handlers.get(listener)
+    if (take === undefined) socket.destroy()
+    else take(socket)
   }
 }

@@ -3,12 +3,12 @@ import { mix32, TopicHasher } from '../core/interest-hash.ts'
 const hasher = new TopicHasher('workers')
 
 /**
- * Returns the index of a client's preferred worker. Rendezvous hashing reassigns few clients when the worker count
+ * Returns the index of the preferred worker for a client id or address. Rendezvous hashing reassigns few clients when the worker count
  * changes. The coordination store decides actual ownership; a client that reaches another worker only costs a session
  * migration.
  */
-export function preferredWorker(clientId: string, workers: number): number {
-  hasher.hash(clientId)
+export function preferredWorker(key: string, workers: number): number {
+  hasher.hash(key)
   let home = 0
   let best = -1
   for (let index = 0; index < workers; index++) {

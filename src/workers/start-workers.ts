@@ -15,6 +15,7 @@ import { serveCoordination } from './host-coordination.ts'
 import { checkWorkerResources } from './worker-resources.ts'
 import { openAcceptors } from './open-acceptors.ts'
 import { startNodeProcesses } from './node-processes.ts'
+import type { TicketSecret } from './node-protocol.ts'
 import type { NodeEndpoints } from './running-nodes.ts'
 import { createRuntimeDirectory, removeStaleRuntimeDirectories } from './runtime-directory.ts'
 import { WorkerDispatcher } from './worker-dispatcher.ts'
@@ -75,6 +76,9 @@ export async function startWorkers(
     const ready = Promise.withResolvers<void>()
     const notReady = new Set(ids)
     const children = new Map<string, ChildProcess>()
+    let tickets: TicketSecret = { ticketSecret: randomBytes(32) }
+    // A send error is ignored: the worker has exited, and its successor receives the secret when it listens.
+    const sendTicketSecret = (child: ChildProcess): void => void child.send(tickets, () => undefined)
     const processes = startNodeProcesses({
       orders: ids.map((_, index) => ({
         config: workerConfig(acceptors.config, index, runtime.shortPath),
@@ -86,6 +90,7 @@ export async function startWorkers(
       logger,
       drainTimeoutMs: sessions.drainTimeoutMs,
       onListening: ({ nodeId }, child) => {
+        sendTicketSecret(child)
         dispatcher.open(ids.indexOf(nodeId), child)
         children.set(nodeId, child)
         const first = processes.nodes.get(node.id)
@@ -95,6 +100,10 @@ export async function startWorkers(
       onReady: nodeId => {
         notReady.delete(nodeId)
         if (notReady.size === 0) ready.resolve()
+      },
+      onTlsReloaded: () => {
+        tickets = { ticketSecret: randomBytes(32) }
+        for (const child of children.values()) sendTicketSecret(child)
       },
       onDied: nodeId => dispatcher.close(ids.indexOf(nodeId)),
     })

@@ -1,16 +1,20 @@
 import type { ChildProcess } from 'node:child_process'
 import type { Clock } from '../core/ports/clock.ts'
 import type { AcceptedConnection } from './acceptor.ts'
+import { AddressBalancer } from './address-balancer.ts'
+import type { Affinity } from './affinity.ts'
 import { preferredWorker } from './preferred-worker.ts'
 import { WorkerQueue } from './worker-queue.ts'
 
-/** Dispatches each connection to the preferred worker for its client id, or round-robin if the id is unknown. */
+/** Dispatches each connection to the worker that probably has its session, or round-robin if it has no affinity. */
 export class WorkerDispatcher {
   readonly #queues: readonly WorkerQueue[]
+  readonly #balancer: AddressBalancer
   #next = 0
 
   constructor(count: number, clock: Clock) {
     this.#queues = Array.from({ length: count }, () => new WorkerQueue(clock))
+    this.#balancer = new AddressBalancer(count, clock, index => this.#queues[index]?.isOpen === true)
   }
 
   open(index: number, worker: ChildProcess): void {
@@ -22,10 +26,12 @@ export class WorkerDispatcher {
   }
 
   push(arrival: AcceptedConnection): void {
-    const { clientId } = arrival
-    this.#queues[
-      clientId === undefined ? this.#anyOpen() : preferredWorker(clientId, this.#queues.length)
-    ]?.push(arrival)
+    this.#queues[this.#choose(arrival.affinity)]?.push(arrival)
+  }
+
+  #choose({ clientId, address, ticketIssuer }: Affinity): number {
+    if (clientId !== undefined) return preferredWorker(clientId, this.#queues.length)
+    return address === undefined ? this.#anyOpen() : this.#balancer.choose(address, ticketIssuer)
   }
 
   #anyOpen(): number {

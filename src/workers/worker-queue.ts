@@ -50,11 +50,11 @@ export class WorkerQueue {
       this.#wait(arrival)
       return
     }
-    const { socket, listener, read } = arrival
+    const { socket, listener, read, affinity } = arrival
     const handle = handleOf(socket)
     if (handle === undefined) return
     this.#inTransit.push(handle)
-    const message: HandedClient = { listener, read }
+    const message: HandedClient = { listener, read, ticketIssuer: affinity.ticketIssuer }
     worker.send(message, socket, {}, () => {
       // Node has closed the earlier handles: it sends one only after the previous one was acknowledged or could not be delivered.
       this.#inTransit.splice(0, Math.max(0, this.#inTransit.indexOf(handle)))

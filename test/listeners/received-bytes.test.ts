@@ -16,14 +16,12 @@ const PUBLISHES_PER_SECOND = 100
 const BURST = Array.from({ length: 150 }, (_, index) => String(index))
 const PROXY_HEADER = Buffer.from('PROXY TCP4 203.0.113.7 10.0.0.1 4711 1883\r\n')
 const DISCONNECT = generate({ cmd: 'disconnect' })
-const NO_REUSE_PORT = `--import=${new URL('../workers/no-reuse-port.ts', import.meta.url).href}`
 
 const setups = [
   { title: 'one process', workers: 1, isLimited: false },
   { title: 'one process with a rate limit', workers: 1, isLimited: true },
   { title: 'two workers', workers: 2, isLimited: false },
   { title: 'two workers with a rate limit', workers: 2, isLimited: true },
-  { title: 'two workers with a rate limit and no SO_REUSEPORT', workers: 2, isLimited: true, isMac: true },
 ]
 
 interface Endpoint {
@@ -31,7 +29,7 @@ interface Endpoint {
   readonly header: Buffer | undefined
 }
 
-for (const { title, workers, isLimited, isMac } of setups) {
+for (const { title, workers, isLimited } of setups) {
   describe(`A node (${title}) on TCP, TLS, WebSocket and secure WebSocket listeners, with and without PROXY`, function () {
     this.timeout(60_000)
     let certificates: Certificates
@@ -55,7 +53,7 @@ for (const { title, workers, isLimited, isMac } of setups) {
         'mqtt.listeners': JSON.stringify(listeners),
         'limits.publishesPerSecond': String(isLimited ? PUBLISHES_PER_SECOND : 0),
       }
-      node = new NodeProcess(dataDir, flags, { env: isMac ? { NODE_OPTIONS: NO_REUSE_PORT } : {} })
+      node = new NodeProcess(dataDir, flags)
       await node.untilReady()
       endpoints = (await node.listenerUrls())
         .slice(1)

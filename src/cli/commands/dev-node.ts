@@ -61,13 +61,16 @@ const events: NodeEvents = {
 }
 
 async function componentsOf({
+  config,
   workers,
   siblings,
   coordinationSocket,
 }: ToNodeProcess): Promise<NodeComponents> {
   const store = coordinationSocket && (await connectHostedCoordination(coordinationSocket))
   return {
-    ...(workers === undefined ? {} : { worker: { workers, sockets: new ParentSockets() } }),
+    ...(workers === undefined
+      ? {}
+      : { worker: { workers, sockets: new ParentSockets(workers.indexOf(config.node.id), notifyParent) } }),
     ...(store ? { coordinationStore: store } : {}),
     ...(siblings === undefined ? {} : { siblings }),
   }
