@@ -26,6 +26,8 @@ export function grown<T extends Column>(column: T, lengthMin: number): T {
 
 /** Compaction starts when deleted values take more than this and more than the live ones. */
 const GARBAGE_BYTES_MIN = 64 * 1024
+/** Up to this length, a loop copies faster than a native call. */
+const LOOP_BYTES_MAX = 32
 
 /** An append-only buffer. */
 class Arena {
@@ -40,9 +42,9 @@ class Arena {
       const { buffer, length } = grown(new Uint8Array(this.bytes.buffer, 0, this.bytes.length), this.end)
       this.bytes = Buffer.from(buffer, 0, length)
     }
-    // Most values are a few bytes, for which a loop is faster than a native call.
     const { bytes } = this
-    for (let from = start, to = offset; from < end; from++, to++) bytes[to] = source[from] as number
+    if (end - start > LOOP_BYTES_MAX) bytes.set(source.subarray(start, end), offset)
+    else for (let from = start, to = offset; from < end; from++, to++) bytes[to] = source[from] as number
     return offset
   }
 }

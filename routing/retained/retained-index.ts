@@ -68,6 +68,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     if (known === undefined) this.#size++
     this.#byteCount += known === undefined ? Buffer.byteLength(topic) : -this.#bytesAt(node)
     const wasCompared = known !== undefined && this.#isCompared(node)
+    if (known !== undefined) this.#clear(node)
     this.#put(node, publication)
     this.#byteCount += this.#bytesAt(node)
     if (this.#isCompared(node) === wasCompared) return
@@ -81,9 +82,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     this.#size--
     this.#byteCount -= Buffer.byteLength(topic) + this.#bytesAt(node)
     if (this.#isCompared(node)) this.#leaveBucket(node, topic)
-    this.#whole.delete(node)
-    this.#properties.delete(node)
-    this.#kinds[node] = 0
+    this.#clear(node)
     this.#topics.remove(node)
     return true
   }
@@ -113,24 +112,33 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
       yield this.#isCompared(node) ? (this.#at(node) as RetainedEntry) : undefined
   }
 
+  forEachStampTime(visit: (time: number) => void): void {
+    for (let node = 1; node < this.#topics.end; node++)
+      if (this.#kinds[node] !== 0) visit(this.#times[node] as number)
+    for (const { stamp } of this.#whole.values()) if (stamp !== undefined) visit(stamp.time)
+  }
+
   cursor(filter: string): RetainedCursor {
     return new TopicCursor(this.#topics, filter, node => this.#at(node))
+  }
+
+  #clear(node: number): void {
+    if (this.#kinds[node] === 0) this.#whole.delete(node)
+    this.#properties.delete(node)
+    this.#kinds[node] = 0
   }
 
   #put(node: number, publication: Publication): void {
     const { qos, properties, expiresAtMs, stamp } = publication
     const { storedBytes, absentBytes, whole } = publication as RetainedEntry
     const payloadBytes = storedBytes ?? absentBytes
-    this.#properties.delete(node)
     const isOversized =
       properties !== undefined &&
       (properties.length > PROPERTY_BYTES_MAX || this.#properties.byteCount > PROPERTY_COLUMN_BYTES_MAX)
     if (payloadBytes === undefined || whole !== undefined || stamp === undefined || isOversized) {
       this.#whole.set(node, publication)
-      this.#kinds[node] = 0
       return
     }
-    if (this.#kinds[node] === 0) this.#whole.delete(node)
     let kind = (storedBytes === undefined ? ELSEWHERE : IN_JOURNAL) | qos
     if (properties !== undefined) {
       kind |= HAS_PROPERTIES

@@ -107,7 +107,7 @@ export class CrashDiskStore implements Store {
   /** For each recently committed batch, the operations that revert it. Oldest first. */
   readonly #unsynced: { readonly atMs: number; readonly undo: readonly StoreOperation[] }[] = []
   #writing: Timer | undefined
-  #trailer: ((upTo: number) => readonly StoreOperation[]) | undefined
+  readonly #trailers: ((upTo: number) => readonly StoreOperation[])[] = []
 
   constructor(clock: Clock, disk: CrashDisk) {
     this.openings = { previous: disk.lastOpening, current: disk.nextOpening() }
@@ -133,13 +133,13 @@ export class CrashDiskStore implements Store {
   }
 
   /** Appends `trailer`'s operations to every batch, not once per write, because a simulated crash may keep any prefix of the batches. */
-  setWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
-    this.#trailer = trailer
+  addWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
+    this.#trailers.push(trailer)
   }
 
   append(batch: readonly StoreOperation[]): number {
     const sequence = this.#progress.append(batch.length)
-    this.#pending.push([...batch, ...(this.#trailer?.(sequence) ?? [])])
+    this.#pending.push([...batch, ...this.#trailers.flatMap(trailer => trailer(sequence))])
     this.#write()
     return sequence
   }

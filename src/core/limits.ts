@@ -162,6 +162,8 @@ export const limits = {
   retainedCacheBytesMax: 64 * 1024 * 1024,
   /** Size of the FIFO cache for retained messages whose payloads are on this node's disk; enough for 100,000 typical ones. */
   retainedReadBytesMax: 96 * 1024 * 1024,
+  /** From this many retained entries, more than that cache can hold, a node checkpoints its index and caches payloads only on reads. */
+  retainedLargeStoreEntries: 200_000,
   /** Concurrent fetches of retained payloads from other nodes; later ones wait. */
   retainedFetchesMax: 64,
   /** Total payload size of the concurrent fetches; a larger payload is fetched alone. */

@@ -52,6 +52,13 @@ export function withPayload({ absentBytes: _, ...entry }: AbsentEntry, payload: 
   return { ...entry, payload }
 }
 
+/** Returns a copy that owns its payload. It avoids Node's buffer pool, because a pooled slice would keep the whole slab alive. */
+export function withOwnPayload(entry: RetainedEntry): RetainedEntry {
+  const payload = Buffer.allocUnsafeSlow(entry.payload.length)
+  payload.set(entry.payload)
+  return { ...entry, payload }
+}
+
 /** Returns the tombstone that takes the place of an expired entry. It has the same stamp, so checksums do not change. */
 export function tombstoneOf({ topic, qos, stamp }: RetainedEntry): RetainedEntry {
   const empty = { payload: NO_PAYLOAD, properties: undefined, expiresAtMs: undefined }

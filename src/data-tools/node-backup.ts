@@ -33,9 +33,10 @@ interface NodeBackupContext {
 }
 
 /**
- * Keys left out of a backup: a restore writes new coordination records, and the restored node generates a new mesh key.
+ * Keys left out of a backup: a restore writes new coordination records, and the restored node generates a new mesh key and a new
+ * checkpoint of its retained index.
  */
-const EXCLUDED = /^(coordination\/(key\/|revision$)|identity\/)/
+const EXCLUDED = /^(coordination\/(key\/|revision$)|identity\/|retained-index)/
 
 export class NodeBackup {
   readonly #context: NodeBackupContext

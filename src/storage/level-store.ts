@@ -77,7 +77,7 @@ export class LevelStore extends SequencedStore implements Store {
   readonly #clock: Clock
   readonly #coalescer = new WriteCoalescer()
   #gathering: Group | undefined
-  #trailer: ((upTo: number) => readonly StoreOperation[]) | undefined
+  readonly #trailers: ((upTo: number) => readonly StoreOperation[])[] = []
   #isWriting = false
   /** The write in progress, or else the last one. */
   #lastWrite: Promise<unknown> | undefined
@@ -111,8 +111,8 @@ export class LevelStore extends SequencedStore implements Store {
     return new LevelStore(database, { previous, current: (await lastOpening(dir)) ?? randomUUID() }, options)
   }
 
-  setWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
-    this.#trailer = trailer
+  addWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
+    this.#trailers.push(trailer)
   }
 
   append(batch: readonly StoreOperation[]): number {
@@ -141,7 +141,7 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isWriting = true
     for (let group = this.#take(); group !== undefined; group = this.#take()) {
       const operations = this.#coalescer.coalesce(group.operations)
-      if (operations.length > 0) operations.push(...(this.#trailer?.(group.upTo) ?? []))
+      if (operations.length > 0) for (const trailer of this.#trailers) operations.push(...trailer(group.upTo))
       if (operations.length > 0 || this.#isSyncDue) {
         const sync = this.#mode === 'always' || this.#isSyncDue
         if (sync) this.#cancelSync()

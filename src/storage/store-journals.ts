@@ -2,6 +2,7 @@ import type { Logger } from '../core/ports/logger.ts'
 import type { Store } from '../core/ports/storage/store.ts'
 import { deleteReplicated } from './replication/replicated-keys.ts'
 import { JournalWriter } from './journal-writer.ts'
+import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'
 import { StoreEpochMemory } from './store-epoch-memory.ts'
 import { StoreOutboxJournal } from './store-outbox-journal.ts'
 import { StoreRetainedJournal } from './store-retained-journal.ts'
@@ -21,12 +22,13 @@ export interface StoreJournals {
   clearJournals(): Promise<void>
 }
 
-export function storeJournals(store: Store, logger: Logger): StoreJournals {
+/** `disk` is the store that `store` wraps. Without it, the retained index has no checkpoint. */
+export function storeJournals(store: Store, logger: Logger, disk?: CheckpointDisk): StoreJournals {
   const writer = new JournalWriter(store)
   return {
     store,
     journal: new StoreSessionJournal(writer),
-    retainedJournal: new StoreRetainedJournal(writer),
+    retainedJournal: new StoreRetainedJournal(writer, disk && new RetainedCheckpoint(store, disk, logger)),
     outboxJournal: new StoreOutboxJournal(writer),
     seenJournal: new StoreSeenJournal(writer),
     timelineMemory: new StoreTimelineMemory(writer),

@@ -1,6 +1,7 @@
-import type { RetainedEntry, RetainedJournal } from '../core/ports/retained.ts'
+import type { RetainedEntry, RetainedJournal, RetainedState } from '../core/ports/retained.ts'
 import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../core/retained-coverage.ts'
 import type { JournalWriter } from './journal-writer.ts'
+import { pagesOf } from './pages.ts'
 import {
   PUBLICATION_BYTES_MIN,
   publicationBytes,
@@ -8,6 +9,7 @@ import {
   writePublication,
 } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, isKind, seal, unseal } from './record-seal.ts'
+import type { RetainedCheckpoint } from './retained-checkpoint.ts'
 
 /**
  * The key is this prefix and the unescaped topic. The body is the `RetainedStamp`'s time (8) and origin (8), both doubles, and
@@ -26,9 +28,11 @@ const NO_STAMP = { time: 1, origin: 1 }
 /** The retained messages on the node's own store, one row per topic. */
 export class StoreRetainedJournal implements RetainedJournal {
   readonly #writer: JournalWriter
+  readonly #checkpoint: RetainedCheckpoint | undefined
 
-  constructor(writer: JournalWriter) {
+  constructor(writer: JournalWriter, checkpoint?: RetainedCheckpoint) {
     this.#writer = writer
+    this.#checkpoint = checkpoint
   }
 
   put(entry: RetainedEntry): number {
@@ -41,10 +45,12 @@ export class StoreRetainedJournal implements RetainedJournal {
     bytes.writeDoubleBE(stamp.origin, 10)
     if (absentBytes !== undefined) bytes.writeUInt32BE(absentBytes, 2 + STAMP_BYTES)
     writePublication(bytes, 2 + headBytes, entry)
+    this.#checkpoint?.note(entry)
     return this.#writer.put(key, seal(key, bytes))
   }
 
   delete(topic: string): number {
+    this.#checkpoint?.note(topic)
     return this.#writer.delete(RETAINED_PREFIX + topic)
   }
 
@@ -56,11 +62,20 @@ export class StoreRetainedJournal implements RetainedJournal {
 
   /** Yields every stored entry. Its payload and properties are views into the row that the store returned. */
   async *load(): AsyncIterable<RetainedEntry> {
-    for await (const [key, value] of this.#writer.range(RETAINED_PREFIX)) {
-      const entry = readEntry(key, value)
-      if (RETAINED_PREFIX + entry.topic !== key) throw corrupt(key, 'its topic does not match its key')
-      yield entry
-    }
+    for await (const page of pagesOf(this.#writer, RETAINED_PREFIX))
+      for (const [key, value] of page) {
+        const entry = readEntry(key, value)
+        if (RETAINED_PREFIX + entry.topic !== key) throw corrupt(key, 'its topic does not match its key')
+        yield entry
+      }
+  }
+
+  async loadCheckpoint(state: RetainedState): Promise<boolean> {
+    return (await this.#checkpoint?.load(state)) ?? false
+  }
+
+  maintainCheckpoint(state: RetainedState): void {
+    this.#checkpoint?.maintain(state)
   }
 
   saveCoverage(coverage: RetainedCoverage): void {
@@ -90,7 +105,7 @@ function readEntry(key: string, value: Uint8Array): RetainedEntry {
   const kind = isAbsent ? 'large retained entry' : 'retained entry'
   const bytes = unseal(key, value, kind, headBytes + PUBLICATION_BYTES_MIN)
   const stamp = { time: bytes.readDoubleBE(2), origin: bytes.readDoubleBE(10) }
-  const entry = { ...readPublication(key, bytes, 2 + headBytes), stamp }
+  const entry = Object.assign(readPublication(key, bytes, 2 + headBytes), { stamp })
   if (!isAbsent) return entry
   const absentBytes = bytes.readUInt32BE(2 + STAMP_BYTES)
   if (absentBytes === 0 || entry.payload.length > 0) throw corrupt(key, 'its length fields are inconsistent')

@@ -30,9 +30,23 @@ export interface RetainedJournal {
   read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]>
   /** Yields every stored entry, in no particular order. For a corrupt row, throws `GrapevineError` STORE_CORRUPT naming the key. */
   load(): AsyncIterable<RetainedEntry>
+  /**
+   * Loads every entry into `state` without reading payloads. If there is no usable checkpoint, leaves `state` unchanged and resolves to
+   * false; use `load` then.
+   */
+  loadCheckpoint(state: RetainedState): Promise<boolean>
+  /** Keeps a checkpoint up to date. Call it once `state` is loaded. `state` must reflect each later write in the same event loop turn. */
+  maintainCheckpoint(state: RetainedState): void
   saveCoverage(coverage: RetainedCoverage): void
   /** Resolves to undefined for a new store, and for one written by a release before 0.3.0. Throws like `load`. */
   loadCoverage(): Promise<RetainedCoverage | undefined>
+}
+
+/** The journal's entries in memory, including tombstones. Their payloads may be missing. */
+export interface RetainedState extends Pick<RetainedIndex, 'entries'> {
+  count(): number
+  set(entry: RetainedEntry): void
+  delete(topic: string): void
 }
 
 /** This node's `RetainedCoverage`. */
@@ -77,6 +91,8 @@ export interface RetainedIndex {
   entries(): Iterable<RetainedEntry | undefined>
   /** Yields the topics whose message expires at or before `nowMs` on the node's timeline, in steps like `entries`. */
   expiredAt(nowMs: number): Iterable<string | undefined>
+  /** Visits the stamp time of every message at once, so it is only for use at startup. */
+  forEachStampTime(visit: (time: number) => void): void
   readonly size: number
   /** Bytes of topics, properties and payloads, except payloads that only other nodes store. */
   readonly byteCount: number

@@ -16,6 +16,7 @@ import type {
   RetainedJournal,
   RetainedPayloads,
   RetainedReplica,
+  RetainedState,
 } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
@@ -30,6 +31,7 @@ import {
   tombstoneOf,
   withoutPayload,
   wholeOf,
+  withOwnPayload,
   withPayload,
 } from '../../core/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -44,6 +46,8 @@ import { StoredPayloads } from './stored-payloads.ts'
 type RetainedServices = Pick<MqttServices, 'clock' | 'timeline' | 'room' | 'stats' | 'options' | 'logger'> & {
   readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
 }
+
+const NO_PAYLOAD = Buffer.alloc(0)
 
 export class RetainedMessages implements RetainedReplica {
   readonly bucketCount = RETAINED_BUCKETS
@@ -129,18 +133,27 @@ export class RetainedMessages implements RetainedReplica {
 
   /** Loads the journal. Calls `onEntry`, which may throw, before each entry. */
   async restore(onEntry: () => void): Promise<void> {
-    let [oldestMs, newestMs] = [Infinity, 0]
-    for await (const entry of this.#journal.load()) {
-      onEntry()
-      this.#hybridClock.restore(entry.stamp.time)
-      this.#set(
-        isTombstone(entry)
-          ? this.#withTombstoneExpiry(entry, entry.expiresAtMs)
-          : this.#stored.restore(entry),
-      )
-      oldestMs = Math.min(oldestMs, wallMsOf(entry.stamp.time))
-      newestMs = Math.max(newestMs, wallMsOf(entry.stamp.time))
+    const state: RetainedState = {
+      count: () => this.entryCount,
+      entries: () => this.#entries(),
+      delete: topic => this.#unset(topic),
+      set: entry => {
+        onEntry()
+        this.#set(isTombstone(entry) ? this.#withTombstoneExpiry(entry, entry.expiresAtMs) : entry)
+      },
     }
+    if (!(await this.#journal.loadCheckpoint(state)))
+      for await (const entry of this.#journal.load()) state.set(this.#stored.restore(entry))
+    this.#journal.maintainCheckpoint(state)
+    // A checkpoint also replays entries that were later replaced, whose stamps may have come from a wrong clock.
+    let [oldestMs, newestMs] = [Infinity, 0]
+    const observe = (time: number): void => {
+      this.#hybridClock.restore(time)
+      oldestMs = Math.min(oldestMs, wallMsOf(time))
+      newestMs = Math.max(newestMs, wallMsOf(time))
+    }
+    this.#index.forEachStampTime(observe)
+    for (const { stamp } of this.#tombstones.values()) observe(stamp.time)
     const saved = await this.#journal.loadCoverage()
     this.coverage.restore(saved ?? this.#estimatedCoverage(oldestMs, newestMs), newestMs)
   }
@@ -221,7 +234,7 @@ export class RetainedMessages implements RetainedReplica {
       this.#store(kept)
     } else {
       this.#store(withoutPayload(kept))
-      this.#payloads.passing(kept)
+      this.#payloads.passing(withOwnPayload(kept))
     }
     return true
   }
@@ -234,7 +247,7 @@ export class RetainedMessages implements RetainedReplica {
     const entry = this.entryOf(topic)
     if (entry === undefined || !isAbsent(entry) || compareStamps(entry.stamp, stamp) !== 0) return false
     if (payload.length !== entry.absentBytes) return false
-    this.#store(withPayload(entry, Buffer.from(payload)))
+    this.#store(withPayload(entry, payload))
     return true
   }
 
@@ -383,7 +396,8 @@ export class RetainedMessages implements RetainedReplica {
   #store(given: RetainedEntry): void {
     const whole = isTombstone(given) ? this.#withTombstoneExpiry(given) : given
     this.coverage.changing()
-    const entry = this.#stored.keep(whole, this.#journal.put(whole))
+    const isLargeStore = this.count >= limits.retainedLargeStoreEntries
+    const entry = this.#stored.keep(whole, this.#journal.put(whole), isLargeStore)
     this.#set(entry)
     if (!isTombstone(entry)) this.#payloads.changed(entry)
     if (this.#tombstones.size <= limits.retainedDeletionsMax) return
@@ -407,12 +421,16 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   #remove(topic: string): void {
+    this.#unset(topic)
+    this.#journal.delete(topic)
+  }
+
+  #unset(topic: string): void {
     const before = this.entryOf(topic)
     if (before !== undefined) this.#stored.forget(before)
     this.#checksums.change(topic, before?.stamp, undefined)
     this.#index.delete(topic)
     this.#tombstones.delete(topic)
-    this.#journal.delete(topic)
   }
 
   #isCurrent({ topic, stamp }: RetainedEntry): boolean {
@@ -444,12 +462,12 @@ function isEntry(publication: Publication): publication is RetainedEntry {
   return publication.stamp !== undefined
 }
 
-/** Builds an entry with copied bytes, because the publication's may be views. */
+/** Builds an entry with copied properties. Its payload may be a view, and must be copied if it is kept in memory. */
 function entryOf(publication: Publication, stamp: RetainedStamp): RetainedEntry {
   const { topic, payload, qos, properties, expiresAtMs } = publication
   const entry: RetainedEntry = {
     topic,
-    payload: ownCopy(payload),
+    payload: payload.length === 0 ? NO_PAYLOAD : payload,
     qos,
     retain: true,
     properties: properties === undefined ? undefined : Buffer.from(properties),
@@ -458,13 +476,6 @@ function entryOf(publication: Publication, stamp: RetainedStamp): RetainedEntry 
     stamp,
   }
   return isAbsent(publication) ? { ...entry, absentBytes: publication.absentBytes } : entry
-}
-
-/** Copies outside Node's buffer pool, because a pooled slice would keep the whole slab alive. */
-function ownCopy(bytes: Uint8Array): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length)
-  copy.set(bytes)
-  return copy
 }
 
 /** Sets the stamp in place, which is safe because the publication has not been routed yet. */

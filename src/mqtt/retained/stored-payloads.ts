@@ -9,7 +9,7 @@ import { limits } from '../../core/limits.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { RetainedEntry, RetainedJournal } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { inJournal, isAbsent, isTombstone } from '../../core/retained-entry.ts'
+import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../core/retained-entry.ts'
 
 interface StoredPayloadsComponents {
   readonly retainedJournal: Pick<RetainedJournal, 'read'>
@@ -48,18 +48,29 @@ export class StoredPayloads {
   #cachedBytes = 0
   readonly #waiting: Reading[] = []
   #isReading = false
+  /** The journal sequence of the latest write that bypassed the cache. */
+  #uncachedSequence = 0
+  /** Reads that may have missed such a write, and are repeated after its commit. */
+  readonly #retries: Reading[] = []
 
   constructor(components: StoredPayloadsComponents, bytesMax: number = limits.retainedReadBytesMax) {
     this.#components = components
     this.#bytesMax = bytesMax
-    components.journal.onCommitted(() => this.#evict())
+    components.journal.onCommitted(() => {
+      this.#evict()
+      this.#retry()
+    })
   }
 
-  /** Caches the payload, if any, of an entry that was appended to the journal at `sequence`. Returns the entry to put in the index. */
-  keep(entry: RetainedEntry, sequence: number): RetainedEntry {
+  /**
+   * Caches a copy of the payload, if any, of an entry that was appended to the journal at `sequence`. Returns the entry to put in the index.
+   * With `mayBypass`, it is cached only while reads are in progress, which could otherwise chase a fast-changing topic forever.
+   */
+  keep(entry: RetainedEntry, sequence: number, mayBypass = false): RetainedEntry {
     if (isAbsent(entry) || isTombstone(entry)) return entry
     const kept = inJournal(entry)
-    this.#cache(kept, entry, sequence)
+    if (mayBypass && !this.#isReading && this.#retries.length === 0) this.#uncachedSequence = sequence
+    else this.#cache(kept, withOwnPayload(entry), sequence)
     return kept
   }
 
@@ -101,6 +112,7 @@ export class StoredPayloads {
   async #readAll(): Promise<void> {
     while (this.#waiting.length > 0) {
       const readings = this.#waiting.splice(0, READ_MAX)
+      const mayMissWrite = this.#components.journal.committed < this.#uncachedSequence
       const found = await this.#read(readings.map(({ entry }) => entry.topic))
       for (const [index, { entry, done, isBulk }] of readings.entries()) {
         const row = found[index]
@@ -113,10 +125,17 @@ export class StoredPayloads {
           else this.#cache(entry, whole, 0)
           if (entry.whole !== undefined) this.#components.onChanged(entry)
         }
-        done(isSameVersion ? whole : undefined)
+        if (!isSameVersion && mayMissWrite) this.#retries.push({ entry, done, isBulk })
+        else done(isSameVersion ? whole : undefined)
       }
+      this.#retry()
     }
     this.#isReading = false
+  }
+
+  #retry(): void {
+    if (this.#retries.length === 0 || this.#components.journal.committed < this.#uncachedSequence) return
+    for (const { entry, done, isBulk } of this.#retries.splice(0)) this.read(entry, done, isBulk)
   }
 
   async #read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]> {

@@ -46,5 +46,5 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
   })
   const store = new PacedStore(replicated ?? disk)
   closers.add(() => store.close())
-  return { room, disk, replicated, journals: storeJournals(store, logger), boot }
+  return { room, disk, replicated, journals: storeJournals(store, logger, disk), boot }
 }

@@ -51,11 +51,11 @@ export class ReplicatedStore extends SequencedStore implements Store {
   /** Call before the first write. Without a change log, every start compares all rows with the replica. */
   async openChangeLog(options: ChangeLogOptions): Promise<void> {
     const store = this.#store
-    if (store.openings === undefined || store.setWriteTrailer === undefined) return
+    if (store.openings === undefined || store.addWriteTrailer === undefined) return
     const log = await ChangeLog.load(store, store.openings, options)
     if (this.appended > 0) throw new Error('a write preceded the change log')
     this.#changeLog = log
-    store.setWriteTrailer(upTo => log.nextEntry(upTo))
+    store.addWriteTrailer(upTo => log.nextEntry(upTo))
     // Records this opening even if the start fails before it writes anything.
     this.append(log.nextEntry(0))
   }

@@ -73,6 +73,16 @@ describe('StoredPayloads (retained-message payloads on disk, with a cache in mem
     assert.equal(second.whole, undefined)
   })
 
+  it('reads a payload that bypassed the cache once it is committed, and caches the writes until then', async () => {
+    const bypass = (entry: RetainedEntry): RetainedEntry => payloads.keep(entry, journal.put(entry), true)
+    const first = bypass(message('a'))
+    assert.equal(first.whole, undefined)
+    const reading = read(first)
+    assert.notEqual(bypass(message('b')).whole, undefined)
+    await clock.advance(5)
+    assert.equal(await reading, 'of a')
+  })
+
   it('returns nothing for a message that was replaced on disk', async () => {
     const [first] = Array.from({ length: 50 }, (_, i) => keep(message(`t/${i}`)))
     await clock.advance(5)

@@ -127,6 +127,18 @@ describe('TopicTreeRetainedIndex', () => {
     )
   })
 
+  it('skips a topic on request, but not one that is added after its deletion', () => {
+    const index = indexOf('a', 'b', 'c')
+    const cursor = index.cursor('#')
+    for (const topic of ['a', 'b']) cursor.skip(topic)
+    index.delete('b')
+    index.set(retained('d', 1))
+    assert.deepEqual(
+      [cursor.next()?.topic, cursor.next()?.topic, cursor.next(), cursor.isDone],
+      ['c', 'd', undefined, true],
+    )
+  })
+
   it('stores, matches and deletes a topic of 65,535 levels', () => {
     const deep = '/'.repeat(65_534)
     const index = indexOf(deep)

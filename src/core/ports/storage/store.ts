@@ -58,7 +58,7 @@ export interface Store {
   /** Absent if the store does not track its openings. */
   readonly openings?: StoreOpenings
   /** Adds the operations that `trailer` returns to the end of every non-empty group commit; `upTo` is the group's last sequence. */
-  setWriteTrailer?(trailer: (upTo: number) => readonly StoreOperation[]): void
+  addWriteTrailer?(trailer: (upTo: number) => readonly StoreOperation[]): void
   /** Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent. */
   close(): Promise<void>
 }
