@@ -13,8 +13,10 @@ import {
   SEGMENT_BITS,
   SEGMENT_POSITIONS,
 } from '../src/core/interest-hash.ts'
+import type { Segment } from './wire/segment-codec.ts'
 
 const SATURATED = 15
+const SEPARATE_COPIES_MAX = 32
 export const SEGMENT_WORDS = SEGMENT_POSITIONS / 32
 
 export class CountingBloom {
@@ -28,6 +30,8 @@ export class CountingBloom {
   /** Scratch space for one topic filter's positions. */
   readonly #positions = new Uint32Array(HASH_POSITIONS)
   #checksum = 0
+  /** A copy of `#set`, until the next change. */
+  #copy: WeakRef<Uint32Array> | undefined
 
   constructor(bits: number) {
     this.bits = bits
@@ -86,7 +90,23 @@ export class CountingBloom {
     return this.#set.slice(index * SEGMENT_WORDS, (index + 1) * SEGMENT_WORDS)
   }
 
+  /**
+   * Returns read-only copies of these segments. Many segments are views of one copy of the whole bitmap, which callers share until the
+   * next change. Unlike thousands of small blocks, that copy is returned to the operating system when it is freed.
+   */
+  segments(indexes: readonly number[]): Segment[] {
+    if (indexes.length <= SEPARATE_COPIES_MAX)
+      return indexes.map(index => ({ index, words: this.segment(index) }))
+    const copy = this.#copy?.deref() ?? this.#set.slice()
+    this.#copy = new WeakRef(copy)
+    return indexes.map(index => ({
+      index,
+      words: copy.subarray(index * SEGMENT_WORDS, (index + 1) * SEGMENT_WORDS),
+    }))
+  }
+
   #flip(position: number, checksum: number): void {
+    this.#copy = undefined
     const word = position >>> 5
     this.#set[word] = (this.#set[word] as number) ^ (1 << (position & 31))
     const segment = position >>> SEGMENT_BITS

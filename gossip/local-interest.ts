@@ -231,11 +231,9 @@ export class LocalInterest {
     const summary = this.summary()
     const { checksums } = this.#bloom
     const isComparable = pull.generation === summary.generation && pull.checksums.length === checksums.length
-    const segments: Segment[] = []
-    for (let index = 0; index < checksums.length; index++) {
-      if (isComparable && pull.checksums[index] === checksums[index]) continue
-      segments.push({ index, words: this.#bloom.segment(index) })
-    }
+    const segments = this.#bloom.segments(
+      [...checksums.keys()].filter(index => !isComparable || pull.checksums[index] !== checksums[index]),
+    )
     const hasSamePatterns =
       pull.patternCount === summary.patternCount && pull.patternChecksum === summary.patternChecksum
     return { summary, segments, patterns: hasSamePatterns ? undefined : this.#patterns.all() }

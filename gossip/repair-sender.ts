@@ -8,6 +8,8 @@ import { repairFrames } from './repair-frames.ts'
 
 /** Frames sent before yielding to the event loop. */
 const FRAMES_PER_TURN = 16
+/** A repair pauses while this much is queued for its peer. After a Bloom filter rebuild, all peers pull megabytes at once. */
+const QUEUED_BYTES_MAX = 256 * 1024
 
 interface Transfer {
   readonly to: NodeId
@@ -67,7 +69,7 @@ export class RepairSender {
         return
       }
       transfer.refused = undefined
-      if (!this.#transport.send(transfer.to, 'interest', frame)) {
+      if (!this.#transport.send(transfer.to, 'interest', frame, QUEUED_BYTES_MAX)) {
         transfer.refused = frame // wait for `onDrain` or for the link to close
         return
       }

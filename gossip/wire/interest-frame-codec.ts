@@ -89,8 +89,8 @@ const typeBytes = {
   about: 9,
 } as const
 
-function begin(type: InterestFrame['type']): ByteWriter {
-  const writer = new ByteWriter()
+function begin(type: InterestFrame['type'], writer = new ByteWriter()): ByteWriter {
+  writer.truncate(0)
   writer.uint8(INTEREST_WIRE_VERSION)
   writer.uint8(typeBytes[type])
   return writer
@@ -139,8 +139,9 @@ export function encodeRepairEnd(): Uint8Array {
 export function encodeSegments(
   segments: readonly Segment[],
   from: number,
+  reused?: ByteWriter,
 ): { frame: Uint8Array; next: number } {
-  const writer = begin('segments')
+  const writer = begin('segments', reused)
   const countAt = writer.length
   writer.uint32(0)
   let next = from

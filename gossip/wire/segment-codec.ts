@@ -19,16 +19,17 @@ export interface Segment {
 /** Writes a segment as a list of set positions or as a bitmap, whichever is shorter. */
 export function encodeSegment(writer: ByteWriter, { index, words }: Segment): void {
   writer.uint32(index)
-  const positions: number[] = []
-  for (let i = 0; i < SEGMENT_WORDS && 2 + 2 * positions.length < BITMAP_BYTES; i++) {
-    for (let word = words[i] as number; word !== 0; word &= word - 1) {
-      positions.push(i * 32 + 31 - Math.clz32(word & -word))
-    }
+  let count = 0
+  for (let i = 0; i < SEGMENT_WORDS && 2 + 2 * count < BITMAP_BYTES; i++) {
+    for (let word = (words[i] as number) | 0; word !== 0; word &= word - 1) count++
   }
-  if (2 + 2 * positions.length < BITMAP_BYTES) {
+  if (2 + 2 * count < BITMAP_BYTES) {
     writer.uint8(AS_POSITIONS)
-    writer.uint16(positions.length)
-    for (const position of positions) writer.uint16(position)
+    writer.uint16(count)
+    for (let i = 0; i < SEGMENT_WORDS; i++) {
+      for (let word = (words[i] as number) | 0; word !== 0; word &= word - 1)
+        writer.uint16(i * 32 + 31 - Math.clz32(word & -word))
+    }
   } else {
     writer.uint8(AS_BITMAP)
     for (let i = 0; i < SEGMENT_WORDS; i++) writer.uint32(words[i] as number)

@@ -39,7 +39,8 @@ export class FrameWriter {
   #sourceEnd = 0
   #queuedBytes = 0
   #blocked = false
-  #refused = false
+  /** After a refused push, `onDrain` is called once the queue is shorter than this; otherwise 0. */
+  #drainBelowBytes = 0
 
   /** `sink` returns false to stop writes until `resume`. `onDrain` signals free space after a refused push. */
   constructor(sink: (bytes: Uint8Array) => boolean, onDrain: () => void) {
@@ -47,8 +48,10 @@ export class FrameWriter {
     this.#onDrain = onDrain
   }
 
-  /** Copies the frame into the queue. Returns false if that would exceed the queue limit. */
-  push(frame: Uint8Array): boolean {
+  /** Copies the frame into the queue. Returns false if that would exceed the queue limit, or if `highWaterBytes` are queued. */
+  push(frame: Uint8Array, highWaterBytes?: number): boolean {
+    if (highWaterBytes !== undefined && this.#queuedBytes >= highWaterBytes)
+      return this.#refuse(highWaterBytes)
     const { length } = frame
     if (!this.#admit(length + LENGTH_BYTES)) return false
     this.#closeFrame()
@@ -95,7 +98,9 @@ export class FrameWriter {
   flush(): void {
     this.#closeFrame()
     while (!this.#blocked && this.#fullAt < this.#full.length) {
-      this.#writeToSink(this.#full[this.#fullAt++] as Uint8Array)
+      const chunk = this.#full[this.#fullAt] as Uint8Array
+      this.#full[this.#fullAt++] = NO_BYTES
+      this.#writeToSink(chunk)
     }
     if (this.#fullAt === this.#full.length) {
       this.#full.length = this.#fullAt = 0
@@ -105,8 +110,8 @@ export class FrameWriter {
         this.#writeToSink(this.#tail.subarray(start, this.#tailEnd))
       }
     }
-    if (this.#refused && this.#queuedBytes < limits.peerQueueBytesMax / 2) {
-      this.#refused = false
+    if (this.#queuedBytes < this.#drainBelowBytes) {
+      this.#drainBelowBytes = 0
       this.#onDrain()
     }
   }
@@ -124,12 +129,14 @@ export class FrameWriter {
   }
 
   #admit(bytes: number): boolean {
-    if (this.#queuedBytes + bytes > limits.peerQueueBytesMax) {
-      this.#refused = true
-      return false
-    }
+    if (this.#queuedBytes + bytes > limits.peerQueueBytesMax) return this.#refuse(limits.peerQueueBytesMax)
     this.#queuedBytes += bytes
     return true
+  }
+
+  #refuse(limitBytes: number): false {
+    this.#drainBelowBytes = Math.max(this.#drainBelowBytes, limitBytes / 2)
+    return false
   }
 
   /** Starts a frame for `pushPiece` within a single chunk, so that it rarely arrives split. */

@@ -136,7 +136,7 @@ export class Libp2pPeerTransport implements PeerTransport {
     return this.#connectors.get(nodeId)?.link?.isUp === true
   }
 
-  send(nodeId: NodeId, channel: PeerChannel, frame: Uint8Array): boolean {
+  send(nodeId: NodeId, channel: PeerChannel, frame: Uint8Array, highWaterBytes?: number): boolean {
     const link = this.#connectors.get(nodeId)?.link
     if (link === undefined) return false
     if (frame.length > limits.peerFrameBytesMax) {
@@ -151,7 +151,7 @@ export class Libp2pPeerTransport implements PeerTransport {
       )
       return false
     }
-    if (!link.send(channel, frame)) return false
+    if (!link.send(channel, frame, highWaterBytes)) return false
     if (link !== this.#lastDirty) this.#markDirty(link)
     return true
   }

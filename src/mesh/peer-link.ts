@@ -88,10 +88,10 @@ export class PeerLink {
   }
 
   /** Queues a copy of the frame. Returns false if the link is not up or lacks the channel, or the channel's queue is full. */
-  send(channel: PeerChannel, frame: Uint8Array): boolean {
+  send(channel: PeerChannel, frame: Uint8Array, highWaterBytes?: number): boolean {
     if (this.#state !== 'up') return false
     const stream = channel === 'forward' ? this.#forward : this.#streams.get(channel)
-    return stream !== undefined && stream.writer.push(frame)
+    return stream !== undefined && stream.writer.push(frame, highWaterBytes)
   }
 
   /**

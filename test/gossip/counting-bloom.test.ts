@@ -41,6 +41,19 @@ function positionsOfFilters(filters: Iterable<string>, bits: number): Set<number
 }
 
 describe('CountingBloom', () => {
+  it('shares one copy of its bitmap between large repairs, which later changes do not affect', () => {
+    const bloom = new CountingBloom(22)
+    const all = [...bloom.checksums.keys()]
+    const [first, second] = [bloom.segments(all), bloom.segments(all)]
+    assert.equal(new Set([...first, ...second].map(({ words }) => words.buffer)).size, 1)
+    add(bloom, 'later')
+    assert.ok(first.every(({ words }) => words.every(word => word === 0)))
+    assert.deepEqual(
+      bloom.segments(all),
+      all.map(index => ({ index, words: bloom.segment(index) })),
+    )
+  })
+
   it('sets exactly the positions of its topic filters, with correct checksums, after random additions and removals', () => {
     const change = fc.record({ name: fc.nat(30), isAdd: fc.boolean() })
     fc.assert(

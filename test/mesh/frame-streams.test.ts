@@ -212,6 +212,26 @@ describe('FrameWriter', () => {
     for (const [bytes, copy] of kept) assert.ok(Buffer.from(bytes).equals(copy))
   })
 
+  it('refuses a bulk sender at its high-water mark, but accepts other frames', () => {
+    let drains = 0
+    let isWritable = false
+    const writer = new FrameWriter(
+      () => isWritable,
+      () => drains++,
+    )
+    const frame = new Uint8Array(60_000)
+    let accepted = 0
+    while (writer.push(frame, 200_000)) accepted++
+    assert.equal(accepted, 4)
+    assert.equal(writer.push(frame), true)
+    writer.flush()
+    assert.equal(drains, 0)
+    isWritable = true
+    writer.resume()
+    assert.equal(drains, 1)
+    assert.equal(writer.push(frame, 200_000), true)
+  })
+
   it('signals drain once after refusing a frame, when the sink has accepted the queued bytes', () => {
     let drains = 0
     let answer = false

@@ -77,9 +77,9 @@ export interface PeerTransport {
   /**
    * Queues a copy of a non-empty frame; queued frames are flushed once per tick. Returns false, without queueing, if the link is down or
    * lacks the channel, the frame is too large, or the queue would exceed `limits.peerQueueBytesMax`. In the last case `onDrain` follows,
-   * unless the link goes down first.
+   * unless the link goes down first. A bulk sender passes `highWaterBytes`: the queue may then count as full once it holds that much.
    */
-  send(nodeId: NodeId, channel: PeerChannel, frame: Uint8Array): boolean
+  send(nodeId: NodeId, channel: PeerChannel, frame: Uint8Array, highWaterBytes?: number): boolean
   /**
    * Like `send`, for many small pieces: appends [start, end) of `source` to a frame that begins with `head`.
    * Consecutive pieces with the same `head` object may share a frame, in order and without gaps. `head` and `source`
