@@ -2,7 +2,7 @@
  * Writes this node's interest to the coordination store: deltas as a log, and occasional snapshots so that the log can
  * be truncated.
  *
- * One write is in flight at a time. A log write that is due goes ahead of the rest of a snapshot. A snapshot writes only the segments
+ * One write is in flight at a time. While both are due, log writes and snapshot writes alternate. A snapshot writes only the segments
  * that changed since the previous one. Invariant: the stored snapshot and log together equal this node's announced interest at the end of
  * the log. A Bloom filter rebuild or a queue overflow suspends this invariant until the next snapshot is stored. After a failed write, the
  * writer deletes its records and starts again with a new snapshot.
@@ -87,6 +87,8 @@ const WRITE_INTERVAL_MS = 50
 /** Interval of an idle writer's empty writes, which check that its records still exist. Also the retry delay if the store is full. */
 const PROBE_INTERVAL_MS = 5000
 const LOG_BYTES_MIN = 64 * 1024
+/** A few thousand changes touch every segment, so rewriting a large snapshot after a short log would fill the store's history. */
+const LOG_VALUES_PER_SEGMENT = 4
 const PATTERN_BYTES = 256
 const LOG_VALUE_BYTES = 4 * limits.routeValueBytesMax
 
@@ -203,15 +205,19 @@ export class FeedWriter {
     if (this.#run !== run || !(await records.clear())) return
     let nextLogMs = 0
     let nextProbeMs = 0
+    let isSnapshotsTurn = false
     while (this.#run === run) {
-      const isLogDue = this.#queue.length > 0 && clock.now() >= nextLogMs
-      if (!isLogDue) this.#plan()
+      this.#plan()
       const snapshot = this.#snapshot
-      if (isLogDue) {
+      const isLogDue = this.#queue.length > 0 && clock.now() >= nextLogMs
+      // With a slow store and steady changes the log is always due, and would starve the snapshot.
+      if (snapshot !== undefined && !this.#isAheadOfLog(snapshot) && (isSnapshotsTurn || !isLogDue)) {
+        isSnapshotsTurn = false
+        await this.#writeSnapshot(run, snapshot)
+      } else if (isLogDue) {
+        isSnapshotsTurn = true
         nextLogMs = clock.now() + WRITE_INTERVAL_MS
         await this.#writeLog(run)
-      } else if (snapshot !== undefined && !this.#isAheadOfLog(snapshot)) {
-        await this.#writeSnapshot(run, snapshot)
       } else if (clock.now() >= nextProbeMs && this.#queue.length === 0) {
         await this.#write(run, [])
       } else {
@@ -285,7 +291,8 @@ export class FeedWriter {
 
   #plan(): void {
     if (this.#snapshot !== undefined) return
-    const isLong = this.#logBytes > logBytesMax(this.#written) || this.#log.length > limits.routeLogValuesMax
+    const valuesMax = Math.max(limits.routeLogValuesMax, LOG_VALUES_PER_SEGMENT * this.#written.segments.size)
+    const isLong = this.#log.length > valuesMax || this.#logBytes > logBytesMax(this.#written)
     if (!this.#isSnapshotDue && !isLong) return
     this.#isSnapshotDue = false
     this.#snapshot = this.#makeSnapshot()

@@ -120,8 +120,15 @@ export class EtcdCoordinationStore implements CoordinationStore {
     return { entry: response.kvs.map(toEntry)[0], revision: Number(response.header.revision) }
   }
 
-  range(prefix: string): Promise<{ entries: readonly CoordinationEntry[]; revision: number }> {
-    return readRange(request => this.#repeat((client, options) => client.kv.range(request, options)), prefix)
+  range(
+    prefix: string,
+    pageEntries?: number,
+  ): Promise<{ entries: readonly CoordinationEntry[]; revision: number }> {
+    return readRange(
+      request => this.#repeat((client, options) => client.kv.range(request, options)),
+      prefix,
+      pageEntries,
+    )
   }
 
   async transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {

@@ -30,6 +30,8 @@ interface RecordsContext extends Omit<CoordinationContext, 'logger'> {
 
 /** Maximum deletions per transaction of `clear`. */
 const DELETIONS_MAX = 96
+/** About 1 MiB of Bloom filter segments, so that a slow store can return a page before the request's deadline. */
+const PAGE_ENTRIES = 256
 const HEAD = 'head'
 
 export class RouteRecords implements InterestRecords {
@@ -56,7 +58,7 @@ export class RouteRecords implements InterestRecords {
   async clear(): Promise<boolean> {
     while (!this.#isClosed) {
       try {
-        if (await this.#deleteSome()) {
+        if (await this.#deleteListed()) {
           this.#head = 0
           this.#leaseId = undefined
           return true
@@ -94,7 +96,7 @@ export class RouteRecords implements InterestRecords {
     const { store, keys } = this.#context
     const root = keys.routesOf(nodeId, incarnation)
     try {
-      const { entries } = await store.range(root + prefix)
+      const { entries } = await store.range(root + prefix, PAGE_ENTRIES)
       return entries.map(entry => toRecord(root, entry))
     } catch (error) {
       if (this.#isClosed || isTransient(error)) return undefined
@@ -124,19 +126,24 @@ export class RouteRecords implements InterestRecords {
     this.#isClosed = true
   }
 
-  /** Tries to delete up to `DELETIONS_MAX` records. Returns true if there were none to delete. */
-  async #deleteSome(): Promise<boolean> {
+  /** Lists the records and tries to delete them. Returns true if there were none to delete. */
+  async #deleteListed(): Promise<boolean> {
     const { store, keys, nodeId, incarnation } = this.#context
-    const { entries } = await store.range(keys.routesOf(nodeId, incarnation()))
+    const { entries } = await store.range(keys.routesOf(nodeId, incarnation()), PAGE_ENTRIES)
     if (entries.length === 0) return true
     // Delete the head first, so that a delayed write that compares the head's revision fails.
     const head = entries.findIndex(({ key }) => key === this.#key(HEAD))
     const ordered =
       head === -1 ? entries : [entries[head] as CoordinationEntry, ...entries.toSpliced(head, 1)]
-    const doomed = ordered.slice(0, DELETIONS_MAX)
-    const success = doomed.map(({ key }) => ({ type: 'delete', key }) as const)
-    const outcome = await store.transact({ compare: [], success, failure: [] })
-    if (outcome.outcome !== 'done') await this.#backoff.pause()
+    for (let at = 0; at < ordered.length && !this.#isClosed; at += DELETIONS_MAX) {
+      const success = ordered
+        .slice(at, at + DELETIONS_MAX)
+        .map(({ key }) => ({ type: 'delete', key }) as const)
+      const outcome = await store.transact({ compare: [], success, failure: [] })
+      if (outcome.outcome === 'done') continue
+      await this.#backoff.pause()
+      break
+    }
     return false
   }
 

@@ -9,29 +9,33 @@
 import { errorMessage } from '../../src/core/errors.ts'
 import { Backoff } from '../../src/core/backoff.ts'
 import { LeaderTerm, TermOver } from '../leader/leader-term.ts'
+import type { ModeFollower } from './mode-follower.ts'
 import { judgePhase } from './mode-judgement.ts'
-import { decodeAck, encodeMode, type ModeAck, type ModeRecord } from '../records/mode-record.ts'
+import { decodeAck, encodeMode, type ModeAck } from '../records/mode-record.ts'
 import { isAtRevision, isTransient } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 
 interface DriverContext extends Omit<CoordinationContext, 'nodeId'> {
-  readonly follower: { readonly record: ModeRecord | undefined; readonly revision: number }
+  readonly follower: Pick<ModeFollower, 'record' | 'revision' | 'onChanged'>
   /** True if the coordination store is too full for new persistent data. */
   readonly isStoreFull: () => boolean
 }
 
-/** Poll interval while a switch is in progress. */
-const BUSY_MS = 50
-const IDLE_MS = 250
+/** Minimum time between two evaluations of a phase. */
+const STEP_INTERVAL_MS = 50
+/** Interval at which a switch without new acknowledgements is checked for departed members, a full store and the phase timeout. */
+const CHECK_INTERVAL_MS = 500
 
 export class ModeDriver {
   readonly #context: DriverContext
   #term: LeaderTerm | undefined
   /** The mode record's epoch whose acknowledgements are awaited, and when (monotonic ms) the wait began. */
   #waitingFor: { readonly epoch: number; readonly sinceMs: number } | undefined
+  #wake = (): void => {}
 
   constructor(context: DriverContext) {
     this.#context = context
+    context.follower.onChanged(() => this.#wake())
   }
 
   begin(number: number): void {
@@ -45,6 +49,7 @@ export class ModeDriver {
   end(): void {
     this.#term?.end()
     this.#term = undefined
+    this.#wake()
   }
 
   /** Advances mode switches until the term ends. Rejects only on a broken invariant. */
@@ -53,9 +58,13 @@ export class ModeDriver {
     const backoff = new Backoff(clock, random, 200, 3000)
     while (!term.isOver) {
       try {
+        const changed = new Promise<void>(resolve => (this.#wake = resolve))
         await this.#step(term)
         backoff.reset()
-        await term.pause(follower.record?.current === undefined ? IDLE_MS : BUSY_MS)
+        await term.pause(STEP_INTERVAL_MS)
+        const check = follower.record?.current && clock.schedule(CHECK_INTERVAL_MS, this.#wake)
+        await changed
+        check?.cancel()
       } catch (error) {
         if (error instanceof TermOver || term.isOver) return
         if (!isTransient(error)) throw error

@@ -69,6 +69,7 @@ export class ModeFollower {
   #isWriting = false
   #retry: Timer | undefined
   #isClosed = false
+  #onChanged = (): void => {}
 
   constructor(context: FollowerContext) {
     this.#context = context
@@ -82,6 +83,11 @@ export class ModeFollower {
   /** Mod revision of the record as last seen; 0 without one. */
   get revision(): number {
     return this.#revision
+  }
+
+  /** Sets the listener that is called when the record or an acknowledgement has changed. */
+  onChanged(listener: () => void): void {
+    this.#onChanged = listener
   }
 
   /** Resolves when the mode is known, or on `close`. */
@@ -179,6 +185,7 @@ export class ModeFollower {
     for (const entry of entries) this.#noteAck(entry)
     this.#observe(entries.find(({ key }) => key === keys.mode))
     this.#settle()
+    this.#onChanged()
   }
 
   #apply(events: readonly CoordinationEvent[]): void {
@@ -189,6 +196,7 @@ export class ModeFollower {
       if (keyOf(event) === keys.mode) this.#observe(event.type === 'put' ? event.entry : undefined)
     }
     this.#settle()
+    this.#onChanged()
   }
 
   #noteAck({ key, value }: CoordinationEntry): void {

@@ -41,8 +41,8 @@ export class ObservedStore implements CoordinationStore {
     return this.#observe(this.#store.get(key))
   }
 
-  range(prefix: string): ReturnType<CoordinationStore['range']> {
-    return this.#observe(this.#store.range(prefix))
+  range(prefix: string, pageEntries?: number): ReturnType<CoordinationStore['range']> {
+    return this.#observe(this.#store.range(prefix, pageEntries))
   }
 
   async transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {

@@ -51,8 +51,8 @@ export class StoreGuard implements CoordinationStore {
     return this.#guarded('get', () => this.#store.get(key))
   }
 
-  range(prefix: string): ReturnType<CoordinationStore['range']> {
-    return this.#guarded('range', () => this.#store.range(prefix))
+  range(prefix: string, pageEntries?: number): ReturnType<CoordinationStore['range']> {
+    return this.#guarded('range', () => this.#store.range(prefix, pageEntries))
   }
 
   async transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {

@@ -224,7 +224,7 @@ export const limits = {
   routeQueueBytesMax: 8 * 1024 * 1024,
   /** Size of the interest change log in the coordination store that forces a new snapshot; a smaller snapshot is rewritten sooner. */
   routeLogBytesMax: 1024 * 1024,
-  /** Entries in the interest change log; beyond it a new snapshot is written. */
+  /** Entries in the interest change log; beyond it a new snapshot is written. A large snapshot allows more. */
   routeLogValuesMax: 512,
   /** Operations in a coordination transaction's longest list, plus the same count for its largest nested transaction (etcd's default). */
   coordinationTransactionOpsMax: 128,

@@ -166,6 +166,36 @@ describe('FeedWriter, which writes the interest of a node to the coordination st
     assert.deepEqual([...generations], [String(node.local.summary().generation)])
   }).timeout(30_000)
 
+  it('completes a snapshot on a slow store while subscriptions keep changing', async () => {
+    const node = new WriterHarness()
+    node.records.delayMs = 200
+    node.writer.start()
+    for (let i = 0; i < 200; i++) {
+      node.toggle(`site/${i}`)
+      await node.clock.advance(10)
+    }
+    assert.equal(node.writer.isWritten, true)
+    await node.clock.advance(1000)
+    node.assertComplete()
+  })
+
+  it('lets the log of a large interest grow longer before it rewrites the snapshot', async () => {
+    const node = new WriterHarness()
+    for (let i = 0; i < 300_000; i++) node.toggle(`site/${i}`)
+    await node.clock.advance(1000)
+    node.writer.start()
+    await node.clock.advance(1000)
+    let longest = 0
+    for (let i = 0; i < 1100; i++) {
+      node.toggle(`site/${i}`)
+      await node.clock.advance(60)
+      if (i === 999) longest = node.records.all('d/').length
+    }
+    assert.equal(longest, 1000)
+    assert.ok(node.records.all('d/').length < 100)
+    node.assertComplete()
+  }).timeout(30_000)
+
   it('cleans up the pattern records of an abandoned snapshot', async () => {
     const node = new WriterHarness()
     for (let i = 0; i < 20_000; i++) node.toggle(`${'y'.repeat(50)}/${i}/+`)

@@ -6,7 +6,7 @@ import type {
   InterestRecordWatcher,
 } from '../../src/core/ports/interest-records.ts'
 
-/** In-memory interest records of one node incarnation. A write takes 1 ms; set `next` to make the next one fail. */
+/** In-memory interest records of one node incarnation. A write takes `delayMs`; set `next` to make the next one fail. */
 export class MemoryRecords implements InterestRecords {
   readonly #clock: Clock
   readonly #watchers = new Map<InterestRecordWatcher, string>()
@@ -14,6 +14,7 @@ export class MemoryRecords implements InterestRecords {
   /** The number of changes and bytes of each successful write. */
   readonly writes: { readonly changes: number; readonly bytes: number }[] = []
   clears = 0
+  delayMs = 1
   next: 'done' | 'lost' | 'full' = 'done'
 
   constructor(clock: Clock) {
@@ -70,7 +71,7 @@ export class MemoryRecords implements InterestRecords {
 
   #pause(): Promise<void> {
     return new Promise(resolve => {
-      this.#clock.schedule(1, resolve)
+      this.#clock.schedule(this.delayMs, resolve)
     })
   }
 }

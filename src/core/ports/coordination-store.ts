@@ -123,9 +123,13 @@ export interface CoordinationStoreStatus {
  */
 export interface CoordinationStore {
   get(key: string): Promise<{ readonly entry: CoordinationEntry | undefined; readonly revision: number }>
-  /** Returns every entry whose key starts with `prefix`, in key order, at one revision. */
+  /**
+   * Returns every entry whose key starts with `prefix`, in key order, at one revision. A store that reads in pages requests at most
+   * `pageEntries` at a time.
+   */
   range(
     prefix: string,
+    pageEntries?: number,
   ): Promise<{ readonly entries: readonly CoordinationEntry[]; readonly revision: number }>
   transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome>
   /**
