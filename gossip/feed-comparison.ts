@@ -15,6 +15,8 @@ import { FeedImage } from './feed-image.ts'
 import type { FeedState } from './feed-image.ts'
 import { HeldDeltas } from './held-deltas.ts'
 
+export type Verdict = 'open' | 'same' | 'different'
+
 export interface FeedComparisonComponents {
   readonly records: Pick<InterestRecords, 'read'>
   readonly hasher: TopicHasher
@@ -25,11 +27,11 @@ export interface FeedComparisonComponents {
 }
 
 /** Minimum time for which gossip and the etcd records are both observed before the verdict can be `same`. */
-const OBSERVED_MS = 1000
+export const OBSERVED_MS = 1000
 /** Delay before loading the `FeedImage` again after a failed load or a gap in the deltas. */
 const RELOAD_MS = 250
 /** The `FeedImage` is reloaded after this long without a verdict, since a gossip message may have been lost. */
-const STALE_MS = 3000
+export const STALE_MS = 3000
 /** Number of recent states kept of the index and of the `FeedImage`, so that they can be compared although one lags behind. */
 const REMEMBERED_MAX = 1024
 
@@ -40,7 +42,7 @@ export class FeedComparison {
   readonly #indexed = new Map<string, FeedState>()
   readonly #trial = new Map<string, FeedState>()
   #image: FeedImage | undefined
-  #verdict: 'open' | 'same' | 'different' = 'open'
+  #verdict: Verdict = 'open'
   /** Highest sequence at which the `FeedImage` and the remote index agreed. */
   #agreed = -1
   #target: number | undefined
@@ -58,7 +60,7 @@ export class FeedComparison {
     this.#loadAfter(0)
   }
 
-  get verdict(): 'open' | 'same' | 'different' {
+  get verdict(): Verdict {
     return this.#verdict
   }
 
@@ -73,9 +75,9 @@ export class FeedComparison {
     if (state !== undefined && this.#verdict === 'open') this.#note(state, this.#indexed, this.#trial)
   }
 
-  /** Called for each delta from the source (gossip or etcd) that the cluster is switching to. */
-  onDelta(delta: InterestDelta): void {
-    if (this.#verdict !== 'open') return
+  /** `isTrial` is true for the feed that the cluster is switching to. The other feed is observed through the index. */
+  onDelta(delta: InterestDelta, isTrial: boolean): void {
+    if (!isTrial || this.#verdict !== 'open') return
     this.#held.put(delta) // an overflow drops all held deltas, which shows up as a gap
     this.#follow()
   }

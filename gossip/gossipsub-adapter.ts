@@ -7,6 +7,9 @@ import type { Gossip, GossipListener } from '../src/core/ports/gossip.ts'
 /** Bytes that gossipsub may buffer for a peer that does not read. Beyond that, gossip to the peer stops until it reconnects. */
 const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024
 
+/** Interval of gossipsub's mesh maintenance and score decay. Flooding needs neither, but peer scores are cached for this long. */
+const MAINTENANCE_INTERVAL_MS = 3000
+
 /**
  * Flooding reaches every node in one hop, except siblings (see `areSiblings`), which get deltas over their links. Relaying only replaces
  * lost copies and costs each node a message per copy, so the mesh degree is small. IHAVE announcements are off: digests detect losses.
@@ -43,9 +46,14 @@ export function gossipsubService(cluster: string): (components: GossipSubCompone
     fallbackToFloodsub: false,
     maxOutboundBufferSize: OUTBOUND_BYTES_MAX,
     ...FLOOD_AND_A_THIN_MESH,
+    heartbeatInterval: MAINTENANCE_INTERVAL_MS,
+    // The message cache is measured in heartbeats.
+    mcacheLength: 2,
+    mcacheGossip: 1,
     // No penalties for behaviour or a shared IP address: peers are members admitted by id, and many may run on one machine.
     scoreParams: {
       ...{ IPColocationFactorWeight: 0, behaviourPenaltyWeight: 0 },
+      decayInterval: MAINTENANCE_INTERVAL_MS,
       topics: { [gossipTopic(cluster)]: ONLY_INVALID_COUNTS },
     },
   })

@@ -1,6 +1,6 @@
 import type { Incarnation, NodeId } from '../src/core/ids.ts'
 import { TopicHasher } from '../src/core/interest-hash.ts'
-import type { Clock, Timer } from '../src/core/ports/clock.ts'
+import type { Clock } from '../src/core/ports/clock.ts'
 import type { Gossip } from '../src/core/ports/gossip.ts'
 import type { InterestRecords } from '../src/core/ports/interest-records.ts'
 import type { Logger } from '../src/core/ports/logger.ts'
@@ -17,7 +17,9 @@ import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
 import { decodeDelta } from './wire/delta-codec.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
+import { DeltaBacklog } from './delta-backlog.ts'
 import { DeltaSender } from './delta-spreader.ts'
+import { DigestTimer } from './digest-timer.ts'
 import { OfflineInterest } from './offline-interest.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 import { InterestFeeds } from './interest-feeds.ts'
@@ -56,7 +58,7 @@ export interface InterestExchangeOptions {
   readonly cluster: string
   /** Minimum time between this node's batches of deltas. A peer's pull or an etcd snapshot sends the pending batch early. */
   readonly batchIntervalMs: number
-  /** Time between digests to each peer. Lost gossip is repaired within about two intervals. */
+  /** Time between digests to each peer, unless it is up to date. Lost gossip is repaired within about two intervals. */
   readonly digestIntervalMs: number
   /** Overrides `limits.verbatimWildcardsPerShapeMax`, so that small simulations exercise wildcard summaries. */
   readonly verbatimWildcardsPerShapeMax?: number
@@ -88,14 +90,14 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   readonly #sender: RepairSender
   readonly #tracker: AppliedTracker
   readonly #reports: AppliedReports
+  readonly #backlog: DeltaBacklog
   readonly #members = new Map<NodeId, MemberInterest>()
   #byPeerId = new Map<string, MemberInterest>()
   /** Incarnations whose link is up, including those not yet known as members. */
   readonly #linked = new Map<NodeId, Incarnation>()
   readonly #listeners: (() => void)[] = []
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
-  #digestTimer: Timer | undefined
-  #digestSlot = 0
+  #isStopped = false
   #membersMade = 0
   /** The ms by which a high rate of subscription changes has lengthened the latest batch interval. */
   #churnDelayMs = 0
@@ -110,6 +112,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#tracker = new AppliedTracker(clock, stats)
     this.#sender = new RepairSender(transport, clock, stats)
     this.#spreader = new DeltaSender({ gossip, transport, clock, stats, members: () => this.#members })
+    this.#backlog = new DeltaBacklog(transport, stats)
     // A large batch doubles the acknowledgement delay, unless churn lengthened the batch interval, which by itself makes batches larger.
     this.#reports = new AppliedReports(clock, () =>
       this.#spreader.intervalMs(0, this.#churnDelayMs > 0 ? 0 : this.#local.batchChanges),
@@ -122,12 +125,15 @@ export class InterestExchange implements InterestListener, RouteBarrier {
           this.#tracker.batchSent(sequence, changedAtMs)
           if (this.feeds.writesGossip) this.#spreader.spread(messages, this.#local.batchChanges)
           this.feeds.spread(messages)
+          if (this.feeds.dependsOnEtcd) this.#backlog.add(messages, sequence)
           this.#reports.sendNow()
+          this.#wakeDigests()
         },
         onIdle: () => this.#tracker.numberWaits(this.#local.sequence),
         onNewGeneration: () => {
           this.feeds.onNewGeneration()
-          this.#sendDigests()
+          this.#wakeDigests()
+          for (const member of this.#members.values()) if (member.isLinkUp) this.#sendDigest(member)
         },
         batchIntervalMs: () => {
           const usualMs = this.#spreader.intervalMs(options.batchIntervalMs, this.#local.batchChanges)
@@ -141,6 +147,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.feeds = new InterestFeeds({
       ...components,
       records: components.records,
+      nodeId: () => this.#self?.nodeId,
       hasher: this.#hasher,
       local: this.#local,
       take: (nodeId, delta) => this.#members.get(nodeId)?.remote.onDelta(delta),
@@ -150,6 +157,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       ...{ transport, clock, index: components.remote, logger: components.logger },
       ...{ hasher: this.#hasher, sender: this.#sender, store: components.store },
       registration: () => components.registration?.(),
+      onHeld: () => this.#wakeDigests(),
     })
     gossip.onMessage((message, from) => this.#onGossip(message, from))
     transport.onFrame('interest', (from, frame) => this.#onFrame(from, frame))
@@ -169,11 +177,6 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     if (this.#self !== undefined) throw new Error('the interest exchange was started twice')
     this.#self = { nodeId, incarnation }
     this.#local.start(nodeId, incarnation)
-    const { digestIntervalMs } = this.#options
-    this.#digestTimer = this.#components.clock.repeat(digestIntervalMs / DIGEST_SLOTS, () => {
-      this.#digestSlot = (this.#digestSlot + 1) % DIGEST_SLOTS
-      this.#sendDigests(this.#digestSlot)
-    })
   }
 
   added(filter: string): void {
@@ -205,9 +208,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
    */
   setMembers(members: readonly PeerAddress[], isCurrent = true): void {
     const wanted = new Map(members.map(member => [member.nodeId, member]))
-    for (const [nodeId, { remote, heardInRegistration }] of this.#members) {
+    for (const [nodeId, { remote, digests, heardInRegistration }] of this.#members) {
       if (wanted.get(nodeId)?.incarnation === remote.peer.incarnation) continue
       this.#members.delete(nodeId)
+      digests.stop()
       this.#sender.cancel(nodeId)
       this.#tracker.memberLeft(nodeId)
       if (!isCurrent) remote.markStale()
@@ -275,7 +279,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   stop(): void {
-    this.#digestTimer?.cancel()
+    this.#isStopped = true
+    for (const { digests } of this.#members.values()) digests.stop()
     this.feeds.stop()
     this.#local.stop()
     this.#reports.stop()
@@ -301,8 +306,20 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       },
       inheritsRoutes,
     )
-    const isSibling = areSiblings(peer, transport.self)
-    return new MemberInterest(remote, isSibling, this.#membersMade++ % DIGEST_SLOTS, clock)
+    const { digestIntervalMs } = this.#options
+    const firstDelayMs = digestIntervalMs * (1 - (this.#membersMade++ % DIGEST_SLOTS) / DIGEST_SLOTS)
+    const digests = new DigestTimer(clock, digestIntervalMs, firstDelayMs, () => {
+      this.#sendDigest(member)
+      // Peers do not acknowledge the digests of offline nodes.
+      return member.isAt(this.#local.sequence) && this.gone.isEmpty
+    })
+    const member: MemberInterest = new MemberInterest(
+      remote,
+      areSiblings(peer, transport.self),
+      digests,
+      clock,
+    )
+    return member
   }
 
   #onPeerUp({ nodeId, incarnation }: PeerAddress): void {
@@ -311,7 +328,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     if (member?.remote.peer.incarnation !== incarnation) return
     member.linkUp(this.#local.sequence)
     this.#tracker.linkUp(nodeId)
-    this.#sendDigest(nodeId)
+    this.#sendDigest(member)
+    if (this.#isStopped) member.digests.stop()
   }
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
@@ -343,13 +361,13 @@ export class InterestExchange implements InterestListener, RouteBarrier {
       this.#stats.ignored++
       return
     }
-    this.#onDelta(member, delta)
+    this.#onDelta(member, delta, 'gossip')
   }
 
-  #onDelta(member: MemberInterest, delta: InterestDelta): void {
+  #onDelta(member: MemberInterest, delta: InterestDelta, via: 'gossip' | 'link'): void {
     this.#stats.deltasReceived++
     this.#spreader.countReceived()
-    if (this.feeds.onGossip(delta.nodeId, delta)) member.remote.onDelta(delta)
+    if (this.feeds.onGossip(delta.nodeId, delta, via)) member.remote.onDelta(delta)
   }
 
   #onFrame(from: PeerAddress, bytes: Uint8Array): void {
@@ -380,9 +398,10 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     const { remote } = member
     switch (frame.type) {
       case 'digest':
-        member.heardInRegistration = this.#components.registration?.()
+        member.heardInRegistration = this.#components.registration?.() ?? member.heardInRegistration
         return remote.onDigest(frame)
       case 'pull':
+        member.pulled()
         this.#sender.send(remote.peer.nodeId, this.#local.repairFor(frame))
         return undefined
       case 'repair-begin':
@@ -396,7 +415,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         const { nodeId, incarnation } = frame.delta
         if (nodeId !== remote.peer.nodeId || incarnation !== remote.peer.incarnation)
           return 'a delta of another node or incarnation'
-        this.#onDelta(member, frame.delta)
+        this.#onDelta(member, frame.delta, 'link')
         return undefined
       }
       case 'about':
@@ -406,6 +425,7 @@ export class InterestExchange implements InterestListener, RouteBarrier {
 
   #onApplied(member: MemberInterest, incarnation: Incarnation, sequence: number): string | undefined {
     if (incarnation !== this.#self?.incarnation) return 'an acknowledgement for another incarnation'
+    member.digests.wake()
     if (sequence > this.#local.sequence) {
       // The peer acknowledged a sequence that was never announced. A later digest makes it pull this node's interest again.
       this.#stats.rejected++
@@ -416,15 +436,15 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     return undefined
   }
 
-  /** Sends digests to the linked peers whose `digestSlot` is `slot`, or to all linked peers. */
-  #sendDigests(slot?: number): void {
-    for (const [nodeId, { isLinkUp, digestSlot }] of this.#members) {
-      if (isLinkUp && (slot === undefined || slot === digestSlot)) this.#sendDigest(nodeId)
-    }
+  #wakeDigests(): void {
+    for (const { digests } of this.#members.values()) digests.wake()
   }
 
-  #sendDigest(nodeId: NodeId): void {
+  #sendDigest(member: MemberInterest): void {
     if (this.#self === undefined) return
+    const { nodeId } = member.remote.peer
+    this.#backlog.resendOverdue(member)
+    member.digestSequence = this.#local.sequence
     this.#components.transport.send(nodeId, 'interest', encodeDigest(this.#local.summary()))
     this.gone.sendDigests(nodeId)
   }

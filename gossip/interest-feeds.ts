@@ -16,6 +16,7 @@ import { incarnationName } from '../src/core/ports/subscription-mode.ts'
 import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../src/core/ports/subscription-mode.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 import { decodeLog, joinRecords, LOG_PREFIX } from './wire/feed-codec.ts'
+import { DeltaComparison } from './delta-comparison.ts'
 import { FeedComparison } from './feed-comparison.ts'
 import type { FeedState } from './feed-image.ts'
 import { FeedWriter } from './feed-writer.ts'
@@ -24,6 +25,8 @@ import type { LocalInterest } from './local-interest.ts'
 export interface InterestFeedsComponents {
   /** The interest records in the coordination store. If undefined, gossip is the only feed. */
   readonly records: InterestRecords | undefined
+  /** This node's id; undefined before its incarnation starts. */
+  readonly nodeId: () => NodeId | undefined
   readonly hasher: TopicHasher
   readonly clock: Clock
   readonly logger: Logger
@@ -38,7 +41,7 @@ interface Member {
   readonly peer: PeerAddress
   watch: { close(): void } | undefined
   isWatched: boolean
-  comparison: FeedComparison | undefined
+  comparison: FeedComparison | DeltaComparison | undefined
 }
 
 const GOSSIP_ONLY: FeedPlan = { writes: ['gossip'], reads: ['gossip'], compares: undefined }
@@ -92,13 +95,17 @@ export class InterestFeeds implements InterestFeedSwitch {
     for (const member of this.#members.values()) {
       member.comparison?.stop()
       member.comparison = undefined
-      this.#applyPlan(member)
     }
-    this.#reportSoon()
+    this.#applyPlan()
   }
 
   get writesGossip(): boolean {
     return this.#plan.writes.includes('gossip')
+  }
+
+  /** True while members depend on the coordination store to receive deltas. */
+  get dependsOnEtcd(): boolean {
+    return !this.#plan.reads.includes('gossip') || !this.writesGossip
   }
 
   /** Queues encoded deltas for the coordination store, if this node is writing there. Do not modify them afterwards. */
@@ -112,9 +119,11 @@ export class InterestFeeds implements InterestFeedSwitch {
   }
 
   /** Called for each delta received by gossip or over a link. Returns true if it should be applied to the index. */
-  onGossip(nodeId: NodeId, delta: InterestDelta): boolean {
-    if (this.#plan.compares === 'gossip') this.#members.get(nodeId)?.comparison?.onDelta(delta)
-    return this.#plan.reads.includes('gossip')
+  onGossip(nodeId: NodeId, delta: InterestDelta, via: 'gossip' | 'link'): boolean {
+    const isTrial = this.#plan.compares === 'gossip'
+    this.#members.get(nodeId)?.comparison?.onDelta(delta, isTrial)
+    // In `etcd` mode, the link carries the deltas that are overdue.
+    return via === 'link' ? !isTrial : this.#plan.reads.includes('gossip')
   }
 
   /** Called when the member's state in the index changes. */
@@ -131,11 +140,9 @@ export class InterestFeeds implements InterestFeedSwitch {
     }
     for (const peer of peers) {
       if (this.#members.has(peer.nodeId)) continue
-      const member = { peer, watch: undefined, isWatched: false, comparison: undefined }
-      this.#members.set(peer.nodeId, member)
-      this.#applyPlan(member)
+      this.#members.set(peer.nodeId, { peer, watch: undefined, isWatched: false, comparison: undefined })
     }
-    this.#reportSoon()
+    this.#applyPlan()
   }
 
   stop(): void {
@@ -144,15 +151,26 @@ export class InterestFeeds implements InterestFeedSwitch {
     for (const member of this.#members.values()) this.#detach(member)
   }
 
-  /** Starts or stops watching the member's records, and starts a comparison, as the plan requires. */
-  #applyPlan(member: Member): void {
+  /** Starts or stops watching the members' records, and starts the missing comparisons, as the plan requires. */
+  #applyPlan(): void {
     const { reads, compares } = this.#plan
     const { records } = this.#components
+    this.#reportSoon()
     if (records === undefined || this.#isStopped) return
     const isWatchWanted = reads.includes('etcd') || compares === 'etcd'
-    if (isWatchWanted) member.watch ??= this.#watch(member, records)
-    else this.#unwatch(member)
-    if (compares !== undefined) member.comparison = this.#compare(member, records)
+    const successor = this.#successor()
+    for (const [nodeId, member] of this.#members) {
+      if (isWatchWanted) member.watch ??= this.#watch(member, records)
+      else this.#unwatch(member)
+      if (compares !== undefined) this.#compare(member, records, nodeId === successor)
+    }
+  }
+
+  /** Returns the next member in the ring of node ids. This node checks its snapshot, so a switch reads each snapshot only once. */
+  #successor(): NodeId | undefined {
+    const self = this.#components.nodeId() ?? ''
+    const ring = [...this.#members.keys()].sort()
+    return ring.find(nodeId => nodeId > self) ?? ring[0]
   }
 
   #watch(member: Member, records: InterestRecords): { close(): void } {
@@ -174,16 +192,22 @@ export class InterestFeeds implements InterestFeedSwitch {
     member.isWatched = false
   }
 
-  #compare({ peer }: Member, records: InterestRecords): FeedComparison {
+  /** Starts a comparison, unless the member already has an adequate one. */
+  #compare(member: Member, records: InterestRecords, checksSnapshot: boolean): void {
     const { hasher, clock, logger, indexed } = this.#components
-    const comparison: FeedComparison = new FeedComparison(peer, {
+    const { peer, comparison: existing } = member
+    if (existing instanceof FeedComparison || existing?.verdict === 'different') return
+    if (existing !== undefined && !checksSnapshot) return
+    existing?.stop()
+    const components = {
       records,
       hasher,
       clock,
       indexed: () => indexed(peer.nodeId),
       onVerdict: () => {
         this.stats.comparisons++
-        if (comparison.verdict === 'different') {
+        const { comparison } = member
+        if (comparison?.verdict === 'different') {
           this.stats.mismatches++
           logger.error("a peer's interest differs between the gossip and etcd feeds", {
             event: 'interest.feeds-differ',
@@ -193,8 +217,10 @@ export class InterestFeeds implements InterestFeedSwitch {
         }
         this.#reportSoon()
       },
-    })
-    return comparison
+    }
+    member.comparison = checksSnapshot
+      ? new FeedComparison(peer, components)
+      : new DeltaComparison(components)
   }
 
   #detach(member: Member): void {
@@ -223,7 +249,7 @@ export class InterestFeeds implements InterestFeedSwitch {
   #onRecorded(member: Member, delta: InterestDelta): void {
     this.stats.recordedDeltas++
     const { compares, reads } = this.#plan
-    if (compares === 'etcd') member.comparison?.onDelta(delta)
+    member.comparison?.onDelta(delta, compares === 'etcd')
     if (reads.includes('etcd')) this.#components.take(member.peer.nodeId, delta)
   }
 

@@ -7,28 +7,33 @@
 import { limits } from '../src/core/limits.ts'
 import type { Clock } from '../src/core/ports/clock.ts'
 import { RateLimit } from '../src/core/rate-limit.ts'
+import type { DigestTimer } from './digest-timer.ts'
 import type { RemoteInterest } from './remote-interest.ts'
 
 export class MemberInterest {
   readonly remote: RemoteInterest
   /** True for a node on this machine that is linked over Unix sockets, so that gossip does not reach it directly. */
   readonly isSibling: boolean
-  /** Index of the part of the digest interval in which this member is sent its digest. Staggering the digests avoids bursts. */
-  readonly digestSlot: number
+  readonly digests: DigestTimer
   readonly deltas: RateLimit
   readonly frames: RateLimit
   readonly pulls: RateLimit
-  /** This node's `registration` value when the member's latest digest arrived; see `InterestExchangeComponents`. */
+  /** This node's `registration` value when a digest of the member last arrived while it had one; see `InterestExchangeComponents`. */
   heardInRegistration: number | undefined
+  /** This node's sequence in its latest digest to the member. */
+  digestSequence = 0
+  /** The last of this node's changes that the member has acknowledged, or that was resent to it because it was overdue. */
+  deliveredSequence = 0
+  #appliedSequence = -1
   #isLinkUp = false
   /** This node's sequence when the link came up. Acknowledging it counts as confirmation. */
   #linkSequence = 0
   #hasConfirmed = false
 
-  constructor(remote: RemoteInterest, isSibling: boolean, digestSlot: number, clock: Clock) {
+  constructor(remote: RemoteInterest, isSibling: boolean, digests: DigestTimer, clock: Clock) {
     this.remote = remote
     this.isSibling = isSibling
-    this.digestSlot = digestSlot
+    this.digests = digests
     this.deltas = new RateLimit(clock, limits.gossipDeltasPerSecondMax, limits.gossipDeltasBurstMax)
     this.frames = new RateLimit(clock, limits.interestBytesPerSecondMax, limits.interestBytesBurstMax)
     this.pulls = new RateLimit(clock, limits.interestPullsPerSecondMax, limits.interestPullsBurstMax)
@@ -43,21 +48,36 @@ export class MemberInterest {
     return this.#hasConfirmed
   }
 
+  /** True if the member's latest acknowledgement on the current link is for `sequence`. */
+  isAt(sequence: number): boolean {
+    return this.#hasConfirmed && this.#appliedSequence === sequence
+  }
+
   /** Called when the link to the member comes up. `sequence` is the number of changes that this node has announced. */
   linkUp(sequence: number): void {
     this.#isLinkUp = true
     this.#linkSequence = sequence
     this.remote.onLinkUp()
+    this.digests.start()
   }
 
   linkDown(): void {
     this.#isLinkUp = false
     this.#hasConfirmed = false
     this.remote.onLinkDown()
+    this.digests.stop()
+  }
+
+  /** Called when the member requests a repair. It does not know this node's interest until it acknowledges again. */
+  pulled(): void {
+    this.#appliedSequence = -1
+    this.digests.wake()
   }
 
   /** Records the member's acknowledgement. Returns true if it is the first confirmation on this link. */
   applied(sequence: number): boolean {
+    this.#appliedSequence = sequence
+    this.deliveredSequence = Math.max(this.deliveredSequence, sequence)
     if (this.#hasConfirmed || sequence < this.#linkSequence) return false
     this.#hasConfirmed = true
     return true

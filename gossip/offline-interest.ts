@@ -42,6 +42,8 @@ export interface OfflineInterestComponents {
   readonly store: OfflineInterestStore | undefined
   /** See `InterestExchangeComponents.registration`. */
   readonly registration: () => number | undefined
+  /** Called when there is another offline node to send digests for. */
+  readonly onHeld: () => void
 }
 
 /** An incarnation that this node saw leave, and this node's `registration` value when that incarnation's last digest arrived. */
@@ -77,6 +79,11 @@ export class OfflineInterest {
   constructor(components: OfflineInterestComponents) {
     this.#components = components
     this.#records = new OfflineInterestRecords(components.store, components.logger)
+  }
+
+  /** True if no offline node's interest is known here. */
+  get isEmpty(): boolean {
+    return this.#held.size === 0
   }
 
   /** Sets the listener that is called when an offline node's interest has been received. */
@@ -215,6 +222,7 @@ export class OfflineInterest {
 
   #hold(nodeId: NodeId, summary: InterestSummary): void {
     this.#held.set(nodeId, summary)
+    this.#components.onHeld()
     void this.#persist(nodeId, summary)
   }
 
@@ -222,7 +230,7 @@ export class OfflineInterest {
   async #persist(nodeId: NodeId, summary: InterestSummary): Promise<void> {
     const frames: Uint8Array[] = []
     for (const frame of repairFrames(this.#repairOf(nodeId, summary))) {
-      if (frames.push(frame) % FRAMES_PER_TURN === 0) await this.#nextTurn()
+      if (frames.push(frame.slice()) % FRAMES_PER_TURN === 0) await this.#nextTurn()
       if (this.#held.get(nodeId) !== summary) return
     }
     this.#records.write(nodeId, frames)

@@ -1,3 +1,4 @@
+import { ByteWriter } from './wire/byte-writer.ts'
 import {
   encodePatterns,
   encodeRepairBegin,
@@ -6,11 +7,12 @@ import {
 } from './wire/interest-frame-codec.ts'
 import type { InterestRepair } from './local-interest.ts'
 
-/** Lazily encodes the frames of a repair, in order. */
+/** Lazily encodes the frames of a repair, in order. A frame is valid only until the next one is requested. */
 export function* repairFrames({ summary, segments, patterns }: InterestRepair): Generator<Uint8Array, void> {
   yield encodeRepairBegin({ ...summary, segments: segments.length, hasPatterns: patterns !== undefined })
+  const buffer = new ByteWriter()
   for (let at = 0; at < segments.length;) {
-    const { frame, next } = encodeSegments(segments, at)
+    const { frame, next } = encodeSegments(segments, at, buffer)
     at = next
     yield frame
   }

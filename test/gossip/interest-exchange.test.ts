@@ -248,6 +248,35 @@ describe('InterestExchange', () => {
     })
   })
 
+  describe('while no subscription changes', () => {
+    it('sends few digests', async () => {
+      const [, b] = await pair(['kept'])
+      await world.advance(5000)
+      const before = b.exchange.stats.digestsAgreed
+      await world.advance(60_000)
+      assert.equal(b.exchange.stats.digestsAgreed - before, 4)
+    })
+
+    it('still repairs the loss of the next delta within two digest intervals', async () => {
+      const [a, b] = await pair()
+      await world.advance(20_000)
+      b.gossip.loses = () => true
+      a.subscribe('lost')
+      await world.advance(2100)
+      assert.deepEqual(b.seen('node-a'), ['lost'])
+    })
+
+    it('still removes a delta that the origin never sent within two digest intervals', async () => {
+      const [a, b] = await pair()
+      await world.advance(20_000)
+      world.mention('forged')
+      b.gossip.forge(delta('node-a', 3, 1, ['forged']), a.address.peerId)
+      assert.deepEqual(b.seen('node-a'), ['forged'])
+      await world.advance(2100)
+      assert.deepEqual(b.seen('node-a'), [])
+    })
+  })
+
   describe('repair', () => {
     it('detects a lost final delta from the digest', async () => {
       const [a, b] = await pair()

@@ -147,7 +147,7 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
       const [world, nodes] = await switching(from)
       const [first] = nodes
       assert.ok(first !== undefined)
-      for (const phase of PHASES) first.hold(phase)
+      first.hold('write-both')
       await world.begin(first, to)
       for (const phase of PHASES) {
         first.hold(phase)
@@ -159,6 +159,27 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
       }
       assert.equal((await world.end()).last?.outcome, 'switched')
       await assertMode(world, to)
+    }).timeout(60_000)
+
+    it(`${from} → ${to}: the switch completes under churn when every store request takes 400 ms`, async () => {
+      const [world, nodes] = await switching(from)
+      for (const { store } of nodes) store.answerDelayMs = 400
+      await world.begin(nodes[0] ?? assert.fail(), to)
+      assert.equal((await world.end()).last?.outcome, 'switched')
+      await assertMode(world, to)
+    }).timeout(60_000)
+
+    it(`${from} → ${to}: exactly one peer reads the snapshot of each member`, async () => {
+      const world = new ModeWorld(1, from)
+      const nodes = await world.start(...NODES, 'node-3', 'node-4')
+      await world.begin(nodes[0] ?? assert.fail(), to)
+      assert.equal((await world.end()).last?.outcome, 'switched')
+      const read = nodes.map(({ nodeId, store }) =>
+        store.ranges
+          .flatMap(prefix => /routes\/([^/]+)/.exec(prefix)?.[1] ?? [])
+          .filter(owner => owner !== nodeId),
+      )
+      assert.deepEqual(read, [['node-1'], ['node-2'], ['node-3'], ['node-4'], ['node-0']])
     }).timeout(60_000)
 
     it(`${from} → ${to}: routes converge after every node loses its lease in the compare phase`, async () => {
@@ -215,6 +236,33 @@ describe('Subscription modes (gossip and etcd) and the switch between them (phas
     assert.match(last?.reason ?? '', /^node-2: mismatch for node-[01]: /)
     await assertMode(world, 'etcd')
     for (const { exchange } of world.nodes) assert.equal(exchange.stats.repairs, 0)
+  }).timeout(60_000)
+
+  it('etcd → gossip: corrupt gossip is also detected by a node that does not read the origin’s snapshot', async () => {
+    const [world, [first, , third]] = await switching('etcd')
+    assert.ok(first !== undefined && third !== undefined)
+    third.gossip.alter = message =>
+      Buffer.from(message).includes('node-1') ? withCorruptHash(message, GOSSIP_HASH_AT) : message
+    await world.begin(first, 'gossip')
+    assert.match((await world.end()).last?.reason ?? '', /^node-2: mismatch for node-1: /)
+    await assertMode(world, 'etcd')
+  }).timeout(60_000)
+
+  it('etcd → gossip: the switch completes on a nearly full store and deletes the records', async () => {
+    const [world, nodes] = await switching('etcd')
+    for (const node of nodes) node.isStoreFull = true
+    await world.begin(nodes[0] ?? assert.fail(), 'gossip')
+    assert.equal((await world.end()).last?.outcome, 'switched')
+    await assertMode(world, 'gossip')
+    assert.deepEqual(world.routeKeys(), [])
+  }).timeout(60_000)
+
+  it('in etcd mode, changes that a stalled watch withholds arrive over the link without a repair', async () => {
+    const [world, nodes] = await switching('etcd')
+    for (const { store } of nodes) store.silenceWatches()
+    await world.advance(5000)
+    await assertMode(world, 'etcd')
+    for (const { exchange } of nodes) assert.equal(exchange.stats.repairs, 0)
   }).timeout(60_000)
 
   it('etcd → gossip: lost gossip messages do not abort the switch', async () => {

@@ -35,6 +35,13 @@ class AlteringStore extends CutOffStore {
   alter: ((key: string, value: Uint8Array) => Uint8Array) | undefined
   /** While this returns true, the node's acknowledgements of the phases of a mode switch do not reach the store. */
   withholdsAcks: () => boolean = () => false
+  /** The prefixes of all range reads. */
+  readonly ranges: string[] = []
+
+  override range(prefix: string): ReturnType<CutOffStore['range']> {
+    this.ranges.push(prefix)
+    return super.range(prefix)
+  }
 
   override transact(transaction: CoordinationTransaction): Promise<CoordinationOutcome> {
     const { alter } = this
