@@ -14,6 +14,7 @@ import type {
   InterestRecordChange,
   InterestRecords,
 } from '../src/core/ports/interest-records.ts'
+import { ByteWriter } from './wire/byte-writer.ts'
 import { decodeDelta } from './wire/delta-codec.ts'
 import {
   BASE_NAME,
@@ -361,9 +362,10 @@ function logBytesMax({ segments, patterns }: Written): number {
 
 function segmentRecords(generation: number, segments: readonly Segment[]): Map<number, InterestRecord> {
   const records = new Map<number, InterestRecord>()
+  const buffer = new ByteWriter()
   for (const segment of segments) {
     const name = segmentName(generation, segment.index)
-    const [record] = splitValue(name, encodeSegments([segment], 0).frame)
+    const [record] = splitValue(name, encodeSegments([segment], 0, buffer).frame)
     if (record !== undefined) records.set(segment.index, record)
   }
   return records

@@ -6,10 +6,12 @@ import type { InterestStats } from './interest-stats.ts'
 import type { InterestRepair } from './local-interest.ts'
 import { repairFrames } from './repair-frames.ts'
 
-/** Frames sent before yielding to the event loop. */
+/** Frames sent, to all peers together, before yielding to the event loop. */
 const FRAMES_PER_TURN = 16
 /** A repair pauses while this much is queued for its peer. After a Bloom filter rebuild, all peers pull megabytes at once. */
 const QUEUED_BYTES_MAX = 256 * 1024
+
+type RepairTransport = Pick<PeerTransport, 'send' | 'onDrain'>
 
 interface Transfer {
   readonly to: NodeId
@@ -25,20 +27,23 @@ interface Transfer {
  * A repair is a snapshot at one sequence: later changes travel as deltas with higher sequences.
  */
 export class RepairSender {
-  readonly #transport: PeerTransport
-  readonly #clock: Clock
+  readonly #transport: RepairTransport
+  readonly #clock: Pick<Clock, 'defer'>
   readonly #stats: InterestStats
   /** Repairs in progress, by `keyOf`. */
   readonly #transfers = new Map<string, Transfer>()
+  /** Keys of the repairs that are not waiting for their link, in round-robin order. */
+  readonly #ready = new Set<string>()
+  #sentThisTurn = 0
 
-  constructor(transport: PeerTransport, clock: Clock, stats: InterestStats) {
+  constructor(transport: RepairTransport, clock: Pick<Clock, 'defer'>, stats: InterestStats) {
     this.#transport = transport
     this.#clock = clock
     this.#stats = stats
     transport.onDrain((nodeId, channel) => {
       if (channel !== 'interest') return
-      for (const [key, transfer] of [...this.#transfers])
-        if (transfer.to === nodeId) this.#pump(key, transfer)
+      for (const [key, { to }] of this.#transfers) if (to === nodeId) this.#ready.add(key)
+      this.#pump()
     })
   }
 
@@ -47,7 +52,8 @@ export class RepairSender {
     const transfer: Transfer = { to, gone, frames: framesOf(repair, gone), refused: undefined }
     const key = keyOf(to, gone)
     this.#transfers.set(key, transfer)
-    this.#pump(key, transfer)
+    this.#ready.add(key)
+    this.#pump()
   }
 
   cancel(to: NodeId): void {
@@ -59,23 +65,34 @@ export class RepairSender {
     for (const [key, transfer] of this.#transfers) if (transfer.gone === gone) this.#transfers.delete(key)
   }
 
-  #pump(key: string, transfer: Transfer): void {
-    for (let sent = 0; sent < FRAMES_PER_TURN; sent++) {
-      if (this.#transfers.get(key) !== transfer) return
-      const frame = transfer.refused ?? transfer.frames.next().value
-      if (frame === undefined) {
-        this.#transfers.delete(key)
-        this.#stats.repairsSent++
-        return
-      }
-      transfer.refused = undefined
-      if (!this.#transport.send(transfer.to, 'interest', frame, QUEUED_BYTES_MAX)) {
-        transfer.refused = frame // wait for `onDrain` or for the link to close
-        return
-      }
-      this.#stats.repairBytesSent += frame.length
+  #pump(): void {
+    for (const key of this.#ready) {
+      if (this.#sentThisTurn >= FRAMES_PER_TURN) return
+      this.#ready.delete(key)
+      if (!this.#sendFrame(key)) continue
+      this.#ready.add(key)
+      if (this.#sentThisTurn++ > 0) continue
+      this.#clock.defer(() => {
+        this.#sentThisTurn = 0
+        this.#pump()
+      })
     }
-    this.#clock.defer(() => this.#pump(key, transfer))
+  }
+
+  /** Returns false if the repair has ended, or must wait for `onDrain` or for its link to close. */
+  #sendFrame(key: string): boolean {
+    const transfer = this.#transfers.get(key)
+    if (transfer === undefined) return false
+    const frame = transfer.refused ?? transfer.frames.next().value
+    if (frame === undefined) {
+      this.#transfers.delete(key)
+      this.#stats.repairsSent++
+      return false
+    }
+    const isSent = this.#transport.send(transfer.to, 'interest', frame, QUEUED_BYTES_MAX)
+    transfer.refused = isSent ? undefined : frame
+    if (isSent) this.#stats.repairBytesSent += frame.length
+    return isSent
   }
 }
 
