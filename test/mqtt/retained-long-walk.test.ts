@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
 import type { RetainedCursor } from '../../src/core/ports/retained.ts'
+import { MigrationCluster, type MigrationNode } from '../support/migration-cluster.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import { retainedMessage } from './support/retained-store.ts'
@@ -9,8 +10,7 @@ import { retainedMessage } from './support/retained-store.ts'
 const TOPICS = 2500
 const LAST = `s/${TOPICS - 1}`
 
-describe('a long walk over retained messages', function () {
-  this.timeout(60_000)
+describe('a long walk over retained messages', () => {
   let harness: MqttHarness
   let reader: MemoryClient
   let cursors: RetainedCursor[]
@@ -101,6 +101,34 @@ describe('a long walk over retained messages', function () {
     subscribe(reader, LAST)
     reader.send({ cmd: 'unsubscribe', messageId: 2, unsubscriptions: [LAST] })
     assert.deepEqual([...(await received())], [[LAST, ['stored']]])
+  })
+
+  it('ends when the session migrates, loses no live message, and starts again with the next SUBSCRIBE', async () => {
+    const cluster = new MigrationCluster()
+    const [a, b] = (await cluster.start(['a', 'b'], { retainedMessagesMax: TOPICS })) as [
+      MigrationNode,
+      MigrationNode,
+    ]
+    for (const { broker } of [a, b])
+      for (let i = 0; i < TOPICS; i++) broker.retained.publish(retainedMessage(`s/${i}`, 'stored'))
+    const client = a.dial('x')
+    await cluster.advance(100)
+    subscribe(client, 's/#')
+    await cluster.advance(100)
+    b.publish(LAST, 'live')
+    const moved = cluster.acknowledging(b.dial('x'))
+    await cluster.advance(3000)
+    const linesOf = (each: MemoryClient): string[] =>
+      each.of('publish').map(({ topic, payload }) => `${topic} ${String(payload)}`)
+    assert(client.isClosed && linesOf(client).length > 0)
+    assert.deepEqual(linesOf(moved), [...linesOf(client), `${LAST} live`])
+    moved.received.length = 0
+    subscribe(moved, 's/#')
+    await cluster.advance(3000)
+    assert.deepEqual(
+      linesOf(moved),
+      Array.from({ length: TOPICS }, (_, i) => `s/${i} stored`),
+    )
   })
 
   it('reads one batch for a subscriber that never reads, however often it subscribes', async () => {

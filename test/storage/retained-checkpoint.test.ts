@@ -155,6 +155,14 @@ describe('the checkpoint of the retained index', function () {
       await assertEqualsJournal(node)
     })
 
+  it('lets a node with a corrupt payload start and serve all others', async () => {
+    await fill(50)
+    truncate('retained/é/2')
+    await restart()
+    const payloads = await Promise.all([1, 2, 3].map(i => node.payloadOf(`é/${i}`)))
+    assert.deepEqual(payloads, ['value 1', undefined, 'value 3'])
+  })
+
   it('is created for an existing LevelDB, and rebuilt after a program without checkpoints has changed the journal', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'grapevine-checkpoint-'))
     const options = { dir, sync: 'never', syncIntervalMs: 100, clock: new SystemClock() } as const

@@ -21,7 +21,7 @@ import type { BridgeSubscriptions } from './bridge-subscriptions.ts'
 import { withoutMarkers } from './loop-marker.ts'
 import type { RemoteClient } from './remote-client.ts'
 import type { RetainedLedger } from './retained-ledger.ts'
-import { RetainedScan, withResyncMark } from './retained-scan.ts'
+import { hasResyncMark, RetainedScan, withResyncMark } from './retained-scan.ts'
 import type { TopicMap } from './topic-map.ts'
 
 const POLL_MS = 100
@@ -142,7 +142,9 @@ export class RetainedReconciliation {
     const { ledger, topics, importer, context } = this.#parts
     const { topic } = message
     ledger.confirm(message)
-    if (this.#phase !== 'done') this.#sent.set(topic, context.clock.wallNow())
+    // The scan does not return to a topic, and recording what it sent would take memory for every topic.
+    const isFromScan = this.#phase === 'resending' && hasResyncMark(message.properties)
+    if (this.#phase !== 'done' && !isFromScan) this.#sent.set(topic, context.clock.wallNow())
     const isImporting = importer?.isSettled(topic) === false && topics.isTwoWay(topic)
     if (!isImporting && !this.#crossed.has(topic) && !ledger.isSuperseded(message)) return
     // Each broker may now hold the other's value. Unless the remote broker sends a newer one first, it gets the local value.

@@ -4,7 +4,7 @@
  * The index entry has no payload, but refers to the whole message while it is cached. Invariants: a payload that the
  * journal has not committed is never evicted to make room; every read calls back once, unless the node stops.
  */
-import { errorMessage } from '../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import { limits } from '../../core/limits.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { RetainedEntry, RetainedJournal } from '../../core/ports/retained.ts'
@@ -142,6 +142,9 @@ export class StoredPayloads {
     try {
       return await this.#components.retainedJournal.read(topics)
     } catch (error) {
+      // One corrupt row must not withhold the other messages of its batch.
+      if (topics.length > 1 && error instanceof GrapevineError && error.code === 'STORE_CORRUPT')
+        return Promise.all(topics.map(async topic => (await this.#read([topic]))[0]))
       const fields = { count: topics.length, first: topics[0], error: errorMessage(error) }
       this.#components.logger.error('failed to read retained messages; they will not be delivered', {
         event: 'retained.read-failed',

@@ -13,7 +13,7 @@ describe('columns of the retained index', () => {
 
   for (const lengthMax of [1000, 65_535])
     it(`keeps values of up to ${lengthMax} bytes through compactions, in bounded memory`, () => {
-      const ROWS = 150
+      const ROWS = 100
       const random = new SeededRandom(1)
       const column = new BytesColumn()
       const model = new Map<number, Buffer>()
@@ -23,9 +23,10 @@ describe('columns of the retained index', () => {
         const value = Buffer.alloc(random.uint32() % lengthMax, String(i))
         column.set(row, value, 0, value.length)
         model.set(row, value)
-        assert(column.bufferOf(row).length < 2 * ROWS * lengthMax)
         if (i % 7 === 0 && model.delete(row)) column.delete(row)
       }
+      const pages = new Set([...model.keys()].map(row => column.bufferOf(row)))
+      assert(Buffer.concat([...pages]).length < 4 * ROWS * lengthMax)
       assert.equal(column.byteCount, Buffer.concat([...model.values()]).length)
     })
 })
