@@ -281,6 +281,12 @@ export class Coordinator implements SessionOwnership {
       this.presence.describe({ health })
   }
 
+  /** Publishes how far this joining node has caught up, if that has changed. */
+  setProgress(progress: string | undefined): void {
+    if (this.#isJoined && progress !== this.#registration.description?.progress)
+      this.presence.describe({ progress })
+  }
+
   /** Publishes the digest of this node's users and ACL to the other members. */
   setAccess(digest: string): void {
     if (this.#isJoined) this.presence.describe({ access: digest })

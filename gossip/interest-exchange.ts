@@ -81,6 +81,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   readonly feeds: InterestFeeds
   /** The last interest of offline nodes that may return. */
   readonly gone: OfflineInterest
+  /**
+   * Asked before a member's interest is confirmed. To postpone the confirmation, it returns false, and calls `confirm` later unless the
+   * link goes down.
+   */
+  mayConfirm: (nodeId: NodeId, confirm: () => void) => boolean = () => true
   readonly #stats: InterestStats
   readonly #components: InterestExchangeComponents
   readonly #options: InterestExchangeOptions
@@ -299,7 +304,11 @@ export class InterestExchange implements InterestListener, RouteBarrier {
         logger,
         stats: this.#stats,
         sendPull: pull => transport.send(nodeId, 'interest', encodePull(pull)),
-        sendApplied: sequence => transport.send(nodeId, 'interest', encodeApplied(incarnation, sequence)),
+        sendApplied: sequence => {
+          const confirm = (): boolean =>
+            transport.send(nodeId, 'interest', encodeApplied(incarnation, sequence))
+          return this.mayConfirm(nodeId, confirm) && confirm()
+        },
         whenToSendApplied: send => this.#reports.soon(send),
         onKnownChanged: () => this.#changed(),
         onApplied: () => this.feeds.onIndexed(nodeId),

@@ -8,6 +8,7 @@
  */
 import type { ClientId, Incarnation, NodeId } from '../src/core/ids.ts'
 import { limits } from '../src/core/limits.ts'
+import type { RetainedEntry } from '../src/core/ports/retained.ts'
 import type {
   Acceptance,
   PendingForward,
@@ -28,6 +29,7 @@ import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { Handover } from './forward/handover.ts'
 import { MessageIds } from './forward/message-ids.ts'
+import type { BatchSender } from './retained/batch-sender.ts'
 import { isForQueue, QueueOffers } from './queue-offers.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 
@@ -41,13 +43,16 @@ export class MeshRouter implements PublishRouter {
   readonly stats = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
   /** The number of the latest queue resize that this node's routing has switched to; attached to publications. It only increases. */
   growth = 0
+  /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
+  retained: Pick<BatchSender, 'distribute'> | undefined
   readonly #local: LocalRouter
   readonly #remote: RouterRemote
   readonly #forwarder: RouterForwarder
   readonly #shared: SharedGroups
   readonly #ids = new MessageIds()
   readonly #offers: QueueOffers
-  readonly #interestedIn: (publication: Publication) => readonly NodeId[]
+  /** Returns the other nodes that may have an ordinary subscription or a queue partition for the publication. */
+  readonly interestedIn: (publication: Publication) => readonly NodeId[]
 
   /** Without `isForPart`, every queue partition is also sent the other partitions' messages, and ignores them. */
   constructor(
@@ -61,8 +66,8 @@ export class MeshRouter implements PublishRouter {
     this.#remote = remote
     this.#forwarder = forwarder
     this.#shared = shared
-    this.#interestedIn = publication => interestedIn(remote, publication, isForPart)
-    this.#offers = new QueueOffers(local, this.#interestedIn, forwarder)
+    this.interestedIn = publication => interestedIn(remote, publication, isForPart)
+    this.#offers = new QueueOffers(local, this.interestedIn, forwarder)
   }
 
   /** Called when the node has joined. Publications get ids from then on. */
@@ -128,11 +133,14 @@ export class MeshRouter implements PublishRouter {
         : this.#local.deliverOnce(publication, given, undefined)
     const { appended } = this.#local.journal
     if (appended > before || matchCount === DUPLICATE) acceptance?.requireCommitted(appended)
-    const interested = this.#interestedIn(publication)
+    const interested = this.interestedIn(publication)
     const isHere = matchCount > 0
     if (interested.length === 0) this.stats[isHere ? 'here' : 'nowhere']++
     else this.stats[isHere ? 'both' : 'elsewhere']++
-    const nodes = publication.stamp === undefined ? interested : this.#everyNode(interested)
+    const nodes =
+      publication.stamp === undefined
+        ? interested
+        : this.#retainingNodes(publication as RetainedEntry, interested)
     for (let i = 0; i < nodes.length; i++) {
       this.#forwarder.forward(nodes[i] as string, publication, acceptance)
     }
@@ -157,8 +165,9 @@ export class MeshRouter implements PublishRouter {
     if (publication.qos > 0) this.#publishToUnknown(publication, here, there, acceptance, given)
   }
 
-  /** Returns `interested` plus all members: every node stores a retained message for later subscribers. */
-  #everyNode(interested: readonly NodeId[]): readonly NodeId[] {
+  /** Returns `interested` plus the members that do not get the message in a batch: every node stores it for later subscribers. */
+  #retainingNodes(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
+    if (this.retained !== undefined) return this.retained.distribute(entry, interested)
     const { members } = this.#forwarder
     return interested.length === 0 ? members : [...new Set([...interested, ...members])]
   }
@@ -173,7 +182,7 @@ export class MeshRouter implements PublishRouter {
       const { appended } = this.#local.journal
       if (appended > before || isDuplicate) acceptance.requireCommitted(appended)
     }
-    const nodes = this.#interestedIn(publication)
+    const nodes = this.interestedIn(publication)
     for (const nodeId of nodes) this.#forwarder.forward(nodeId, publication, acceptance)
     const given = (id === undefined ? NO_DISPATCHES : this.#local.given.of(id)).filter(share =>
       this.#mayStillHave(share, publication.topic),

@@ -38,6 +38,7 @@ export function decodeMember(
     ...(typeof claimedEpoch === 'number' ? { claimedEpoch } : {}),
     ...(isLoad(fields['load']) ? { load: fields['load'] } : {}),
     ...(typeof health === 'string' ? { health } : {}),
+    ...(typeof fields['progress'] === 'string' ? { progress: fields['progress'] } : {}),
     ...(typeof access === 'string' ? { access } : {}),
     ...(typeof machine === 'string' && isNodeId(machine) ? { machine } : {}),
     ...(typeof zone === 'string' && isNodeId(zone) ? { zone } : {}),

@@ -1,10 +1,10 @@
-/** Converts between retained entries and the ENTRY and LARGE frames of anti-entropy. */
+/** Converts between retained entries and their encoding on the "retained" channel. */
 import { limits } from '../../src/core/limits.ts'
 import type { RetainedEntry, RetainedReplica } from '../../src/core/ports/retained.ts'
-import { payloadBytesOf, tombstoneOf, withoutPayload } from '../../src/core/retained-entry.ts'
+import { isAbsent, payloadBytesOf, tombstoneOf, withoutPayload } from '../../src/core/retained-entry.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
 import { decodePublish, encodePublish, stampPublish } from '../wire/forward-codec.ts'
-import { encodeRetainedFrame } from '../wire/retained-frame-codec.ts'
+import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
 
 export interface EntrySource {
@@ -46,27 +46,35 @@ export function* entryFrames(
   }
 }
 
-function frameOf({ placement, timeline }: EntrySource, stored: RetainedEntry): Uint8Array {
-  const remainingMs = stored.expiresAtMs === undefined ? 0 : stored.expiresAtMs - timeline.now()
-  // An expired entry still supersedes the peer's older message.
-  const entry = remainingMs < 0 ? tombstoneOf(stored) : stored
-  const isLarge = placement.isLarge(entry)
-  const publish = encodePublish(isLarge ? withoutPayload(entry) : entry)
-  // The frame's sequence number is unused here, but the decoder requires it to be nonzero at QoS ≥ 1.
-  stampPublish(publish, entry.qos === 0 ? 0 : 1, Math.max(0, Math.floor(remainingMs)))
+function frameOf(source: EntrySource, entry: RetainedEntry): Uint8Array {
+  const { payloadBytes, publish } = encodeEntry(source, entry)
   return encodeRetainedFrame(
-    isLarge ? { type: 'large', payloadBytes: payloadBytesOf(entry), publish } : { type: 'entry', publish },
+    payloadBytes === undefined ? { type: 'entry', publish } : { type: 'large', payloadBytes, publish },
   )
 }
 
-/** Returns the entry of an ENTRY or LARGE frame, or undefined if it is invalid. LARGE has `payloadBytes` instead of a payload. */
-export function decodeEntry(
-  { publish, payloadBytes }: { readonly publish: Uint8Array; readonly payloadBytes?: number },
-  nowMs: number,
-): RetainedEntry | undefined {
+/** Encodes an entry, which must include its payload unless that is large or on other nodes. */
+export function encodeEntry({ placement, timeline }: EntrySource, stored: RetainedEntry): EncodedEntry {
+  const remainingMs = stored.expiresAtMs === undefined ? 0 : stored.expiresAtMs - timeline.now()
+  // An expired entry still supersedes the peer's older message.
+  const entry = remainingMs < 0 ? tombstoneOf(stored) : stored
+  const isLarge = isAbsent(entry) || placement.isLarge(entry)
+  const publish = encodePublish(isLarge ? withoutPayload(entry) : entry)
+  // The frame's sequence number is unused here, but the decoder requires it to be nonzero at QoS ≥ 1.
+  stampPublish(publish, entry.qos === 0 ? 0 : 1, Math.max(0, Math.floor(remainingMs)))
+  return { publish, payloadBytes: isLarge ? payloadBytesOf(entry) : undefined }
+}
+
+/** Returns undefined if an entry is invalid. */
+export function decodeEntries(encoded: readonly EncodedEntry[], nowMs: number): RetainedEntry[] | undefined {
+  const entries = encoded.map(entry => decodeEntry(entry, nowMs))
+  return entries.every(entry => entry !== undefined) ? entries : undefined
+}
+
+function decodeEntry({ publish, payloadBytes }: EncodedEntry, nowMs: number): RetainedEntry | undefined {
   const publication = decodePublish(publish, nowMs)?.publication
   if (publication?.stamp === undefined) return undefined
-  const entry: RetainedEntry = { ...publication, stamp: publication.stamp }
+  const entry = publication as RetainedEntry
   if (payloadBytes === undefined) return entry
   const isPossible = payloadBytes > 0 && payloadBytes <= limits.packetBytesMax
   return isPossible && publication.payload.length === 0 ? { ...entry, absentBytes: payloadBytes } : undefined

@@ -63,8 +63,9 @@ export class PeerCoverage {
     if (this.isDeletedIfPeerLacks(stamp)) this.#pending = undefined
   }
 
-  beginPass(): void {
-    this.#pending = { coverage: this.#announced, rejections: this.#own.rejections }
+  /** The pass compares the messages stamped up to `untilMs`. */
+  beginPass(untilMs: number): void {
+    this.#pending = { coverage: coverageUntil(this.#announced, untilMs), rejections: this.#own.rejections }
   }
 
   endPass(): void {
@@ -72,9 +73,9 @@ export class PeerCoverage {
     this.#pending = undefined
   }
 
-  /** Called when both nodes have the same messages. */
-  foundEqual(): void {
-    this.#own.merge(this.#announced)
+  /** Called when both nodes have the same messages, as far as they are stamped up to `untilMs`. */
+  foundEqual(untilMs: number): void {
+    this.#own.merge(coverageUntil(this.#announced, untilMs))
   }
 }
 

@@ -7,7 +7,7 @@
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { mix32, TopicHasher } from '../../src/core/interest-hash.ts'
-import { machineOf, type Member } from '../../src/core/ports/membership.ts'
+import { machineOf, workerNumberOf, type Member } from '../../src/core/ports/membership.ts'
 
 interface Candidate {
   readonly nodeId: NodeId
@@ -83,4 +83,22 @@ export class RetainedHolders {
   #scoreOf({ seed }: Candidate): number {
     return mix32(mix32(this.#hasher.low ^ seed) ^ this.#hasher.high) >>> 0
   }
+}
+
+/**
+ * Returns the members that can hold the second copy of a message published on `nodeId`, in order of preference. They are in another zone
+ * or else on another machine, if the cluster has one. Each worker prefers its counterpart on the next machine, which balances the load.
+ */
+export function backupCandidates(nodeId: NodeId, members: readonly Member[]): readonly NodeId[] {
+  const self = members.find(member => member.nodeId === nodeId)
+  if (self === undefined || self.standIn !== undefined) return []
+  const peers = members.filter(member => member !== self && member.standIn === undefined)
+  const elsewhere = peers.filter(member => machineOf(member) !== machineOf(self))
+  const otherZones = elsewhere.filter(({ zone }) => zone !== self.zone)
+  const rankOf = (member: Member): number =>
+    2 * Number(workerNumberOf(member) !== workerNumberOf(self)) + Number(member.nodeId < nodeId)
+  return ([otherZones, elsewhere].find(({ length }) => length > 0) ?? peers)
+    .filter(({ state, health }) => state === 'ready' && health === undefined)
+    .sort((a, b) => rankOf(a) - rankOf(b) || (a.nodeId < b.nodeId ? -1 : 1))
+    .map(member => member.nodeId)
 }

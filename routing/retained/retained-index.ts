@@ -4,11 +4,17 @@
  * If a message's payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a
  * new object. Other messages are stored as objects. Invariant: `size` and `byteCount` describe the stored messages.
  */
-import type { RetainedCursor, RetainedEntry, RetainedIndex } from '../../src/core/ports/retained.ts'
+import { wallMsOf } from '../../src/core/hybrid-clock.ts'
+import type {
+  EntrySelection,
+  RetainedCursor,
+  RetainedEntry,
+  RetainedIndex,
+} from '../../src/core/ports/retained.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import type { QoS } from '../../src/core/qos.ts'
 import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../src/core/retained-buckets.ts'
-import { withoutPayload } from '../../src/core/retained-entry.ts'
+import { isAbsent, payloadBytesOf, withoutPayload } from '../../src/core/retained-entry.ts'
 import { BytesColumn, grown } from './columns.ts'
 import { TopicCursor } from './topic-cursor.ts'
 import { NONE, TopicTable } from './topic-table.ts'
@@ -92,11 +98,22 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return node === undefined ? undefined : this.#at(node, topic)
   }
 
-  topicsOf(bucket: number): readonly string[] {
+  topicsOf(bucket: number, { sinceMs = 0, largerThan }: EntrySelection = {}): readonly string[] {
     const topics: string[] = []
     for (let node = this.#buckets[bucket] ?? NONE; node !== NONE; node = this.#nexts[node] as number)
-      topics.push(this.#topics.topicOf(node))
+      if (
+        wallMsOf(this.#times[node] as number) >= sinceMs &&
+        (largerThan === undefined || this.#isLarge(node, largerThan))
+      )
+        topics.push(this.#topics.topicOf(node))
     return topics
+  }
+
+  #isLarge(node: number, bytesMax: number): boolean {
+    const kind = this.#kinds[node] as number
+    if (kind !== 0) return (kind & ELSEWHERE) !== 0 || (this.#payloadBytes[node] as number) > bytesMax
+    const entry = this.#whole.get(node) as RetainedEntry
+    return isAbsent(entry) || payloadBytesOf(entry) > bytesMax
   }
 
   *expiredAt(nowMs: number): Generator<string | undefined> {
@@ -132,6 +149,7 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     const { qos, properties, expiresAtMs, stamp } = publication
     const { storedBytes, absentBytes, whole } = publication as RetainedEntry
     const payloadBytes = storedBytes ?? absentBytes
+    this.#times[node] = stamp?.time ?? 0
     const isOversized =
       properties !== undefined &&
       (properties.length > PROPERTY_BYTES_MAX || this.#properties.byteCount > PROPERTY_COLUMN_BYTES_MAX)
@@ -151,7 +169,6 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     }
     this.#kinds[node] = kind
     this.#payloadBytes[node] = payloadBytes
-    this.#times[node] = stamp.time
     this.#origins[node] = stamp.origin
   }
 

@@ -118,6 +118,10 @@ export class RetainedPlacement implements RetainedPayloads {
     return payloadBytesOf(entry) > this.#options.inlineBytesMax
   }
 
+  holdersOf(topic: string): readonly NodeId[] {
+    return this.#holders.of(topic)
+  }
+
   keepsHere(topic: string, payloadBytes: number): boolean {
     return payloadBytes <= this.#options.inlineBytesMax || this.#holders.isHolder(topic)
   }
@@ -246,7 +250,8 @@ export class RetainedPlacement implements RetainedPayloads {
     const replica = this.#replica
     let looked = 0
     while (this.#bucket !== undefined && looked < ENTRIES_PER_TURN) {
-      for (const topic of replica.topicsOf(this.#bucket)) {
+      looked += (SKIPPED_ENTRY_COST * replica.entryCount) / replica.bucketCount
+      for (const topic of replica.topicsOf(this.#bucket, { largerThan: this.#options.inlineBytesMax })) {
         looked++
         const entry = replica.entryOf(topic)
         if (entry !== undefined && this.#isMisplaced(entry)) this.#misplaced.add(topic)
@@ -333,6 +338,8 @@ type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' 
 /** Retained entries examined before yielding to the event loop for `PAUSE_MS`. */
 const ENTRIES_PER_TURN = 2000
 const PAUSE_MS = 5
+/** The cost of passing over a small message in the index, relative to examining a large one. */
+const SKIPPED_ENTRY_COST = 0.05
 /** After a round over `#misplaced` that stored no payload, wait this multiple of that round's duration, up to `BACKOFF_MS_MAX`. */
 const BACKOFF_FACTOR = 10
 const BACKOFF_MS_MAX = 300_000

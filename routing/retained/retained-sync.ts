@@ -1,10 +1,8 @@
 /**
  * Anti-entropy for retained messages: keeps this node's set of them equal to the other members' (PROTOCOL 10).
  *
- * Changes normally arrive with the messages, which go to every node. Anything missed (QoS 0 without a link, an offline
- * or new node) is found by comparing the overall checksum, then bucket checksums, then the versions in the buckets that
- * differ. The newer entry is sent to the other side; `RetainedPlacement` handles large payloads. A *pass* is one
- * comparison, requested by the node that noticed the difference.
+ * Changes normally arrive as forwards or in batches. Anything missed (QoS 0 without a link, a lost batch, an offline or new node) shows
+ * in a peer's digest, and the node that notices it runs a `SyncPass`. This class receives all frames of the "retained" channel.
  * `RetainedReplica` decides which entry wins, and `PeerCoverage` whether an entry that one side lacks was deleted there.
  * Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
@@ -14,29 +12,35 @@ import type { Logger } from '../../src/core/ports/logger.ts'
 import type { Member } from '../../src/core/ports/membership.ts'
 import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedReplica } from '../../src/core/ports/retained.ts'
-import { STAMP_AHEAD_MS_MAX } from '../../src/core/hybrid-clock.ts'
+import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
+import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../src/core/hybrid-clock.ts'
 import { limits } from '../../src/core/limits.ts'
 import { RateLimit } from '../../src/core/rate-limit.ts'
-import { compareStamps, isTombstone } from '../../src/core/retained-entry.ts'
+import { isTombstone } from '../../src/core/retained-entry.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import {
   decodeRetainedFrame,
   encodeRetainedFrame,
+  markStep,
+  type EncodedEntry,
   type RetainedFrame,
-  type RetainedVersion,
 } from '../wire/retained-frame-codec.ts'
-import { decodeEntry, entryFrames } from './entry-frames.ts'
+import type { BatchSender } from './batch-sender.ts'
+import { BatchWatermarks } from './batch-watermarks.ts'
+import { decodeEntries, entryFrames } from './entry-frames.ts'
 import { assumedCoverage, PeerCoverage } from './peer-coverage.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
+import { isInDoubt, SyncPass, type PassContext, type PassPeer } from './sync-pass.ts'
+import { SyncResponder } from './sync-responder.ts'
 
-interface Peer {
-  readonly incarnation: number
-  readonly startedAtMs: number
-  readonly pump: FramePump
-  readonly coverage: PeerCoverage
-  /** Entries discarded since the last pass ended, because the peer knows better. */
-  discarded: number
+type Digest = Extract<RetainedFrame, { type: 'digest' }>
+type Request = Extract<RetainedFrame, { type: 'buckets' | 'compare' | 'list' | 'scan' | 'want' }>
+
+interface Peer extends PassPeer {
+  member: Member
+  entryCount: number
+  readonly responder: SyncResponder
   /** Rate limit on the anti-entropy passes that the peer requests. */
   readonly passes: RateLimit
   /** Rate limit on the anti-entropy passes that this node requests: half of what the peer allows. */
@@ -46,22 +50,34 @@ interface Peer {
   isLinkUp: boolean
   /** True if, on this link, both nodes' retained messages were found equal or an anti-entropy pass that this node requested completed. */
   isCompared: boolean
-  /** Time of the last progress of the anti-entropy pass requested from the peer; undefined if none is running. */
-  passProgressMs: number | undefined
-  /** Topics that the peer has listed so far for the current bucket. */
-  readonly named: Set<string>
+  /** The running pass that this node requested. */
+  pass: SyncPass | undefined
+  /** The peer's last digest, if it differed and no pass has begun since. */
+  differing: Digest | undefined
   /** How far this node's clock is ahead of the peer's, as last reported by the peer; 0 if it never reported. */
   clockAheadMs: number
   complaintAtMs: number
 }
 
-/** Maximum buckets compared entry by entry in one anti-entropy pass. The next pass handles the rest. */
-const BUCKETS_PER_PASS = 1024
-const FRAME_BYTES = 32 * 1024
+/** Messages stamped at least this long ago have reached every member: the batch interval, plus clock skew and time in transit. */
+const SETTLED_MS = 2000
+/** With more entries than this, a node runs one pass at a time, because several would transfer the same entries. */
+const CONCURRENT_ENTRIES_MAX = 10_000
+/** A pass without progress for this long no longer keeps others from starting. */
+const PASS_STALLED_MS = 3000
 /** An anti-entropy pass without progress for this long is abandoned when a differing digest arrives, so that another can start. */
 const PASS_TIMEOUT_MS = 10_000
 /** A peer's report that this node's clock is ahead expires after this many digest intervals. */
 const COMPLAINT_DIGESTS = 3
+/** The frames that show a pass to be making progress. */
+const RESPONSES = new Set<RetainedFrame['type'] | undefined>([
+  'checksums',
+  'have',
+  'rest',
+  'page',
+  'entry',
+  'large',
+])
 
 export class RetainedSync {
   readonly stats = {
@@ -74,9 +90,14 @@ export class RetainedSync {
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,
   }
+  /** Set once this node serves clients. */
+  isServing = false
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
   readonly #placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
+  readonly #batches: Pick<BatchSender, 'acknowledged'>
+  readonly #watermarks: BatchWatermarks
+  readonly #context: PassContext
   readonly #clock: Clock
   readonly #timeline: Pick<Timeline, 'now' | 'downtimeMs'>
   readonly #logger: Logger
@@ -91,20 +112,37 @@ export class RetainedSync {
       transport: PeerTransport
       replica: RetainedReplica
       placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
+      batches: Pick<BatchSender, 'acknowledged'>
+      journal: Pick<SessionJournal, 'isBacklogged' | 'onCommitted'>
       clock: Clock
       timeline: Pick<Timeline, 'now' | 'downtimeMs'>
       logger: Logger
     },
     options: { readonly digestIntervalMs: number },
   ) {
-    const { transport } = components
+    const { transport, replica, clock, journal } = components
     this.#transport = transport
-    this.#replica = components.replica
+    this.#replica = replica
     this.#placement = components.placement
-    this.#clock = components.clock
+    this.#clock = clock
     this.#timeline = components.timeline
     this.#logger = components.logger
     this.#digestIntervalMs = options.digestIntervalMs
+    this.#batches = components.batches
+    this.#watermarks = new BatchWatermarks(
+      replica.coverage,
+      clock,
+      2 * (SETTLED_MS + options.digestIntervalMs),
+    )
+    const waiting: (() => void)[] = []
+    this.#context = {
+      ...components,
+      bulk: { after: '', count: 0 },
+      whenWritable: task => (journal.isBacklogged ? waiting.push(task) : task()),
+    }
+    journal.onCommitted(() => {
+      if (waiting.length > 0) for (const task of waiting.splice(0)) task()
+    })
     transport.onFrame('retained', (from, frame) => this.#onFrame(from, frame))
     transport.onDrain((nodeId, channel) => {
       if (channel === 'retained') this.#peers.get(nodeId)?.pump.pump()
@@ -117,7 +155,10 @@ export class RetainedSync {
 
   start(): void {
     this.#timer = this.#clock.repeat(this.#digestIntervalMs, () => {
+      this.#watermarks.update()
+      this.#keepRecentChanges()
       this.#replica.coverage.current()
+      this.#beginPasses()
       if (this.#replica.isShort) return
       for (const [nodeId, { isLinkUp }] of this.#peers) if (isLinkUp) this.#sendDigest(nodeId)
     })
@@ -125,45 +166,70 @@ export class RetainedSync {
 
   stop(): void {
     this.#timer?.cancel()
-    for (const { pump } of this.#peers.values()) pump.clear()
+    for (const peer of this.#peers.values()) reset(peer)
   }
 
   /** Replaces the peers (excluding this node). */
   setMembers(members: readonly Member[]): void {
     const wanted = new Map(members.map(member => [member.nodeId, member]))
     for (const [nodeId, peer] of this.#peers) {
-      if (wanted.get(nodeId)?.incarnation === peer.incarnation) continue
-      peer.pump.clear()
+      const member = wanted.get(nodeId)
+      if (member?.incarnation === peer.member.incarnation) {
+        peer.member = member
+        continue
+      }
+      reset(peer)
       this.#peers.delete(nodeId)
     }
-    for (const { nodeId, incarnation, startedAtMs } of members) {
+    this.#watermarks.setMembers(members)
+    for (const member of members) {
+      const { nodeId, incarnation } = member
       if (this.#peers.has(nodeId)) continue
       const pump = new FramePump(this.#transport, nodeId, 'retained')
       const isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
       const { retainedPassesPerSecondMax: perSecond, retainedPassesBurstMax: burst } = limits
       const passes = new RateLimit(this.#clock, perSecond, burst)
       const asked = new RateLimit(this.#clock, perSecond / 2, burst / 2)
-      const fresh = { passes, asked, isAnswering: false, isCompared: false, passProgressMs: undefined }
-      const named = new Set<string>()
+      const fresh = {
+        passes,
+        asked,
+        isAnswering: false,
+        isCompared: false,
+        pass: undefined,
+        differing: undefined,
+      }
+      const responder = new SyncResponder(this.#context, () => pump.pump())
       this.#peers.set(nodeId, {
-        ...{ incarnation, startedAtMs, pump, isLinkUp, named },
+        ...{ member, pump, responder, isLinkUp, entryCount: 0 },
         ...{ coverage: new PeerCoverage(this.#replica.coverage), discarded: 0 },
         ...fresh,
         ...{ clockAheadMs: 0, complaintAtMs: 0 },
       })
       if (isLinkUp) this.#sendDigest(nodeId)
     }
+    this.#keepRecentChanges()
+    this.#beginPasses()
     this.#changed()
   }
 
   /**
    * True if there are no peers, or the retained messages have been compared with at least one peer's over its current link, and with
-   * those of every linked peer that knows of deletions which this node may have missed.
+   * those of every linked peer that knows of deletions which this node may have missed. A joining peer, which may be as incomplete as this
+   * node, counts only if no linked peer serves clients.
    */
   get isSynchronized(): boolean {
     const peers = [...this.#peers.values()]
     if (peers.some(peer => peer.isLinkUp && !peer.isCompared && peer.coverage.knowsBetter)) return false
-    return peers.length === 0 || peers.some(({ isCompared }) => isCompared)
+    const sources = peers.some(isServing) ? peers.filter(isServing) : peers
+    return peers.length === 0 || sources.some(({ isCompared }) => isCompared)
+  }
+
+  /** Describes the progress of the first comparison with a peer, for operators; undefined if none is running. */
+  get progress(): string | undefined {
+    for (const [nodeId, { pass, isCompared }] of this.#peers)
+      if (pass !== undefined && !isCompared)
+        return `catching up on retained messages from ${nodeId}: ${pass.progress}`
+    return undefined
   }
 
   onSynchronizedChanged(listener: () => void): void {
@@ -181,46 +247,59 @@ export class RetainedSync {
   #onPeerUp({ nodeId, incarnation }: PeerAddress, features: number): void {
     this.#links.set(nodeId, { incarnation, features })
     const peer = this.#peers.get(nodeId)
-    if (peer?.incarnation !== incarnation) return
+    if (peer?.member.incarnation !== incarnation) return
     peer.isLinkUp = true
     this.#sendDigest(nodeId)
   }
 
   #onPeerDown({ nodeId, incarnation }: PeerAddress): void {
     if (this.#links.get(nodeId)?.incarnation === incarnation) this.#links.delete(nodeId)
+    this.#watermarks.linkDown(nodeId)
     const peer = this.#peers.get(nodeId)
-    if (peer?.incarnation !== incarnation) return
-    peer.isLinkUp = peer.isCompared = peer.isAnswering = false
-    peer.passProgressMs = undefined
-    peer.pump.clear()
+    if (peer?.member.incarnation !== incarnation) return
+    reset(peer)
+    this.#beginPasses()
     this.#changed()
   }
 
-  #announcesCoverage(nodeId: NodeId): boolean {
-    return ((this.#links.get(nodeId)?.features ?? 0) & peerFeatures.retainedCoverage) !== 0
+  #supports(nodeId: NodeId, feature: keyof typeof peerFeatures): boolean {
+    return ((this.#links.get(nodeId)?.features ?? 0) & peerFeatures[feature]) !== 0
   }
 
-  /** Returns the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
-  #coverageFrames(nodeId: NodeId): Uint8Array[] {
-    if (!this.#announcesCoverage(nodeId)) return []
-    return [encodeRetainedFrame({ type: 'coverage', coverage: this.#replica.coverage.current() })]
+  /** Keeps the changes that settled checksums may have to exclude until the next call. A single node keeps none. */
+  #keepRecentChanges(): void {
+    const nowMs = this.#clock.wallNow()
+    const untilMs = this.#peers.size === 0 ? 0 : nowMs + 2 * this.#digestIntervalMs + SETTLED_MS
+    this.#replica.checksums.keepChanges(
+      Math.floor((nowMs - 2 * SETTLED_MS) / 1000),
+      Math.ceil(untilMs / 1000),
+    )
   }
 
-  #sendWithCoverage(nodeId: NodeId, frame: RetainedFrame): boolean {
-    const frames = [...this.#coverageFrames(nodeId), encodeRetainedFrame(frame)]
-    return frames.every(bytes => this.#transport.send(nodeId, 'retained', bytes))
+  /** Yields the frames to send before any frame from which the peer concludes that this node has or lacks an entry. */
+  *#coverageFrames(nodeId: NodeId): Iterable<Uint8Array> {
+    if (this.#supports(nodeId, 'retainedCoverage'))
+      yield encodeRetainedFrame({ type: 'coverage', coverage: this.#replica.coverage.current() })
   }
 
   #sendDigest(nodeId: NodeId): void {
-    const { checksum, entryCount: count } = this.#replica
-    this.#sendWithCoverage(nodeId, { type: 'digest', checksum, count, wallMs: this.#clock.wallNow() })
+    const { checksum, checksums, entryCount: count } = this.#replica
+    const wallMs = this.#clock.wallNow()
+    const second = Math.floor((wallMs - SETTLED_MS) / 1000)
+    const settled = this.#supports(nodeId, 'retainedBatches')
+      ? { second, checksum: checksums.before(second) }
+      : undefined
+    const digest = encodeRetainedFrame({ type: 'digest', checksum, count, wallMs, settled })
+    for (const frame of [...this.#coverageFrames(nodeId), digest])
+      if (!this.#transport.send(nodeId, 'retained', frame)) return
   }
 
   #onFrame(from: PeerAddress, bytes: Uint8Array): void {
     const peer = this.#peers.get(from.nodeId)
-    if (peer === undefined || peer.incarnation !== from.incarnation) return
+    if (peer === undefined || peer.member.incarnation !== from.incarnation) return
     const frame = decodeRetainedFrame(bytes)
-    if (frame?.type === 'buckets' && !peer.passes.take(1)) {
+    if (peer.pass !== undefined && RESPONSES.has(frame?.type)) peer.pass.respondedAtMs = this.#clock.now()
+    if ((frame?.type === 'buckets' || frame?.type === 'compare') && !peer.passes.take(1)) {
       this.#flooded(from.nodeId, 'peer exceeded the rate limit for retained message comparisons')
     } else if (frame === undefined || !this.#handle(from.nodeId, peer, frame, bytes.length)) {
       this.stats.rejected++
@@ -239,30 +318,33 @@ export class RetainedSync {
   #handle(nodeId: NodeId, peer: Peer, frame: RetainedFrame, byteCount: number): boolean {
     switch (frame.type) {
       case 'digest':
-        this.#onDigest(nodeId, peer, frame.checksum, frame.wallMs)
+        this.#onDigest(nodeId, peer, frame)
         return true
       case 'coverage':
         peer.coverage.announced(frame.coverage, this.#clock.wallNow())
         return true
-      case 'buckets':
-        this.#assumeCoverage(nodeId, peer)
+      case 'batch':
+        return this.#onBatch(nodeId, peer, frame)
+      case 'batchAck':
+        return this.#batches.acknowledged(nodeId, frame.time)
+      case 'checksums':
         if (frame.checksums.length !== this.#replica.bucketCount) return false
-        // Answer one request at a time. A later pass covers a request that is ignored here.
-        if (peer.isAnswering) return true
-        peer.isAnswering = true
-        peer.pump.add(this.#answerBuckets(nodeId, peer, frame.checksums), byteCount)
+        peer.pass?.onChecksums(frame.pass, frame.checksums)
         return true
       case 'have':
-        return this.#onHave(peer, frame.bucket, frame.isLast, frame.versions)
-      case 'want': {
-        // The peer may lack these because it deleted them. This node's own pass decides that, and sends those that remain.
-        const topics = frame.topics.filter(topic => !this.#isInDoubt(peer, topic))
-        peer.pump.add(this.#entries(peer, topics), byteCount)
+        if (peer.pass === undefined || frame.bucket >= this.#replica.bucketCount) return false
+        peer.pass.onHave(frame.bucket, frame.isLast, frame.versions)
         return true
+      case 'rest':
+        return peer.pass?.onRest(frame.bucket, frame.checksum) === true
+      case 'page': {
+        const entries = this.#repair(peer, frame.entries)
+        if (entries !== undefined) peer.pass?.onPage(frame.pass, entries)
+        return entries !== undefined
       }
       case 'entry':
       case 'large':
-        return this.#onEntry(peer, decodeEntry(frame, this.#timeline.now()))
+        return this.#repair(peer, [frame]) !== undefined
       case 'mark':
         this.#onMark(nodeId, peer, frame.step)
         return true
@@ -270,12 +352,64 @@ export class RetainedSync {
         peer.clockAheadMs = frame.aheadMs
         peer.complaintAtMs = this.#clock.now()
         return true
-      default:
+      case 'fetch':
+      case 'payload':
+      case 'offer':
+      case 'held':
         return this.#placement.handle(nodeId, frame)
+      default: {
+        const response = this.#responseTo(nodeId, peer, frame)
+        if (response !== undefined) peer.pump.add(response, byteCount)
+        return response !== undefined
+      }
     }
   }
 
-  #onDigest(nodeId: NodeId, peer: Peer, checksum: number, wallMs: number): void {
+  /** Returns undefined if the request is invalid. */
+  #responseTo(nodeId: NodeId, peer: Peer, frame: Request): Iterable<Uint8Array | undefined> | undefined {
+    const replica = this.#replica
+    switch (frame.type) {
+      case 'buckets':
+        this.#assumeCoverage(nodeId, peer)
+        if (frame.checksums.length !== replica.bucketCount) return undefined
+        // Answer one request at a time. A later pass covers a request that is ignored here.
+        if (peer.isAnswering) return []
+        peer.isAnswering = true
+        return this.#answerBuckets(nodeId, peer, frame.checksums)
+      case 'compare':
+        return peer.responder.checksums(frame.pass, frame.second)
+      case 'list':
+        if (frame.bucket >= replica.bucketCount) return undefined
+        return peer.responder.list(frame.bucket, frame.sinceMs, frame.topics)
+      case 'scan':
+        return peer.responder.page(frame.pass, frame.after)
+      case 'want': {
+        // The peer may lack these because it deleted them. This node's own pass decides that, and sends those that remain.
+        const topics = frame.topics.filter(topic => !isInDoubt(peer.coverage, replica.entryOf(topic)))
+        return entryFrames(this.#context, topics, () => peer.pump.pump())
+      }
+    }
+  }
+
+  #onBatch(nodeId: NodeId, peer: Peer, batch: Extract<RetainedFrame, { type: 'batch' }>): boolean {
+    const entries = decodeEntries(batch.entries, this.#timeline.now())
+    if (entries === undefined) return false
+    const { hybridClock } = this.#replica
+    hybridClock.follow(batch.time)
+    for (const entry of entries) this.#replica.applyUnrouted(entry)
+    this.#watermarks.received(nodeId, wallMsOf(batch.time), batch.isLast)
+    const link = this.#links.get(nodeId)
+    this.#context.whenWritable(() => {
+      if (this.#links.get(nodeId) !== link) return
+      // A SUBACK may be waiting for this frame, so it does not queue behind a pass unless the link is full.
+      const frame = encodeRetainedFrame({ type: 'batchAck', time: hybridClock.next() })
+      if (!this.#transport.send(nodeId, 'retained', frame)) peer.pump.add([frame])
+    })
+    return true
+  }
+
+  #onDigest(nodeId: NodeId, peer: Peer, digest: Digest): void {
+    const { checksum, wallMs, count } = digest
     // The digest spent time in transit, so the peer's clock is ahead by at least this much.
     const aheadMs = wallMs - this.#clock.wallNow()
     if (aheadMs > STAMP_AHEAD_MS_MAX) {
@@ -284,20 +418,68 @@ export class RetainedSync {
       this.#replica.clockConfirmed()
     }
     this.#assumeCoverage(nodeId, peer)
-    if (checksum === this.#replica.checksum) {
-      peer.coverage.foundEqual()
-      this.#setCompared(peer)
-      return
+    peer.entryCount = count
+    peer.differing = undefined
+    const isEqual = checksum === this.#replica.checksum
+    const second = this.#settledSecond(peer, digest)
+    if (isEqual || this.#agreesBefore(second, digest)) {
+      peer.coverage.foundEqual(isEqual ? Infinity : second * 1000 - 1)
+      this.#setCompared(peer, isEqual ? wallMs : second * 1000)
+    } else if (!this.#replica.isShort || !peer.isCompared) {
+      // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.
+      const isCatchingUp = this.isServing && peer.member.state === 'joining' && this.#isLarge(peer)
+      if (!isCatchingUp && !this.#isRunning(peer, PASS_TIMEOUT_MS)) peer.differing = digest
+      this.#beginPasses()
     }
-    if (this.#replica.isShort && peer.isCompared) return
-    const nowMs = this.#clock.now()
-    if (peer.passProgressMs !== undefined && nowMs - peer.passProgressMs < PASS_TIMEOUT_MS) return
-    this.#beginPass(nodeId, peer)
+  }
+
+  /** Returns the second as of which to compare with the peer, or 0 if this node may also have missed the latest changes. */
+  #settledSecond(peer: Peer, { settled }: Digest): number {
+    const isCurrent = peer.isCompared || (this.#isLarge(peer) && this.isSynchronized)
+    return isCurrent && settled !== undefined && this.#replica.checksums.hasChangesOf(settled.second)
+      ? settled.second
+      : 0
+  }
+
+  #agreesBefore(second: number, { settled }: Digest): boolean {
+    return second > 0 && settled?.checksum === this.#replica.checksums.before(second)
+  }
+
+  #isLarge(peer: Peer): boolean {
+    return Math.max(peer.entryCount, this.#replica.entryCount) > CONCURRENT_ENTRIES_MAX
+  }
+
+  #isRunning({ pass }: Peer, timeoutMs: number): boolean {
+    return pass !== undefined && this.#clock.now() - pass.respondedAtMs < timeoutMs
+  }
+
+  /** Begins passes with the peers whose digests differed, oldest digest first, unless they have to wait. */
+  #beginPasses(): void {
+    const peers = [...this.#peers.values()]
+    const due = peers.flatMap(peer =>
+      peer.differing === undefined ? [] : [{ peer, digest: peer.differing }],
+    )
+    for (const { peer, digest } of due.sort((a, b) => a.digest.wallMs - b.digest.wallMs)) {
+      if (this.#isLarge(peer) && this.#mustWait(peer, peers)) continue
+      peer.differing = undefined
+      const second = this.#settledSecond(peer, digest)
+      // A pass with another peer may have removed the difference.
+      if (!this.#agreesBefore(second, digest)) this.#beginPass(peer, second)
+    }
+  }
+
+  #mustWait(peer: Peer, peers: readonly Peer[]): boolean {
+    if (peer.member.state === 'joining' && !peer.coverage.knowsBetter && peers.some(isServing)) return true
+    // Under constant updates, a pass with a member of an older release may never end.
+    const canNarrow = ({ member }: Peer): boolean => this.#supports(member.nodeId, 'retainedBatches')
+    return peers.some(
+      other => this.#isRunning(other, PASS_STALLED_MS) && (canNarrow(other) || !canNarrow(peer)),
+    )
   }
 
   /** Substitutes for the COVERAGE frame of a peer that sends none. */
-  #assumeCoverage(nodeId: NodeId, { coverage, startedAtMs }: Peer): void {
-    if (this.#announcesCoverage(nodeId)) return
+  #assumeCoverage(nodeId: NodeId, { coverage, member: { startedAtMs } }: Peer): void {
+    if (this.#supports(nodeId, 'retainedCoverage')) return
     const nowMs = this.#clock.wallNow()
     const forgottenMs = nowMs - this.#replica.tombstoneTtlMs
     coverage.announced(
@@ -306,124 +488,58 @@ export class RetainedSync {
     )
   }
 
-  #beginPass(nodeId: NodeId, peer: Peer): void {
-    peer.passProgressMs = undefined
-    if (!peer.asked.take(1)) return // the next digest retries
-    const { bucketCount } = this.#replica
-    const checksums = Uint32Array.from({ length: bucketCount }, (_, bucket) =>
-      this.#replica.checksumOf(bucket),
-    )
-    if (!this.#sendWithCoverage(nodeId, { type: 'buckets', checksums })) return
-    peer.coverage.beginPass()
-    peer.passProgressMs = this.#clock.now()
-    peer.named.clear()
-    this.stats.passes++
+  #beginPass(peer: Peer, second: number): void {
+    if (!peer.asked.take(1)) return // a later digest retries
+    const { nodeId } = peer.member
+    peer.pass?.cancel()
+    peer.pass = new SyncPass(this.#context, peer, ++this.stats.passes, second)
+    peer.coverage.beginPass(second === 0 ? Infinity : peer.pass.untilMs - 1)
+    peer.pump.add(this.#coverageFrames(nodeId))
+    peer.pass.begin(this.#supports(nodeId, 'retainedBatches'))
   }
 
-  /** Yields this node's versions in the buckets that differ from the requester's. */
-  *#answerBuckets(nodeId: NodeId, peer: Peer, theirs: Uint32Array): Iterable<Uint8Array> {
-    let compared = 0
-    for (let bucket = 0; bucket < theirs.length; bucket++) {
-      if (theirs[bucket] === this.#replica.checksumOf(bucket)) continue
-      if (compared++ === BUCKETS_PER_PASS) {
-        peer.isAnswering = false
-        yield encodeRetainedFrame({ type: 'mark', step: STEP_LISTED_SOME })
-        return
-      }
-      let versions: RetainedVersion[] = []
-      let byteCount = 0
-      for (const topic of this.#replica.topicsOf(bucket)) {
-        const entry = this.#replica.entryOf(topic)
-        if (entry === undefined) continue
-        versions.push({ topic, stamp: entry.stamp })
-        byteCount += topic.length * 3 + 18
-        if (byteCount < FRAME_BYTES) continue
-        yield encodeRetainedFrame({ type: 'have', bucket, isLast: false, versions })
-        versions = []
-        byteCount = 0
-      }
-      yield encodeRetainedFrame({ type: 'have', bucket, isLast: true, versions })
-    }
+  *#answerBuckets(nodeId: NodeId, peer: Peer, theirs: Uint32Array): Iterable<Uint8Array | undefined> {
+    const isComplete = yield* peer.responder.differingBuckets(theirs)
     peer.isAnswering = false
-    yield* this.#coverageFrames(nodeId)
-    yield encodeRetainedFrame({ type: 'mark', step: STEP_LISTED_ALL })
+    if (isComplete) yield* this.#coverageFrames(nodeId)
+    yield encodeRetainedFrame({ type: 'mark', step: isComplete ? markStep.listedAll : markStep.listedSome })
   }
 
-  #onHave(peer: Peer, bucket: number, isLast: boolean, versions: readonly RetainedVersion[]): boolean {
-    if (peer.passProgressMs === undefined || bucket >= this.#replica.bucketCount) return false
-    peer.passProgressMs = this.#clock.now()
-    const wanted: string[] = []
-    const newerHere: string[] = []
-    for (const { topic, stamp } of versions) {
-      peer.named.add(topic)
-      const mine = this.#replica.entryOf(topic)?.stamp
-      const difference = mine ? compareStamps(stamp, mine) : 1
-      if (difference < 0) newerHere.push(topic)
-      if (difference <= 0) continue
-      wanted.push(topic)
-      // The peer may drop its expired tombstone before it is asked for it.
-      if (this.#isInDoubt(peer, topic) && !peer.coverage.isDeletedIfUnknownHere(stamp))
-        this.#replica.discard(topic)
+  /** Applies the entries of an ENTRY, LARGE or PAGE frame and returns them; undefined if one is invalid. */
+  #repair(peer: Peer, encoded: readonly EncodedEntry[]): readonly RetainedEntry[] | undefined {
+    const entries = decodeEntries(encoded, this.#timeline.now())
+    for (const entry of entries ?? []) {
+      const mayBeDeleted = !isTombstone(entry) && peer.coverage.isDeletedIfUnknownHere(entry.stamp)
+      if (mayBeDeleted && this.#replica.entryOf(entry.topic) === undefined) continue
+      if (!this.#replica.applyUnrouted(entry)) continue
+      this.stats.repaired++
+      for (const other of this.#peers.values())
+        if (other !== peer) other.coverage.storedFromElsewhere(entry.stamp)
     }
-    if (isLast) {
-      for (const topic of this.#replica.topicsOf(bucket)) {
-        if (peer.named.has(topic)) continue
-        if (this.#isInDoubt(peer, topic)) this.#discard(peer, topic)
-        else newerHere.push(topic)
-      }
-      peer.named.clear()
-    }
-    if (wanted.length > 0) {
-      const frame = encodeRetainedFrame({ type: 'want', topics: wanted })
-      peer.pump.add([frame], frame.length)
-    }
-    if (newerHere.length > 0) peer.pump.add(this.#entries(peer, newerHere), sizeOf(newerHere))
-    return true
+    return entries
   }
 
-  /** True if the topic's message was deleted, provided that the peer lacks it. */
-  #isInDoubt({ coverage }: Peer, topic: string): boolean {
-    const entry = coverage.knowsBetter ? this.#replica.entryOf(topic) : undefined
-    return entry !== undefined && !isTombstone(entry) && coverage.isDeletedIfPeerLacks(entry.stamp)
-  }
-
-  #discard(peer: Peer, topic: string): void {
-    this.#replica.discard(topic)
-    peer.discarded++
-  }
-
-  #entries(peer: Peer, topics: readonly string[]): Iterable<Uint8Array | undefined> {
-    const source = { replica: this.#replica, placement: this.#placement, timeline: this.#timeline }
-    return entryFrames(source, topics, () => peer.pump.pump())
-  }
-
-  /** Applies the entry of an ENTRY or LARGE frame; returns false if the frame was invalid. */
-  #onEntry(peer: Peer, entry: RetainedEntry | undefined): boolean {
-    if (entry === undefined) return false
-    if (peer.passProgressMs !== undefined) peer.passProgressMs = this.#clock.now()
-    const isNew = !isTombstone(entry) && this.#replica.entryOf(entry.topic) === undefined
-    if (isNew && peer.coverage.isDeletedIfUnknownHere(entry.stamp)) return true
-    if (!this.#replica.apply(entry)) return true
-    this.stats.repaired++
-    for (const other of this.#peers.values())
-      if (other !== peer) other.coverage.storedFromElsewhere(entry.stamp)
-    return true
-  }
-
-  /** Handles MARK, which ends a pass. The requester answers LISTED_ALL with ARE_YOU_DONE; the peer sends DONE after its queued entries. */
+  /** Handles MARK, which ends a pass. The requester sends `areYouDone`, and the peer responds with `done` after its queued entries. */
   #onMark(nodeId: NodeId, peer: Peer, step: number): void {
-    if (step === STEP_ARE_YOU_DONE) {
-      peer.pump.add([encodeRetainedFrame({ type: 'mark', step: STEP_DONE })])
-    } else if (step === STEP_LISTED_ALL && peer.passProgressMs !== undefined) {
-      peer.pump.add([encodeRetainedFrame({ type: 'mark', step: STEP_ARE_YOU_DONE })])
-    } else if (step === STEP_LISTED_SOME) {
-      this.#beginPass(nodeId, peer)
-    } else if (step === STEP_DONE && peer.passProgressMs !== undefined) {
-      peer.passProgressMs = undefined
+    const { pass, pump } = peer
+    if (step === markStep.areYouDone) {
+      pump.add(this.#coverageFrames(nodeId))
+      pump.add([encodeRetainedFrame({ type: 'mark', step: markStep.done })])
+    } else if (step === markStep.listedAll) {
+      pass?.end()
+    } else if (step === markStep.listedSome) {
+      this.#beginPass(peer, 0)
+    } else if (step === markStep.done && pass?.isEnding === true) {
+      peer.pass = undefined
       this.#logger.debug('retained messages compared', { event: 'retained.compared', peer: nodeId })
       peer.coverage.endPass()
       this.#logDiscarded(nodeId, peer)
-      this.#setCompared(peer)
+      const wasSynchronized = this.isSynchronized
+      this.#setCompared(peer, pass.untilMs)
+      // The other peers' digests differed because this node was behind. Their next ones show whether a difference remains.
+      if (!wasSynchronized && this.isSynchronized)
+        for (const other of this.#peers.values()) other.differing = undefined
+      this.#beginPasses()
     }
   }
 
@@ -438,7 +554,8 @@ export class RetainedSync {
     peer.discarded = 0
   }
 
-  #setCompared(peer: Peer): void {
+  #setCompared(peer: Peer, untilMs: number): void {
+    this.#watermarks.compared(peer.member.nodeId, untilMs)
     for (const { coverage } of this.#peers.values()) coverage.compare()
     if (peer.isCompared) return
     peer.isCompared = true
@@ -450,12 +567,14 @@ export class RetainedSync {
   }
 }
 
-/** Estimates the list's memory in bytes: one pointer per topic, not counting the strings. */
-function sizeOf(topics: readonly string[]): number {
-  return 8 * topics.length
+function isServing({ isLinkUp, member }: Peer): boolean {
+  return isLinkUp && member.state !== 'joining' && member.standIn === undefined
 }
 
-const STEP_LISTED_ALL = 1
-const STEP_LISTED_SOME = 2
-const STEP_ARE_YOU_DONE = 3
-const STEP_DONE = 4
+/** Forgets the state that belongs to the peer's link. */
+function reset(peer: Peer): void {
+  peer.isLinkUp = peer.isCompared = peer.isAnswering = false
+  peer.pass?.cancel()
+  peer.pass = peer.differing = undefined
+  peer.pump.clear()
+}

@@ -41,7 +41,7 @@ export interface DesiredSubscription {
   readonly filter: string
   readonly group?: string
   readonly qos: QoS
-  readonly barrier: 'local' | 'all'
+  readonly barrier: 'local' | 'settled' | 'all'
 }
 
 /** Returns the topic filter as sent in SUBSCRIBE, including any `$share` prefix. */

@@ -71,7 +71,7 @@ export interface SubscriptionRecord {
   readonly filter: string
   readonly group: string | undefined
   readonly qos: QoS
-  readonly barrier: 'local' | 'all'
+  readonly barrier: 'local' | 'settled' | 'all'
   /** True if the session outlives its connections. */
   readonly isDurable: boolean
   readonly connection: ConnectionRecord

@@ -6,6 +6,9 @@ const STEPS_PER_MS = 2048
 /** A remote timestamp further ahead of the local wall clock than this is rejected; a cluster link may defer its message instead. */
 export const STAMP_AHEAD_MS_MAX = 500
 
+/** A followed clock is assumed to run this fast, which is slower than any real one, so that nodes cannot push each other ahead. */
+const FOLLOWED_STEPS_PER_MS = STEPS_PER_MS - 1
+
 /**
  * Hybrid logical clock (Kulkarni et al., 2014): wall clock ms × 2048, or the last timestamp plus one if that is higher.
  * A new timestamp is therefore higher than those already merged, even if they came from a faster clock. Timestamps too
@@ -19,6 +22,10 @@ export class HybridClock {
   #last = 0
   /** `Clock.now` when `#last` was last raised. */
   #lastAtMs = 0
+  /** The wall clock minus `Clock.now`. It supplies the fraction of a millisecond that the wall clock lacks. */
+  #wallOffsetMs = 0
+  /** The leading clock passed to `follow`, extrapolated back to a `Clock.now` of 0. */
+  #followedOrigin = -Infinity
 
   constructor(clock: Pick<Clock, 'now' | 'wallNow'>) {
     this.#clock = clock
@@ -26,8 +33,23 @@ export class HybridClock {
 
   /** Returns a timestamp later than every one issued or merged, unless `settle` has rewound the clock since. */
   next(): number {
-    this.#note(Math.max(this.#last + 1, Math.floor(this.#clock.wallNow()) * STEPS_PER_MS))
+    const wallMs = Math.floor(this.#clock.wallNow())
+    const nowMs = this.#clock.now()
+    const preciseMs = Math.min(Math.max(nowMs + this.#wallOffsetMs, wallMs), wallMs + 1 - 1 / STEPS_PER_MS)
+    this.#wallOffsetMs = preciseMs - nowMs
+    const followed = this.#followedOrigin + nowMs * FOLLOWED_STEPS_PER_MS
+    this.#last = Math.floor(Math.max(this.#last + 1, preciseMs * STEPS_PER_MS, followed))
+    this.#lastAtMs = nowMs
     return this.#last
+  }
+
+  /**
+   * Keeps up with a peer's clock from this reading on, unless it is too far ahead. New timestamps are then also later than those that
+   * the peer has issued since but not sent yet, to within the time that the reading spent in transit.
+   */
+  follow(time: number): void {
+    if (this.isAhead(time)) return
+    this.#followedOrigin = Math.max(this.#followedOrigin, time - this.#clock.now() * FOLLOWED_STEPS_PER_MS)
   }
 
   /** Merges a remote timestamp. Returns false, ignoring it, if it is too far ahead. */
@@ -42,6 +64,11 @@ export class HybridClock {
     if (time > this.#last) this.#note(time)
   }
 
+  /** Returns the time since a timestamp was issued, by this clock. */
+  ageMs(time: number): number {
+    return (this.next() - time) / STEPS_PER_MS
+  }
+
   /** True if peers whose clocks agree with this node's would reject the timestamp. */
   isAhead(time: number): boolean {
     return time > (this.#clock.wallNow() + STAMP_AHEAD_MS_MAX) * STEPS_PER_MS
@@ -52,6 +79,8 @@ export class HybridClock {
    * and returns the amount, in timestamp units; otherwise returns 0.
    */
   settle(): number {
+    if (this.isAhead(this.#followedOrigin + this.#clock.now() * FOLLOWED_STEPS_PER_MS))
+      this.#followedOrigin = -Infinity
     if (!this.isAhead(this.#last)) return 0
     const sinceMs = this.#clock.now() - this.#lastAtMs
     const excess = this.#last - Math.floor(this.#clock.wallNow() - sinceMs) * STEPS_PER_MS

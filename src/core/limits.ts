@@ -164,6 +164,10 @@ export const limits = {
   retainedReadBytesMax: 96 * 1024 * 1024,
   /** From this many retained entries, more than that cache can hold, a node checkpoints its index and caches payloads only on reads. */
   retainedLargeStoreEntries: 200_000,
+  /** Unacknowledged batches of retained messages to one member; beyond it, messages are forwarded to that member one by one. */
+  retainedBatchesMax: 64,
+  /** Time within which a member that has not confirmed a subscription is assumed to learn of it, or to lose its link (PROTOCOL 10.8). */
+  retainedUnconfirmedMs: 10_000,
   /** Concurrent fetches of retained payloads from other nodes; later ones wait. */
   retainedFetchesMax: 64,
   /** Total payload size of the concurrent fetches; a larger payload is fetched alone. */

@@ -94,7 +94,8 @@ export function encodeCoverage({ periods, forgottenMs, joinedMs }: RetainedCover
 
 /** Returns undefined if the bytes are malformed. */
 export function decodeCoverage(bytes: Uint8Array): RetainedCoverage | undefined {
-  if (bytes.length === 0 || bytes.length % 16 !== 0 || bytes.length > 16 * (PERIODS_MAX + 1)) return undefined
+  // The header takes the space of one period, and so does the mark that `CoverageTracker` may save.
+  if (bytes.length === 0 || bytes.length % 16 !== 0 || bytes.length > 16 * (PERIODS_MAX + 2)) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   const [forgottenMs, joinedMs] = [view.getFloat64(0), view.getFloat64(8)]
   const periods: Period[] = []

@@ -18,6 +18,7 @@ import { PresenceEvents } from './presence-events.ts'
 import { QueueReader } from './session/queue-reader.ts'
 import { OutputScheduler } from './connection/output-scheduler.ts'
 import { RefusedRequests } from './connection/refused-requests.ts'
+import { deliverLate } from './retained/late-delivery.ts'
 import { RetainedMessages } from './retained/retained-messages.ts'
 import { SessionRegistry } from './session/session-registry.ts'
 import { SlowSubscribers } from './session/slow-subscribers.ts'
@@ -164,6 +165,8 @@ export class MqttBroker {
         )
       }),
     })
+    const late = { index: ports.index, clock: ports.clock, retained: this.retained }
+    this.retained.unroutedListeners.add(entry => deliverLate(late, entry))
     this.#retainedSweep = ports.clock.repeat(SWEEP_RETAINED_MS, () => this.retained.sweep())
   }
 

@@ -15,6 +15,7 @@ import type { PeerForwarder } from '../../routing/forward/peer-forwarder.ts'
 import type { PublishTracer } from '../../routing/trace/publish-tracer.ts'
 import type { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import type { SharedGroups } from '../../routing/index/shared-groups.ts'
+import type { BatchSender } from '../../routing/retained/batch-sender.ts'
 import type { RetainedPlacement } from '../../routing/retained/retained-placement.ts'
 import type { RetainedSync } from '../../routing/retained/retained-sync.ts'
 import { errorMessage, GrapevineError } from '../core/errors.ts'
@@ -71,6 +72,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly forwarder: PeerForwarder
   readonly mqtt: MqttBroker
   readonly retainedPlacement: RetainedPlacement
+  readonly retainedBatches: BatchSender
   readonly retainedSync: RetainedSync
   readonly control: BrokerControl
   readonly routing: RoutingInspector
@@ -120,6 +122,7 @@ export class BrokerNode implements NodeStatusSource {
     const mqtt = assembleMqtt(ports, options, cluster, routing)
     this.mqtt = mqtt.mqtt
     this.retainedPlacement = mqtt.retainedPlacement
+    this.retainedBatches = mqtt.retainedBatches
     this.retainedSync = mqtt.retainedSync
     this.bans = mqtt.bans
     this.queues = mqtt.queues
@@ -300,6 +303,7 @@ export class BrokerNode implements NodeStatusSource {
     this.mqtt.stop()
     this.#nodeEvents.leaving()
     this.interest.stop()
+    this.retainedBatches.stop()
     this.retainedSync.stop()
     this.retainedPlacement.stop()
     // If sessions remain on disk, peers must spool messages for them; if outboxes remain, peers wait for their contents.
@@ -384,6 +388,7 @@ export class BrokerNode implements NodeStatusSource {
     // The transport is told last: routing must know a new peer, and treat its interest as unknown, before a link to that peer comes up.
     this.forwarder.setMembers(peers)
     this.mqtt.sessions.tails.setMembers(peers.map(({ nodeId }) => nodeId))
+    this.retainedBatches.setMembers(this.coordinator.members)
     this.retainedPlacement.setMembers(this.coordinator.members)
     this.#replicaManager?.setMembers(this.coordinator.members)
     if (this.#options.standIn === undefined) this.retainedSync.setMembers(peers)
@@ -398,6 +403,7 @@ export class BrokerNode implements NodeStatusSource {
     const sessions = held.clientCount
     this.coordinator.setLoad({ connections, sessions, subscriptions: this.localIndex.subscriptionCount })
     this.coordinator.setHealth(this.#ports.room.shortage)
+    this.coordinator.setProgress(this.#phase === 'joining' ? this.retainedSync.progress : undefined)
   }
 
   /** True while this node serves and is linked with at least half of the members, itself included. */
@@ -416,6 +422,7 @@ export class BrokerNode implements NodeStatusSource {
     if (!this.retainedSync.isSynchronized || !this.queues.isReady()) return
     if (this.mqtt.sessions.departures.isVerifying) return
     this.#phase = 'serving'
+    this.retainedSync.isServing = true
     void this.#ports.restartNotice?.withdraw()
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.

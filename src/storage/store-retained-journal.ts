@@ -17,6 +17,10 @@ import type { RetainedCheckpoint } from './retained-checkpoint.ts'
  * payload length (4) and the publication without payload. A 'retained message', written by early builds, has no stamp.
  */
 const RETAINED_PREFIX = 'retained/'
+/** The first key after all that have the prefix. */
+const RETAINED_END = 'retained0'
+/** A few milliseconds of work for the node that stores the page. */
+const TRANSFER_PAGE_ROWS = 1500
 /** The body is that of `encodeCoverage`. Releases before 0.3.0 ignore this row. */
 const COVERAGE_KEY = 'retained-coverage'
 const STAMP_BYTES = 16
@@ -76,6 +80,11 @@ export class StoreRetainedJournal implements RetainedJournal {
 
   maintainCheckpoint(state: RetainedState): void {
     this.#checkpoint?.maintain(state)
+  }
+
+  async readPage(after: string): Promise<readonly RetainedEntry[]> {
+    const page = await this.#writer.page(`${RETAINED_PREFIX}${after}\0`, RETAINED_END, TRANSFER_PAGE_ROWS)
+    return page.map(([key, value]) => readEntry(key, value))
   }
 
   saveCoverage(coverage: RetainedCoverage): void {

@@ -71,6 +71,7 @@ export const memberSchema = z.object({
     .nullable()
     .describe('Connections and sessions as last reported by the member; null before its first report.'),
   suspended: z.boolean().describe('Whether the member is known to be unable to renew its lease.'),
+  progress: z.string().optional().describe('How far a joining node has caught up on retained messages.'),
   health: z
     .string()
     .nullable()

@@ -50,6 +50,9 @@ export function renderStatus({ ready, checks, cluster }: NodeStatusView, nowMs: 
     ...warnings,
     '',
     ...table([header, ...rows]),
+    ...members.flatMap(({ nodeId, progress }) =>
+      progress === undefined ? [] : [`${nodeId} is ${printable(progress)}`],
+    ),
     ...differing.map(
       ({ nodeId }) =>
         `${nodeId} has different users or ACLs than ${cluster.nodeId}: give both the same files, then run grapevine reload --all`,

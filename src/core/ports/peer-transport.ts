@@ -44,6 +44,8 @@ export const peerFeatures = {
   identity: 512,
   /** The node announces what it knows of the retained messages' history (COVERAGE in routing/WIRE.md). */
   retainedCoverage: 4096,
+  /** The node supports batches of retained messages, settled checksums, narrowed comparisons and bulk transfers (routing/WIRE.md). */
+  retainedBatches: 8192,
   /** The node applies the bridge keys `relay`, `queueWhileOffline`, `preferFirstUrl` and `notifications`, which older nodes ignore. */
   bridgeOptions: 16384,
 } as const

@@ -1,3 +1,4 @@
+import type { HybridClock } from '../hybrid-clock.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { RetainedCoverage } from '../retained-coverage.ts'
 
@@ -37,6 +38,8 @@ export interface RetainedJournal {
   loadCheckpoint(state: RetainedState): Promise<boolean>
   /** Keeps a checkpoint up to date. Call it once `state` is loaded. `state` must reflect each later write in the same event loop turn. */
   maintainCheckpoint(state: RetainedState): void
+  /** Returns the next committed entries after this topic, in an order that all nodes share; none at the end. Throws like `load`. */
+  readPage(after: string): Promise<readonly RetainedEntry[]>
   saveCoverage(coverage: RetainedCoverage): void
   /** Resolves to undefined for a new store, and for one written by a release before 0.3.0. Throws like `load`. */
   loadCoverage(): Promise<RetainedCoverage | undefined>
@@ -55,6 +58,10 @@ export interface OwnCoverage {
   current(): RetainedCoverage
   /** Adopts the coverage of a peer whose entries this node has. */
   merge(other: RetainedCoverage): void
+  /** Keeps the current period from growing beyond this time, because later changes may still be in a batch. Infinity lifts the limit. */
+  limitTo(untilMs: number): void
+  /** Leaves a gap from the end of the current period to this time. */
+  skipTo(atMs: number): void
   /** Number of entries from peers that the node had no space for. */
   readonly rejections: number
 }
@@ -73,6 +80,23 @@ export interface RetainedCursor {
   close(): void
 }
 
+/** Checksums as they would be without the changes stamped in a recent second (since the Unix epoch) or later. */
+export interface SettledChecksums {
+  /** Records the changes stamped in these seconds from now on. All others count as settled. */
+  keepChanges(firstSecond: number, lastSecond: number): void
+  hasChangesOf(second: number): boolean
+  before(second: number): number
+  /** Returns each bucket's checksum before the second; the current ones for 0. */
+  ofBuckets(second: number): Uint32Array
+}
+
+export interface EntrySelection {
+  /** Selects entries stamped at this wall clock time or later. */
+  readonly sinceMs?: number
+  /** Selects messages whose payload has more bytes than this, or is on other nodes. */
+  readonly largerThan?: number
+}
+
 /** In-memory index of retained messages that matches a filter without scanning every topic. */
 export interface RetainedIndex {
   /** Stores or replaces the topic's message. */
@@ -82,7 +106,7 @@ export interface RetainedIndex {
   /** May return a new object on each call if the message's payload is not in memory. */
   get(topic: string): Publication | undefined
   /** Returns the topics in one anti-entropy bucket (retained-buckets.ts) whose messages have a `stamp`. */
-  topicsOf(bucket: number): readonly string[]
+  topicsOf(bucket: number, selection?: EntrySelection): readonly string[]
   cursor(filter: string): RetainedCursor
   /**
    * Yields the messages that have a `stamp`. The index may change meanwhile; a topic present throughout is yielded exactly once. Each step
@@ -105,6 +129,8 @@ export interface RetainedIndex {
 export interface RetainedReplica {
   readonly bucketCount: number
   readonly coverage: OwnCoverage
+  readonly checksums: SettledChecksums
+  readonly hybridClock: Pick<HybridClock, 'next' | 'follow'>
   readonly tombstoneTtlMs: number
   /** Number of entries, including tombstones. */
   readonly entryCount: number
@@ -115,7 +141,7 @@ export interface RetainedReplica {
   checksumOf(bucket: number): number
   bucketOf(topic: string): number
   /** Yields the topics with an entry in the bucket. The replica may change during iteration. */
-  topicsOf(bucket: number): Iterable<string>
+  topicsOf(bucket: number, selection?: EntrySelection): Iterable<string>
   /** Returns the topic's entry without its payload; see `read`. */
   entryOf(topic: string): RetainedEntry | undefined
   /**
@@ -129,6 +155,10 @@ export interface RetainedReplica {
    * topic, or stamped in the future, or for which there is no space. In the last case, the superseded local entry is removed.
    */
   apply(entry: RetainedEntry): boolean
+  /** Like `apply`, for an entry from a batch or from anti-entropy. New subscriptions that missed the entry get it now. */
+  applyUnrouted(entry: RetainedEntry): boolean
+  /** Like `RetainedJournal.readPage`, but logs a failure and returns no entries. */
+  readPage(after: string): Promise<readonly RetainedEntry[]>
   /** Removes the topic's entry, which a peer has shown to be deleted or replaced. */
   discard(topic: string): void
   /** Stores the missing payload of the topic's entry. Returns false if no payload is missing, or if the stamp or length differs. */

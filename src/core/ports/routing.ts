@@ -31,6 +31,11 @@ export interface LocalSubscription extends LocalMatch {
    * and do not match it.
    */
   readonly fromPosition?: number | undefined
+  /**
+   * Set once a subscription that asked for retained messages has begun to read them: the monotonic time from which all members forward
+   * its messages. A retained message that was published earlier and arrives later is still delivered (PROTOCOL 10.8).
+   */
+  routedFromMs?: number | undefined
 }
 
 /** Routing's view of a client session: a destination for publications. */

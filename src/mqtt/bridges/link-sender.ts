@@ -40,6 +40,7 @@ export class LinkSender implements ConnectorDriver {
     })
     if (context.isTest) return
     this.#scan.request()
+    this.#scan.includeLate()
     let { dropped } = context.backlog()
     this.#dropChecks = context.clock.repeat(DROP_CHECK_INTERVAL_MS, () => {
       const before = dropped

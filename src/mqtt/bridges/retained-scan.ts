@@ -2,6 +2,8 @@
  * Enqueues the current retained messages of one connector partition, at a limited rate. To preserve order, they go through the partition's
  * queue, behind its earlier messages.
  */
+import { wallMsOf } from '../../core/hybrid-clock.ts'
+import { limits } from '../../core/limits.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { ConnectorDefinition, DriverContext } from '../../core/ports/connectors.ts'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
@@ -61,6 +63,7 @@ export class RetainedScan {
   /** Topics that could not be read or enqueued. They are retried after the last bucket. */
   #failed: string[] = []
   #readCount = 0
+  #onUnrouted: ((entry: RetainedEntry) => void) | undefined
 
   constructor(
     { filters, maxBytes, includeRemote }: ConnectorDefinition,
@@ -90,7 +93,24 @@ export class RetainedScan {
     this.#timer ??= this.#context.clock.repeat(STEP_INTERVAL_MS, () => this.#step())
   }
 
+  /** Also visits messages that were published before the other members routed to this connector, and are still in their batches. */
+  includeLate(): void {
+    const { clock, broker } = this.#context
+    const nowMs = clock.wallNow()
+    this.#onUnrouted = entry => {
+      const isFromNow = Math.abs(wallMsOf(entry.stamp.time) - nowMs) <= limits.retainedUnconfirmedMs
+      if (isFromNow && this.#isWanted(entry)) this.requestTopic(entry.topic)
+    }
+    broker.retained.unroutedListeners.add(this.#onUnrouted)
+  }
+
   stop(): void {
+    if (this.#onUnrouted !== undefined)
+      this.#context.broker.retained.unroutedListeners.delete(this.#onUnrouted)
+    this.#pause()
+  }
+
+  #pause(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }
@@ -117,7 +137,7 @@ export class RetainedScan {
 
   #finishPass(): void {
     this.#topics = this.#failed.splice(0)
-    if (this.#topics.length + this.#readCount === 0) this.stop()
+    if (this.#topics.length + this.#readCount === 0) this.#pause()
   }
 
   #isWanted(entry: RetainedEntry): boolean {

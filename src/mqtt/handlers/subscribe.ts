@@ -93,11 +93,16 @@ export function handleSubscribe(
   })
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
+  for (const { subscription } of retained) connection.liveTopics?.forget(subscription.filter)
+  const subscribedAtMs = services.clock.now()
   const begin =
     retained.length === 0
       ? startConsumers
       : (isGranted = true): void => {
           startConsumers?.()
+          const delayMs = services.barrier.isAppliedUpTo(subscribedAtMs) ? 0 : limits.retainedUnconfirmedMs
+          const routedFromMs = Math.ceil(services.clock.now() + delayMs)
+          for (const { subscription } of retained) subscription.routedFromMs = routedFromMs
           for (const replay of retained) connection.pendingRetained?.release(replay, isGranted)
         }
   slot.afterwards = begin

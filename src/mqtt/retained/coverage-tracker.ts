@@ -2,7 +2,8 @@
  * Maintains this node's `RetainedCoverage` and keeps it in the journal (PROTOCOL 10.2).
  *
  * The current period grows while the node receives the cluster's changes. Invariant: every change that the node stored in that period is
- * stamped at most `SAVE_INTERVAL_MS` after the period's end on disk. A node without changes therefore writes nothing.
+ * stamped at most `SAVE_INTERVAL_MS` after the period's end on disk. A node without changes therefore writes nothing, and `restore`
+ * extends the period to the newest change. That would be wrong while batches are outstanding, so the saved period is then marked as final.
  */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { OwnCoverage, RetainedJournal } from '../../core/ports/retained.ts'
@@ -15,6 +16,7 @@ import {
 } from '../../core/retained-coverage.ts'
 
 const SAVE_INTERVAL_MS = 5000
+const FINAL_SAVE_INTERVAL_MS = 1000
 
 export interface Reception {
   /** True while the cluster's changes reach this node. */
@@ -31,9 +33,12 @@ export class CoverageTracker implements OwnCoverage {
   /** The coverage with which this process started, and the time of that start. */
   #atStart = { periods: NO_COVERAGE.periods, wallMs: 0 }
   #reception: Reception | undefined
-  /** End of the current period; undefined if there is none. */
+  /** When the node was last found to be receiving; undefined if it no longer is. */
   #receivedUntilMs: number | undefined
   #saveDueMs = 0
+  /** The time from which the current period continues, and the time that it must not pass. */
+  #continuesAtMs = 0
+  #limitMs = Infinity
 
   constructor(clock: Clock, journal: Pick<RetainedJournal, 'saveCoverage'>) {
     this.#clock = clock
@@ -43,7 +48,8 @@ export class CoverageTracker implements OwnCoverage {
   /** `newestMs` is the latest stamp time in the journal. */
   restore(saved: RetainedCoverage, newestMs: number): void {
     const savedUntilMs = saved.periods.at(-1)?.[1] ?? Infinity
-    const isExtended = newestMs > savedUntilMs && newestMs <= savedUntilMs + SAVE_INTERVAL_MS
+    const isFinal = saved.periods.at(-2)?.[1] === savedUntilMs
+    const isExtended = !isFinal && newestMs > savedUntilMs && newestMs <= savedUntilMs + SAVE_INTERVAL_MS
     const periods = union(saved.periods, isExtended ? [[savedUntilMs, newestMs]] : [])
     this.#coverage = { ...saved, periods }
     this.#atStart = { periods, wallMs: this.#clock.wallNow() }
@@ -64,14 +70,27 @@ export class CoverageTracker implements OwnCoverage {
     const isContinued = sinceMs >= 0 && sinceMs < this.#reception.pauseMsMin
     const { periods, forgottenMs, joinedMs } = this.#coverage
     this.#receivedUntilMs = nowMs
+    const [fromMs, toMs] = [isContinued ? this.#continuesAtMs : nowMs, Math.min(nowMs, this.#limitMs)]
+    this.#continuesAtMs = Math.max(fromMs, toMs)
     this.#coverage = {
-      periods: union(periods, [[isContinued ? nowMs - sinceMs : nowMs, nowMs]]),
+      periods: fromMs <= toMs ? union(periods, [[fromMs, toMs]]) : periods,
       forgottenMs,
       joinedMs: Math.min(joinedMs, nowMs),
     }
     if (!isContinued) this.#saveDueMs = 0
-    if (joinedMs > nowMs) this.#journal.saveCoverage(this.#coverage)
+    if (joinedMs > nowMs) this.#write(this.#coverage)
     return this.#coverage
+  }
+
+  limitTo(untilMs: number): void {
+    const hasSwitched = (untilMs === Infinity) !== (this.#limitMs === Infinity)
+    this.#limitMs = untilMs
+    if (hasSwitched) this.save()
+  }
+
+  skipTo(atMs: number): void {
+    this.current()
+    this.#continuesAtMs = Math.max(this.#continuesAtMs, atMs)
   }
 
   merge(other: RetainedCoverage): void {
@@ -100,7 +119,7 @@ export class CoverageTracker implements OwnCoverage {
     this.#receivedUntilMs = undefined
     if (!covers(this.#coverage.periods, stampMs)) return
     this.#coverage = { ...this.#coverage, periods: coverageUntil(this.#coverage, stampMs - 1).periods }
-    this.#journal.saveCoverage(this.#coverage)
+    this.#write(this.#coverage)
   }
 
   get forgottenMs(): number {
@@ -113,8 +132,16 @@ export class CoverageTracker implements OwnCoverage {
   }
 
   save(): void {
-    this.#journal.saveCoverage(this.current())
-    this.#saveDueMs = this.#clock.now() + SAVE_INTERVAL_MS
+    this.#write(this.current())
+    this.#saveDueMs =
+      this.#clock.now() + (this.#limitMs === Infinity ? SAVE_INTERVAL_MS : FINAL_SAVE_INTERVAL_MS)
+  }
+
+  /** An empty period at the end of the last one marks that as final. */
+  #write(coverage: RetainedCoverage): void {
+    const endMs = this.#limitMs === Infinity ? undefined : coverage.periods.at(-1)?.[1]
+    const mark = endMs === undefined ? [] : [[endMs, endMs] as const]
+    this.#journal.saveCoverage({ ...coverage, periods: [...coverage.periods, ...mark] })
   }
 }
 

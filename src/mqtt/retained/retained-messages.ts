@@ -6,10 +6,12 @@
  * (`RetainedDelivery`), propagation to peers and placement of large payloads are handled elsewhere. Invariant: memory and journal hold the
  * same entries once the journal has committed, apart from the messages of `announce`.
  */
+import { errorMessage } from '../../core/errors.ts'
 import { HybridClock, wallMsOf } from '../../core/hybrid-clock.ts'
 import type { ClientId, Incarnation } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type {
+  EntrySelection,
   RetainedCursor,
   RetainedEntry,
   RetainedIndex,
@@ -53,6 +55,8 @@ export class RetainedMessages implements RetainedReplica {
   readonly bucketCount = RETAINED_BUCKETS
   readonly coverage: CoverageTracker
   readonly limits: RetainedLimits
+  /** Called when `applyUnrouted` has changed a topic's message. */
+  readonly unroutedListeners = new Set<(entry: RetainedEntry) => void>()
   readonly budget: ScanBudget
   readonly #scans: BackgroundScans
   readonly #index: RetainedIndex
@@ -60,8 +64,8 @@ export class RetainedMessages implements RetainedReplica {
   readonly #payloads: RetainedPayloads
   readonly #services: RetainedServices
   readonly #stored: StoredPayloads
-  readonly #hybridClock: HybridClock
-  readonly #checksums = new RetainedChecksums()
+  readonly hybridClock: HybridClock
+  readonly checksums = new RetainedChecksums()
   readonly #origins = new RetainedOrigins()
   readonly #tombstones = new RetainedTombstones()
   #incarnation: Incarnation = 1
@@ -89,7 +93,7 @@ export class RetainedMessages implements RetainedReplica {
         if (compareStamps(current.stamp, entry.stamp) === 0) this.#index.set(entry)
       },
     })
-    this.#hybridClock = new HybridClock(services.clock)
+    this.hybridClock = new HybridClock(services.clock)
     this.coverage = new CoverageTracker(services.clock, journal)
     this.limits = new RetainedLimits(index, services)
     this.budget = new ScanBudget(services.clock)
@@ -109,11 +113,11 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   get entryCount(): number {
-    return this.#checksums.count
+    return this.checksums.count
   }
 
   get checksum(): number {
-    return this.#checksums.checksum
+    return this.checksums.checksum
   }
 
   get isShort(): boolean {
@@ -148,7 +152,7 @@ export class RetainedMessages implements RetainedReplica {
     // A checkpoint also replays entries that were later replaced, whose stamps may have come from a wrong clock.
     let [oldestMs, newestMs] = [Infinity, 0]
     const observe = (time: number): void => {
-      this.#hybridClock.restore(time)
+      this.hybridClock.restore(time)
       oldestMs = Math.min(oldestMs, wallMsOf(time))
       newestMs = Math.max(newestMs, wallMsOf(time))
     }
@@ -179,7 +183,7 @@ export class RetainedMessages implements RetainedReplica {
       return false
     }
     const origin = this.#origins.originOf(publication.publisher, this.#incarnation)
-    const stamp = { time: this.#hybridClock.next(), origin }
+    const stamp = { time: this.hybridClock.next(), origin }
     stampWith(publication, stamp)
     this.#store(entryOf(publication, stamp))
     return true
@@ -204,6 +208,26 @@ export class RetainedMessages implements RetainedReplica {
     return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry)
   }
 
+  applyUnrouted(entry: RetainedEntry): boolean {
+    const { checksum } = this
+    const isVisible = !isTombstone(entry) || this.get(entry.topic) !== undefined
+    if (!this.apply(entry)) return false
+    // The checksum is unchanged if the entry only supplied a missing payload.
+    if (isVisible && checksum !== this.checksum)
+      for (const listener of this.unroutedListeners) listener(entry)
+    return true
+  }
+
+  async readPage(after: string): Promise<readonly RetainedEntry[]> {
+    try {
+      return await this.#journal.readPage(after)
+    } catch (error) {
+      const fields = { event: 'retained.read-failed', after, error: errorMessage(error) } as const
+      this.#services.logger.error('failed to read retained messages for a member that is catching up', fields)
+      return []
+    }
+  }
+
   apply(received: RetainedEntry): boolean {
     const { topic, stamp } = received
     const known = this.#stampOf(topic)
@@ -211,13 +235,14 @@ export class RetainedMessages implements RetainedReplica {
     const entry = this.#isExpired(received) ? tombstoneOf(received) : received
     const isKeptHere = this.#payloads.keepsHere(topic, payloadBytesOf(entry))
     if (difference === 0 && isKeptHere && !isAbsent(entry)) return this.hold(topic, stamp, entry.payload)
+    if (difference < 0) this.checksums.superseded(topic, stamp)
     if (difference <= 0) return false
     // A tombstone for an unknown topic is needed only until it expires.
     if (known === undefined && isTombstone(entry) && this.#isExpired(this.#withTombstoneExpiry(entry))) {
       this.coverage.forgot(wallMsOf(stamp.time))
       return false
     }
-    if (!this.#hybridClock.observe(stamp.time)) {
+    if (!this.hybridClock.observe(stamp.time)) {
       this.#services.stats.retainedFromFuture++
       return false
     }
@@ -324,15 +349,19 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   checksumOf(bucket: number): number {
-    return this.#checksums.checksumOf(bucket)
+    return this.checksums.checksumOf(bucket)
   }
 
   bucketOf(topic: string): number {
-    return this.#checksums.bucketOf(topic)
+    return this.checksums.bucketOf(topic)
   }
 
-  topicsOf(bucket: number): Iterable<string> {
-    return [...this.#index.topicsOf(bucket), ...this.#tombstones.topicsOf(bucket)]
+  topicsOf(bucket: number, selection: EntrySelection = {}): Iterable<string> {
+    const { sinceMs = 0, largerThan } = selection
+    const deleted = largerThan === undefined ? [...this.#tombstones.topicsOf(bucket)] : []
+    const isSelected = (topic: string): boolean =>
+      wallMsOf(this.#tombstones.get(topic)?.stamp.time ?? 0) >= sinceMs
+    return [...this.#index.topicsOf(bucket, selection), ...deleted.filter(isSelected)]
   }
 
   entryOf(topic: string): RetainedEntry | undefined {
@@ -366,13 +395,13 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   clockConfirmed(): void {
-    const excess = this.#hybridClock.settle()
+    const excess = this.hybridClock.settle()
     if (excess !== 0) this.#scans.run(this.#restamp(excess))
   }
 
   *#restamp(excess: number): Generator<void> {
     for (const entry of this.#entries()) {
-      if (entry !== undefined && this.#hybridClock.isAhead(entry.stamp.time)) {
+      if (entry !== undefined && this.hybridClock.isAhead(entry.stamp.time)) {
         // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
         if (isAbsent(entry)) this.#remove(entry.topic)
         else this.read(entry, whole => this.#rewindStamp(entry, whole, excess))
@@ -410,7 +439,7 @@ export class RetainedMessages implements RetainedReplica {
     const { topic, stamp } = entry
     const before = this.entryOf(topic)
     if (before !== undefined) this.#stored.forget(before)
-    this.#checksums.change(topic, before?.stamp, stamp)
+    this.checksums.change(topic, before?.stamp, stamp)
     this.#tombstones.delete(topic)
     if (isTombstone(entry)) {
       this.#index.delete(topic)
@@ -428,7 +457,7 @@ export class RetainedMessages implements RetainedReplica {
   #unset(topic: string): void {
     const before = this.entryOf(topic)
     if (before !== undefined) this.#stored.forget(before)
-    this.#checksums.change(topic, before?.stamp, undefined)
+    this.checksums.change(topic, before?.stamp, undefined)
     this.#index.delete(topic)
     this.#tombstones.delete(topic)
   }

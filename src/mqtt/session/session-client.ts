@@ -1,6 +1,7 @@
 import type { LocalMatch } from '../../core/ports/routing.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
+import type { LiveTopics } from '../retained/live-topics.ts'
 
 /** The client's end of a session, while it is connected. */
 export interface SessionClient {
@@ -25,6 +26,8 @@ export interface SessionClient {
         unsubscribed(filter: string): void
       }
     | undefined
+  /** Created with the first stored retained message that the client gets, so that other clients do not pay for it. */
+  liveTopics?: LiveTopics | undefined
   /** Whether QoS ≥ 1 may be sent now. For a connection, that requires that the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean
   /** Sends at QoS 0. Returns false if the message is dropped: the client is too slow or the packet too large. */

@@ -246,6 +246,7 @@ export class SessionSubscriptions {
       // Treat 0 as no identifier: an early 0.1.0 build accepted and stored the invalid value 0 if it was padded to several bytes.
       subscriptionIdentifiers: subscriptionIdentifier === 0 ? NO_IDENTIFIERS : [subscriptionIdentifier],
       fromPosition,
+      routedFromMs: undefined,
     }
   }
 

@@ -21,6 +21,7 @@ import type { QoS } from '../../core/qos.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
 import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { LiveTopics } from '../retained/live-topics.ts'
 import type { SessionArrival } from '../migration/arrival-state.ts'
 import type { QueueDeliveries, SessionClient } from './session-client.ts'
 import { SessionHistory } from '../migration/session-history.ts'
@@ -301,6 +302,8 @@ export class Session implements LocalDelivery {
     }
     const retained = this.#client?.pendingRetained
     retained?.beforeLive(publication)
+    const liveTopics = this.#client?.liveTopics
+    if (liveTopics !== undefined && publication.stamp === undefined) liveTopics.add(publication.topic)
     if (this.#deliver(publication, match, match.retainAsPublished && publication.retain))
       retained?.afterLive(publication)
   }
@@ -330,6 +333,7 @@ export class Session implements LocalDelivery {
 
   /** Delivers a message that was retained before the client subscribed, with RETAIN set ([MQTT-3.3.1-8] of 3.1.1). */
   deliverRetained(publication: Publication, match: LocalMatch): void {
+    if (this.#client !== undefined) this.#client.liveTopics ??= new LiveTopics()
     this.#deliver(publication, match, true)
   }
 

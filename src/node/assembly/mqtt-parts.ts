@@ -1,6 +1,7 @@
 /** Third phase of a broker's assembly: the MQTT core, with its retained messages, bans, durable queues and connectors. */
 import { Bans } from '../../../coordination/members/bans.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { BatchSender } from '../../../routing/retained/batch-sender.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
@@ -24,6 +25,7 @@ export interface MqttParts {
   readonly links: InboundLinks
   readonly history: ClientHistory
   readonly mqtt: MqttBroker
+  readonly retainedBatches: BatchSender
   readonly retainedSync: RetainedSync
 }
 
@@ -80,8 +82,19 @@ export function assembleMqtt(
   coordinator.serve(mqtt.sessions)
   forwarder.retainIn({ apply: entry => mqtt.retained.applyForwarded(entry) })
   forwarder.waitFor(mqtt.slow)
+  const replication = { transport, replica: mqtt.retained, placement: retainedPlacement, clock, timeline }
+  const retainedBatches = new BatchSender(
+    {
+      ...replication,
+      interestedIn: router.interestedIn,
+      isResponsive: peer => forwarder.peers.isResponsive(peer),
+    },
+    nodeId,
+  )
+  router.retained = retainedBatches
+  interest.mayConfirm = (peer, confirm) => retainedBatches.flushMatching(peer, confirm)
   const retainedSync = new RetainedSync(
-    { transport, replica: mqtt.retained, placement: retainedPlacement, clock, timeline, logger },
+    { ...replication, batches: retainedBatches, journal, logger },
     retained,
   )
   const configured = (options.declared ?? []).map(({ name }) => name)
@@ -105,5 +118,8 @@ export function assembleMqtt(
     forwarder.publishers.setEnabled(connectors.needsPublishers)
     links.declarationsChanged()
   })
-  return { retainedPlacement, bans, queues, configuredQueues, connectors, links, history, mqtt, retainedSync }
+  return {
+    ...{ retainedPlacement, retainedBatches, retainedSync },
+    ...{ bans, queues, configuredQueues, connectors, links, history, mqtt },
+  }
 }

@@ -8,8 +8,9 @@ const { counter, gauge } = metricBuilders('retained_')
 export function retainedMetrics({
   mqtt: { retained, stats: clients },
   retainedPlacement: placement,
+  retainedBatches: { stats: batched },
   retainedSync: { stats: compared },
-}: Pick<BrokerNode, 'mqtt' | 'retainedPlacement' | 'retainedSync'>): Metric[] {
+}: Pick<BrokerNode, 'mqtt' | 'retainedPlacement' | 'retainedBatches' | 'retainedSync'>): Metric[] {
   const { stats } = placement.fetches
   const fetches = (outcome: 'found' | 'missing'): Metric => ({
     name: 'retained_fetches_total',
@@ -40,6 +41,8 @@ export function retainedMetrics({
       'Links closed because a member requested too many retained messages or did not read them.',
       () => compared.flooded,
     ),
+    counter('batches', 'Batches sent to members that only store retained messages.', () => batched.batches),
+    counter('batched', 'Retained messages sent in batches, counted once per member.', () => batched.messages),
     fetches('found'),
     fetches('missing'),
     counter(

@@ -14,7 +14,7 @@ interface BrokerView {
   readonly phase: Phase
   readonly unlinked: readonly Member[]
   readonly interest: Pick<InterestExchange, 'missing' | 'unheard'>
-  readonly retained: Pick<RetainedSync, 'isSynchronized' | 'clockComplaints'>
+  readonly retained: Pick<RetainedSync, 'isSynchronized' | 'progress' | 'clockComplaints'>
   readonly othersCount: number
   /** Why the coordination store rejects this node's requests; undefined if it does not. */
   readonly storeRefusal: string | undefined
@@ -56,7 +56,7 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
       ok: isServing || retained.isSynchronized,
       detail: retained.isSynchronized
         ? 'retained messages synchronized with every member'
-        : 'retained messages are still being synchronized with other members',
+        : (retained.progress ?? 'retained messages are still being synchronized with other members'),
     },
     clockCheck(retained.clockComplaints, othersCount),
     // A shortage only warns: a full node still serves its connected clients and existing sessions.

@@ -51,6 +51,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       load: self ? { connections, sessions } : loadOf(member),
       suspended: self && !coordinator.mayAcknowledge(),
       health: member.health ?? null,
+      ...(member.state === 'joining' && member.progress !== undefined && { progress: member.progress }),
       accessDiffers: member.access !== undefined && access !== undefined && member.access !== access,
       ...(member.zone === undefined ? {} : { zone: member.zone }),
       ...(copy === undefined ? {} : { copy: copyOf(copy) }),
@@ -96,6 +97,7 @@ function mergeWorkers(
     const main = workers.find(worker => worker.nodeId === nodeId) ?? first
     if (workers.length === 1) return { ...main, nodeId }
     const unhealthy = workers.filter(({ health }) => health !== null)
+    const progress = workers.find(worker => worker.progress !== undefined)?.progress
     const loads = workers.flatMap(({ load }) => load ?? [])
     const copies = workers.flatMap(({ copy }) => copy ?? [])
     const copy = copies.find(({ behindSinceMs }) => behindSinceMs !== null) ?? copies[0]
@@ -121,6 +123,7 @@ function mergeWorkers(
         unhealthy.length === 0
           ? null
           : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
+      ...(progress !== undefined && { progress }),
       accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),
       ...(copy === undefined ? {} : { copy: hosts.length > 1 ? { ...copy, hosts } : copy }),
     }

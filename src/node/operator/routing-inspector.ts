@@ -3,7 +3,7 @@
  *
  * It publishes nothing, advances no shared-subscription rotation and changes no route cache. Invariant: an explanation matches how a
  * publication in the same event-loop turn would be routed, with these exceptions:
- * - A retained message goes to every cluster member.
+ * - A retained message goes to every cluster member, at once or in a batch.
  * - A partitioned queue gets the message only on the node that owns the message's partition.
  * - At QoS ≥ 1, a shared subscription with no available connected member may be tried first on a node whose subscriptions are unknown.
  */

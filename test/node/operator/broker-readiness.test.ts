@@ -10,7 +10,7 @@ describe('brokerReadiness', () => {
     phase: 'serving',
     unlinked: [],
     interest: { missing: [], unheard: [] },
-    retained: { isSynchronized: true, clockComplaints: [] },
+    retained: { progress: undefined, isSynchronized: true, clockComplaints: [] },
     othersCount: 2,
     storeRefusal: undefined,
     storeError: undefined,
@@ -39,14 +39,17 @@ describe('brokerReadiness', () => {
 
   it('fails the clock check when both other members find this node’s clock ahead, but not when only one does', () => {
     const complaint = (nodeId: string): { nodeId: string; aheadMs: number } => ({ nodeId, aheadMs: 700 })
-    assert.deepEqual(failing({ retained: { isSynchronized: true, clockComplaints: [complaint('b')] } }), [])
+    assert.deepEqual(
+      failing({ retained: { progress: undefined, isSynchronized: true, clockComplaints: [complaint('b')] } }),
+      [],
+    )
     const clockComplaints = [complaint('b'), complaint('c')]
-    const [clock] = failing({ retained: { isSynchronized: true, clockComplaints } })
+    const [clock] = failing({ retained: { progress: undefined, isSynchronized: true, clockComplaints } })
     assert.match(clock ?? '', /^clock: .*700 ms ahead of b, 700 ms ahead of c.*NTP/)
   })
 
   it('waits for retained-message synchronization only until the node serves', () => {
-    const retained = { isSynchronized: false, clockComplaints: [] }
+    const retained = { progress: undefined, isSynchronized: false, clockComplaints: [] }
     assert.match(failing({ retained, phase: 'joining' }).join('\n'), /^retained: /m)
     assert.deepEqual(failing({ retained }), [])
   })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { RetainedHolders } from '../../../routing/retained/retained-holders.ts'
+import type { Member } from '../../../src/core/ports/membership.ts'
+import { backupCandidates, RetainedHolders } from '../../../routing/retained/retained-holders.ts'
 
 const nodeIds = Array.from({ length: 20 }, (_, i) => `node-${i}`)
 const topics = Array.from({ length: 4000 }, (_, i) => `site/${i % 7}/device/${i}/state`)
@@ -66,5 +67,28 @@ describe('the nodes that hold the payload of a large retained message', () => {
     assert.deepEqual(holdersOf('a', ['a']).of('t'), ['a'])
     assert.deepEqual(holdersOf('a', ['a', 'b']).of('t').toSorted(), ['a', 'b'])
     assert(new RetainedHolders('a', 'test').isHolder('t'))
+  })
+})
+
+describe('the member that gets a retained message before its acknowledgement', () => {
+  const membersWith = (changes: Record<string, Partial<Member>> = {}): Member[] =>
+    ['a', 'a.w1', 'b', 'b.w1', 'c', 'c.w1'].map(nodeId => {
+      const machine = nodeId.charAt(0)
+      return { nodeId, machine, state: 'ready', ...changes[machine] } as Member
+    })
+
+  it('is preferably the same worker of the next machine, and never on the same machine', () => {
+    assert.deepEqual(backupCandidates('b.w1', membersWith()), ['c.w1', 'a.w1', 'c', 'a'])
+  })
+
+  it('is in another zone if there is one', () => {
+    assert.deepEqual(backupCandidates('a', membersWith({ c: { zone: 'other' } })), ['c', 'c.w1'])
+  })
+
+  it('is neither out of space nor draining', () => {
+    assert.deepEqual(
+      backupCandidates('a', membersWith({ b: { health: 'full' }, c: { state: 'draining' } })),
+      [],
+    )
   })
 })

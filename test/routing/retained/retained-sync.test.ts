@@ -6,6 +6,7 @@ import type { RetainedFrame } from '../../../routing/wire/retained-frame-codec.t
 import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../src/core/limits.ts'
+import { ownFeatures, peerFeatures } from '../../../src/core/ports/peer-transport.ts'
 import { until } from '../../contract/harness.ts'
 import { defaultOptions } from '../../mqtt/support/mqtt-harness.ts'
 import { DIGEST_MS, meet, NOW_MS, RetainedNode as Node } from '../support/retained-node.ts'
@@ -154,6 +155,16 @@ describe('retained message synchronization', () => {
     assert.equal(joiner.messages.count, 5000)
   })
 
+  it('exchanges messages in both directions with a member that can only list whole buckets', async () => {
+    const [a, b] = ['a', 'b'].map(name => new Node(clock, network, name, 1)) as [Node, Node]
+    a.transport.features = b.transport.features = ownFeatures & ~peerFeatures.retainedBatches
+    for (let i = 0; i < 5000; i++) a.publish(`topic/${i}`, 'x')
+    b.publish('only/b', 'x')
+    meet([a, b])
+    await until({ advance }, 'synchronized', () => a.sync.isSynchronized && b.sync.isSynchronized)
+    assert.deepEqual([a.messages.count, b.messages.count], [5001, 5001])
+  })
+
   it('neither stores nor serves an expired message on a node that joins later', async () => {
     const [a] = start(1) as [Node]
     a.publish('x', 'short', NOW_MS + 2000)
@@ -224,6 +235,30 @@ describe('frames of the retained channel', () => {
         }
       }),
     )
+  })
+
+  it('round-trip for batches, narrowed comparisons and bulk transfers, and are refused without their last byte', () => {
+    const entries = [undefined, 70_000].map(payloadBytes => ({
+      publish: Uint8Array.of(1, 2, 3),
+      payloadBytes,
+    }))
+    const frames: RetainedFrame[] = [
+      { type: 'digest', checksum: 1, count: 2, wallMs: 3, settled: { second: 4, checksum: 5 } },
+      { type: 'batch', time: 2 ** 52, isLast: true, entries },
+      { type: 'batchAck', time: 2 ** 52 },
+      { type: 'compare', pass: 1, second: 2 },
+      { type: 'checksums', pass: 1, checksums: Uint32Array.of(2, 2 ** 32 - 1) },
+      { type: 'list', bucket: 4095, sinceMs: NOW_MS, topics: ['a', 'ü/b'] },
+      { type: 'rest', bucket: 4095, checksum: 2 ** 32 - 1 },
+      { type: 'scan', pass: 1, after: '' },
+      { type: 'page', pass: 1, entries },
+    ]
+    for (const frame of frames) {
+      const bytes = encodeRetainedFrame(frame)
+      assert.deepEqual(decodeRetainedFrame(bytes), frame)
+      assert.equal(decodeRetainedFrame(bytes.subarray(0, -1)), undefined)
+      for (let length = 0; length < bytes.length; length++) decodeRetainedFrame(bytes.subarray(0, length))
+    }
   })
 
   it('never make the decoder throw when truncated or replaced by random bytes', () => {

@@ -1,3 +1,4 @@
+import { BatchSender } from '../../../routing/retained/batch-sender.ts'
 import { RetainedPlacement } from '../../../routing/retained/retained-placement.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { RetainedSync } from '../../../routing/retained/retained-sync.ts'
@@ -89,10 +90,12 @@ export class RetainedNode {
     )
     this.placement.serve(this.messages)
     this.messages.start(incarnation, { isReceiving: () => this.#isRunning, pauseMsMin: 3 * DIGEST_MS })
-    this.sync = new RetainedSync(
-      { transport, replica: this.messages, placement: this.placement, clock, timeline, logger },
-      { digestIntervalMs: DIGEST_MS },
+    const parts = { transport, replica: this.messages, placement: this.placement, clock, timeline }
+    const batches = new BatchSender(
+      { ...parts, interestedIn: () => [], isResponsive: peer => transport.isUp(peer) },
+      nodeId,
     )
+    this.sync = new RetainedSync({ ...parts, batches, journal, logger }, { digestIntervalMs: DIGEST_MS })
     transport.start(nodeId, incarnation)
     this.sync.start()
     this.placement.start()

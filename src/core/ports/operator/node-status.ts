@@ -63,6 +63,8 @@ export interface MemberStatus {
   readonly suspended: boolean
   /** The shortage of disk or memory that the member last reported; null if there is none. */
   readonly health: string | null
+  /** How far a joining node has caught up on retained messages. */
+  readonly progress?: string
   /**
    * True if the member's password, SCRAM or ACL file, or `auth.anonymous`, `order` or `refuseUnreadable`, differs from the queried node's.
    */

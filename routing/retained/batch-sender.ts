@@ -1,0 +1,242 @@
+/**
+ * Decides which members get a retained message at once, and sends it to the others in batches (PROTOCOL 10.7).
+ *
+ * Batches to a member form a *stream*, which is open while this node's clients publish retained messages frequently. Invariant: a message
+ * is deferred only while the member knows that the stream is open, and its stamp is later than the time in the stream's last batch.
+ */
+import { wallMsOf } from '../../src/core/hybrid-clock.ts'
+import type { NodeId } from '../../src/core/ids.ts'
+import { limits } from '../../src/core/limits.ts'
+import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Member } from '../../src/core/ports/membership.ts'
+import { peerFeatures, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import type { RetainedEntry } from '../../src/core/ports/retained.ts'
+import type { Publication } from '../../src/core/publication.ts'
+import { secondOf } from '../../src/core/retained-buckets.ts'
+import { FramePump } from '../wire/frame-pump.ts'
+import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'
+import { encodeEntry, type EntrySource } from './entry-frames.ts'
+import { backupCandidates } from './retained-holders.ts'
+import type { RetainedPlacement } from './retained-placement.ts'
+
+interface SenderComponents extends EntrySource {
+  readonly transport: PeerTransport
+  readonly placement: Pick<RetainedPlacement, 'isLarge' | 'holdersOf'>
+  readonly clock: Clock
+  /** Returns the members that the publication would be forwarded to if it were not retained. */
+  readonly interestedIn: (publication: Publication) => readonly NodeId[]
+  readonly isResponsive: (nodeId: NodeId) => boolean
+}
+
+interface Deferred {
+  /** A later message with the same key replaces this one. Settled checksums need each topic's last message of every second. */
+  readonly key: string
+  readonly entry: RetainedEntry
+  readonly encoded: EncodedEntry
+}
+
+class Batch {
+  readonly messages = new Map<string, Deferred>()
+  readonly onAcknowledged: (() => void)[] = []
+  byteCount = 0
+}
+
+interface Stream {
+  readonly pump: FramePump
+  state: 'closed' | 'opening' | 'open'
+  pending: Batch
+  readonly unacknowledged: Batch[]
+  /** The hybrid time in the last batch, and the monotonic time at which that was sent. */
+  sentTime: number
+  sentAtMs: number
+  /** When the last message was published that this member only stores. */
+  usedAtMs: number
+}
+
+const BATCH_INTERVAL_MS = 1000
+/** A batch of this size is sent without waiting for the interval. */
+const BATCH_BYTES = 64 * 1024
+/** A stream without messages for this long is closed. */
+const IDLE_MS = 3000
+/** A batch with more messages is assumed to match a member's interest, because sending it costs less than matching it repeatedly. */
+const MATCHED_MESSAGES_MAX = 64
+/** A stamp may be this far ahead of the clock that a member derives from the last batch. */
+const CLOCK_STEP_MS_MAX = 2
+const NO_NODES: readonly NodeId[] = []
+
+export class BatchSender {
+  readonly stats = { batches: 0, messages: 0 }
+  readonly #components: SenderComponents
+  readonly #nodeId: NodeId
+  /** One per link to a member that supports batches. */
+  readonly #streams = new Map<NodeId, Stream>()
+  #peers: readonly Member[] = []
+  #backups: readonly NodeId[] = []
+  #timer: Timer | undefined
+
+  constructor(components: SenderComponents, nodeId: NodeId) {
+    this.#components = components
+    this.#nodeId = nodeId
+    const { transport } = components
+    transport.addPeerListener({
+      onPeerUp: (peer, features) => {
+        if ((features & peerFeatures.retainedBatches) === 0) return
+        const pump = new FramePump(transport, peer.nodeId, 'retained')
+        const unused = { sentTime: 0, sentAtMs: 0, usedAtMs: -Infinity, unacknowledged: [] }
+        this.#streams.set(peer.nodeId, { pump, state: 'closed', pending: new Batch(), ...unused })
+      },
+      // Anti-entropy repairs the loss of the stream's batches.
+      onPeerDown: peer => this.#streams.delete(peer.nodeId),
+    })
+    transport.onDrain((peer, channel) => {
+      if (channel === 'retained') this.#streams.get(peer)?.pump.pump()
+    })
+  }
+
+  /** Replaces the members, including this node. */
+  setMembers(members: readonly Member[]): void {
+    this.#peers = members.filter(({ nodeId }) => nodeId !== this.#nodeId)
+    this.#backups = backupCandidates(this.#nodeId, members)
+  }
+
+  /** Sends the pending batches. Later messages are not deferred. */
+  stop(): void {
+    this.#timer?.cancel()
+    this.#backups = []
+    for (const stream of this.#streams.values()) if (stream.state !== 'closed') this.#close(stream)
+  }
+
+  /** Adds the message to the batches of members that only store it. Returns all other nodes that need it, including `interested`. */
+  distribute(entry: RetainedEntry, interested: readonly NodeId[]): readonly NodeId[] {
+    if (this.#peers.length === 0) return interested
+    const { placement, clock } = this.#components
+    const holders = placement.isLarge(entry) ? placement.holdersOf(entry.topic) : NO_NODES
+    const backup =
+      holders.find(this.#isBackup) ?? interested.find(this.#isBackup) ?? this.#backups.find(this.#isBackup)
+    // Members read the broker's own topics, such as the interest summaries of cluster links, without subscribing.
+    const isForAll = backup === undefined || entry.topic.startsWith('$')
+    const nowMs = clock.now()
+    const immediate = [...interested]
+    let deferred: Deferred | undefined
+    for (const { nodeId, standIn } of this.#peers) {
+      if (interested.includes(nodeId)) continue
+      const isNeeded = isForAll || nodeId === backup || holders.includes(nodeId) || standIn !== undefined
+      const stream = isNeeded ? undefined : this.#streams.get(nodeId)
+      if (stream !== undefined) this.#use(stream, nowMs)
+      if (stream === undefined || !mayDefer(stream, entry, nowMs)) immediate.push(nodeId)
+      else this.#add(stream, (deferred ??= this.#deferred(entry)))
+    }
+    return immediate
+  }
+
+  /**
+   * Returns true if the member has every deferred message that matches its interest. Otherwise sends them, and calls `onStored` once the
+   * member has acknowledged them, unless the link goes down first.
+   */
+  flushMatching(nodeId: NodeId, onStored: () => void): boolean {
+    const stream = this.#streams.get(nodeId)
+    if (stream === undefined) return true
+    const last = [...stream.unacknowledged, stream.pending].findLast(batch => this.#matches(batch, nodeId))
+    last?.onAcknowledged.push(onStored)
+    if (last === stream.pending) this.#send(stream)
+    return last === undefined
+  }
+
+  /** Handles BATCH_ACK. Returns false if no batch was outstanding. */
+  acknowledged(nodeId: NodeId, time: number): boolean {
+    const batch = this.#streams.get(nodeId)?.unacknowledged.shift()
+    if (batch === undefined) return false
+    this.#components.replica.hybridClock.follow(time)
+    for (const listener of batch.onAcknowledged) listener()
+    return true
+  }
+
+  readonly #isBackup = (nodeId: NodeId): boolean =>
+    this.#backups.includes(nodeId) && this.#components.isResponsive(nodeId)
+
+  #matches({ messages }: Batch, nodeId: NodeId): boolean {
+    if (messages.size > MATCHED_MESSAGES_MAX) return true
+    for (const { entry } of messages.values())
+      if (this.#components.interestedIn(entry).includes(nodeId)) return true
+    return false
+  }
+
+  /** Opens the stream at the second message within one interval. Batches would save nothing for less frequent messages. */
+  #use(stream: Stream, nowMs: number): void {
+    const isFrequent = nowMs - stream.usedAtMs < BATCH_INTERVAL_MS
+    stream.usedAtMs = nowMs
+    if (stream.state !== 'closed' || !isFrequent) return
+    stream.state = 'opening'
+    stream.pending.onAcknowledged.push(() => {
+      if (stream.state === 'opening') stream.state = 'open'
+    })
+    this.#send(stream)
+    this.#timer ??= this.#components.clock.repeat(BATCH_INTERVAL_MS, () => this.#onInterval())
+  }
+
+  #deferred(published: RetainedEntry): Deferred {
+    const encoded = encodeEntry(this.#components, published)
+    const { payloadBytes, publish } = encoded
+    // The publication's bytes may be views into the client's packet.
+    const properties = published.properties && Buffer.from(published.properties)
+    const payload = publish.subarray(
+      publish.length - (payloadBytes === undefined ? published.payload.length : 0),
+    )
+    const entry = { ...published, properties, payload }
+    return {
+      key: `${secondOf(published.stamp)}/${published.topic}`,
+      entry: payloadBytes === undefined ? entry : { ...entry, absentBytes: payloadBytes },
+      encoded,
+    }
+  }
+
+  #add(stream: Stream, deferred: Deferred): void {
+    const { pending } = stream
+    pending.messages.set(deferred.key, deferred)
+    pending.byteCount += deferred.encoded.publish.length
+    if (pending.byteCount >= BATCH_BYTES) this.#send(stream)
+  }
+
+  #onInterval(): void {
+    const nowMs = this.#components.clock.now()
+    const streams = [...this.#streams.values()].filter(({ state }) => state !== 'closed')
+    for (const stream of streams) {
+      if (stream.state === 'opening' || isFull(stream)) continue
+      if (nowMs - stream.usedAtMs >= IDLE_MS) this.#close(stream)
+      else this.#send(stream)
+    }
+    if (streams.length > 0) return
+    this.#timer?.cancel()
+    this.#timer = undefined
+  }
+
+  #close(stream: Stream): void {
+    stream.state = 'closed'
+    this.#send(stream)
+  }
+
+  #send(stream: Stream): void {
+    const { replica, clock } = this.#components
+    const entries = Array.from(stream.pending.messages.values(), ({ entry, encoded }) =>
+      entry.expiresAtMs === undefined ? encoded : encodeEntry(this.#components, entry),
+    )
+    stream.unacknowledged.push(stream.pending)
+    stream.pending = new Batch()
+    stream.sentAtMs = clock.now()
+    stream.sentTime = replica.hybridClock.next()
+    const isLast = stream.state === 'closed'
+    stream.pump.add([encodeRetainedFrame({ type: 'batch', time: stream.sentTime, isLast, entries })])
+    this.stats.batches++
+    this.stats.messages += entries.length
+  }
+}
+
+function isFull({ unacknowledged }: Stream): boolean {
+  return unacknowledged.length >= limits.retainedBatchesMax
+}
+
+function mayDefer(stream: Stream, { stamp }: RetainedEntry, nowMs: number): boolean {
+  if (stream.state !== 'open' || isFull(stream) || stamp.time <= stream.sentTime) return false
+  // After a step of this node's clock, the member must see the stamp, or its own next message would lose against this one.
+  return wallMsOf(stamp.time - stream.sentTime) <= nowMs - stream.sentAtMs + CLOCK_STEP_MS_MAX
+}

@@ -1,0 +1,95 @@
+/** The responding side of anti-entropy. Each method yields the frames of one response, as fast as the link's `FramePump` takes them. */
+import type { Clock } from '../../src/core/ports/clock.ts'
+import { entryChecksum, retainedHash } from '../../src/core/retained-buckets.ts'
+import { encodeRetainedFrame, type RetainedVersion } from '../wire/retained-frame-codec.ts'
+import { encodeEntry, type EntrySource } from './entry-frames.ts'
+
+/** Undefined means that the next frame is not ready yet. */
+type Frames<Result = void> = Generator<Uint8Array | undefined, Result>
+
+/** Maximum buckets listed in response to one BUCKETS frame. The requester's next pass handles the rest. */
+const BUCKETS_PER_PASS = 1024
+const FRAME_BYTES = 32 * 1024
+/** Versions listed before yielding to the event loop for `PAUSE_MS`. */
+const VERSIONS_PER_TURN = 4000
+const PAUSE_MS = 5
+
+export class SyncResponder {
+  readonly #source: EntrySource & { readonly clock: Clock }
+  readonly #resume: () => void
+  #listedCount = 0
+
+  /** `resume` is called when a response can continue. */
+  constructor(source: EntrySource & { readonly clock: Clock }, resume: () => void) {
+    this.#source = source
+    this.#resume = resume
+  }
+
+  /** Responds to BUCKETS with all versions in the buckets that differ. Returns false if some buckets remain. */
+  *differingBuckets(theirs: Uint32Array): Frames<boolean> {
+    const { replica } = this.#source
+    let compared = 0
+    for (let bucket = 0; bucket < theirs.length; bucket++) {
+      if (theirs[bucket] === replica.checksumOf(bucket)) continue
+      if (compared++ === BUCKETS_PER_PASS) return false
+      yield* this.#have(bucket, this.#versionsOf(replica.topicsOf(bucket)), true)
+    }
+    return true
+  }
+
+  /** Responds to COMPARE. */
+  *checksums(pass: number, second: number): Frames {
+    const checksums = this.#source.replica.checksums.ofBuckets(second)
+    yield encodeRetainedFrame({ type: 'checksums', pass, checksums })
+  }
+
+  /** Responds to LIST with the selected versions and the checksum of the bucket's other entries, both as of one moment. */
+  *list(bucket: number, sinceMs: number, topics: readonly string[]): Frames {
+    const { replica } = this.#source
+    const versions = this.#versionsOf(new Set([...replica.topicsOf(bucket, { sinceMs }), ...topics]))
+    let checksum = replica.checksumOf(bucket)
+    for (const { topic, stamp } of versions)
+      checksum = (checksum - entryChecksum(retainedHash(topic), stamp)) >>> 0
+    yield* this.#have(bucket, versions, false)
+    yield encodeRetainedFrame({ type: 'rest', bucket, checksum })
+  }
+
+  /** Responds to SCAN with the journal's next entries. */
+  *page(pass: number, after: string): Frames {
+    let frame: Uint8Array | undefined
+    void this.#source.replica.readPage(after).then(page => {
+      const entries = page.map(entry => encodeEntry(this.#source, entry))
+      frame = encodeRetainedFrame({ type: 'page', pass, entries })
+      this.#resume()
+    })
+    while (frame === undefined) yield undefined
+    yield frame
+  }
+
+  #versionsOf(topics: Iterable<string>): RetainedVersion[] {
+    return Array.from(topics, topic => this.#source.replica.entryOf(topic)).filter(
+      entry => entry !== undefined,
+    )
+  }
+
+  *#have(bucket: number, all: readonly RetainedVersion[], isLast: boolean): Frames {
+    let versions: RetainedVersion[] = []
+    let byteCount = 0
+    for (const version of all) {
+      versions.push(version)
+      byteCount += version.topic.length * 3 + 18
+      if (byteCount < FRAME_BYTES) continue
+      yield encodeRetainedFrame({ type: 'have', bucket, isLast: false, versions })
+      versions = []
+      byteCount = 0
+    }
+    if (isLast || versions.length > 0) yield encodeRetainedFrame({ type: 'have', bucket, isLast, versions })
+    this.#listedCount += all.length
+    if (this.#listedCount < VERSIONS_PER_TURN) return
+    this.#source.clock.schedule(PAUSE_MS, () => {
+      this.#listedCount = 0
+      this.#resume()
+    })
+    while (this.#listedCount > 0) yield undefined
+  }
+}

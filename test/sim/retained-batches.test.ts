@@ -1,0 +1,225 @@
+import assert from 'node:assert/strict'
+import { wallMsOf } from '../../src/core/hybrid-clock.ts'
+import { limits } from '../../src/core/limits.ts'
+import { ownFeatures, peerFeatures } from '../../src/core/ports/peer-transport.ts'
+import { covers } from '../../src/core/retained-coverage.ts'
+import { payloadBytesOf } from '../../src/core/retained-entry.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { RetainedStage } from './support/retained-stage.ts'
+
+describe('batches of retained messages', function () {
+  this.timeout(120_000)
+  let stage: RetainedStage
+
+  /** Starts a cluster in which `t` is `old` on node 2, while the acknowledged `value` waits in a batch of node 0. */
+  async function startWithPending(
+    options: ConstructorParameters<typeof RetainedStage>[0] = {},
+    value = 'new',
+  ): Promise<void> {
+    stage = await new RetainedStage(options).boot()
+    await stage.publish(0, 't', 'old')
+    await stage.beginBatching()
+    await stage.publish(0, 't', value)
+    assert.equal(await stage.valueOn(2, 't'), 'old')
+  }
+
+  function crash(...nodes: number[]): void {
+    for (const number of nodes) {
+      const node = stage.world.node(`node-${number}`)
+      node.shouldRestart = false
+      node.crash('test')
+    }
+  }
+
+  it('reach a second machine before the acknowledgement, and the others within a second with only the latest value', async () => {
+    await startWithPending()
+    for (let count = 1; count <= 20; count++) await stage.publish(0, 't', `${count}`)
+    assert.deepEqual([await stage.valueOn(1, 't'), await stage.valueOn(2, 't')], ['20', 'old'])
+    await stage.pass(1000)
+    assert.equal(await stage.valueOn(2, 't'), '20')
+    const { stats } = stage.broker(0).retainedBatches
+    assert(stats.messages <= 3)
+    await stage.pass(4000)
+    const { batches } = stats
+    await stage.pass(3000)
+    assert.equal(stats.batches, batches, 'an idle node sends no batches')
+  })
+
+  it('carry no large payload, which both holders have before the acknowledgement', async () => {
+    await startWithPending({ nodes: 5 })
+    const large = 'x'.repeat(5000)
+    // Opens a stream to node 1, which gets small messages at once.
+    for (let count = 0; count < 3; count++) await stage.publish(0, 'large', large)
+    await stage.pass(10)
+    await stage.publish(0, 'large', `${large}!`, { expiresAtMs: stage.world.clock.wallNow() + 1e13 })
+    const holders = stage.broker(0).retainedPlacement.holdersOf('large')
+    for (const { nodeId, broker } of stage.world.nodes.slice(1)) {
+      const entry = broker?.mqtt.retained.entryOf('large')
+      assert.equal(entry !== undefined && payloadBytesOf(entry) === 5001, holders.includes(nodeId))
+    }
+    await stage.pass(1000)
+    for (const node of [1, 2, 3, 4]) {
+      assert.equal(stage.broker(node).retainedPlacement.cache.byteCount, 0)
+      assert.equal(await stage.valueOn(node, 'large'), `${large}!`)
+    }
+  })
+
+  for (const mode of ['gossip', 'etcd'] as const) {
+    it(`precede the lookup of a later subscription, whether pending, in transit or stored (${mode} mode)`, async () => {
+      stage = await new RetainedStage({ mode }).boot()
+      const [first, second] = [await stage.connect(2, 'first'), await stage.connect(2, 'second')]
+      for (let number = 0; number < 100; number++)
+        first.subscribe({ filter: `other/${number}/#`, qos: 1, barrier: 'settled' })
+      await stage.beginBatching()
+      for (let number = 0; number < 24; number++) {
+        const topic = `t/${number}/status`
+        // Exact, announced verbatim, or covered by a summary.
+        const filter = [topic, `+/${number}/status`, `t/${number}/#`][number % 3] as string
+        const { publications } = stage.broker(0).mqtt
+        await stage.publish(2, topic, 'old')
+        await stage.publish(0, topic, 'new')
+        // A full batch is sent at once, and takes longer in transit than the confirmation of the subscription.
+        if (number % 2 === 0)
+          for (let count = 0; count < 64; count++)
+            publications.publish(brokerMessage(`fill/${count}`, 'x'.repeat(1000), 0, true))
+        await stage.pass(number < 12 ? 0 : 10 * number)
+        // The second subscription does not change the node's interest.
+        for (const client of [first, second]) client.subscribe({ filter, qos: 1, barrier: 'settled' })
+        await stage.until(() => first.isSubscribed && second.isSubscribed, 1000)
+        await stage.pass(20)
+        for (const client of [first, second]) assert.deepEqual(stage.received(client, topic), ['stored new'])
+      }
+      assert.equal(stage.broker(2).mqtt.stats.subacksUnsettled, 0)
+    })
+
+    for (const barrier of ['settled', 'local'] as const) {
+      it(`deliver a message once that is published while a ${barrier} subscription propagates (${mode} mode)`, async () => {
+        stage = await new RetainedStage({ mode }).boot()
+        const client = await stage.connect(2, 'c')
+        await stage.beginBatching()
+        for (let step = 0; step < 30; step++) {
+          client.subscribe({ filter: `t/${step}`, qos: 1, barrier })
+          await stage.pass(step / 2)
+          await stage.publish(0, `t/${step}`, 'new')
+          await stage.pass(50)
+        }
+        await stage.pass(1500)
+        for (let step = 0; step < 30; step++) assert.equal(stage.received(client, `t/${step}`).length, 1)
+      })
+    }
+  }
+
+  it('deliver a deletion to a subscription whose barrier timed out', async () => {
+    await startWithPending({}, '')
+    const client = await stage.connect(2, 'c')
+    stage.world.conditions.slow('node-0', 'node-2', 400)
+    client.subscribe({ filter: 't', qos: 1, barrier: 'settled' })
+    await stage.pass(2000)
+    assert.deepEqual(stage.received(client, 't'), ['stored old', 'live '])
+  })
+
+  it('are repaired within ten seconds of their origin’s crash, also for subscribers', async () => {
+    await startWithPending({ nodes: 4 })
+    const client = await stage.connect(2, 'c')
+    crash(0)
+    client.subscribe({ filter: '+', qos: 1, barrier: 'settled' })
+    await stage.pass(10_000)
+    assert.deepEqual(stage.received(client, 't'), ['stored old', 'stored new'])
+    assert.equal(await stage.valueOn(3, 't'), 'new')
+    await stage.pass(15_000)
+    const { retained } = stage.broker(2).mqtt
+    assert(covers(retained.coverage.current().periods, wallMsOf(retained.entryOf('t')?.stamp.time ?? 0)))
+  })
+
+  it('do not deliver a repaired message after a newer live one', async () => {
+    await startWithPending()
+    const client = await stage.connect(2, 'c')
+    crash(0)
+    client.subscribe({ filter: 't', qos: 1, barrier: 'local' })
+    await stage.pass(50)
+    await stage.publish(2, 't', 'newest', { retain: false })
+    await stage.pass(10_000)
+    assert.equal(await stage.valueOn(2, 't'), 'new')
+    assert.deepEqual(stage.received(client, 't'), ['stored old', 'live newest'])
+  })
+
+  it('do not repeat a forwarded message that anti-entropy brings first', async () => {
+    stage = await new RetainedStage().boot()
+    const client = await stage.connect(2, 'c')
+    client.subscribe({ filter: 't', qos: 2, barrier: 'settled' })
+    await stage.pass(100)
+    stage.world.conditions.block('node-0', 'node-2')
+    await stage.publish(0, 't', 'new', { qos: 2 })
+    await stage.pass(9000)
+    assert.equal(await stage.valueOn(2, 't'), 'new')
+    stage.world.conditions.unblock('node-0', 'node-2')
+    await stage.pass(10_000)
+    assert.deepEqual(stage.received(client, 't'), ['live new'])
+  })
+
+  it('are sent before a drained node stops', async () => {
+    await startWithPending()
+    const { stats } = stage.broker(2).retainedSync
+    stage.world.node('node-0').restart()
+    await stage.pass(1000)
+    assert.deepEqual([await stage.valueOn(2, 't'), stats.repaired], ['new', 0])
+  })
+
+  for (const isStep of [false, true]) {
+    it(`let a reconnecting client overwrite its will from a node whose clock ${isStep ? 'jumps' : 'is'} 400 ms ahead`, async () => {
+      stage = await new RetainedStage().boot()
+      if (isStep) await stage.beginBatching()
+      stage.world.jumpWallClock('node-0', 400)
+      if (!isStep) await stage.beginBatching()
+      await stage.pass(300)
+      await stage.publish(0, 'status', 'offline')
+      assert.equal(await stage.valueOn(2, 'status'), isStep ? 'offline' : undefined)
+      await stage.publish(2, 'status', 'online')
+      await stage.pass(1100)
+      for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, 'status'), 'online')
+    })
+  }
+
+  it('are not sent to a member of an older release, which gets every message at once', async () => {
+    stage = new RetainedStage()
+    stage.world.mesh.features.set('node-2', ownFeatures & ~peerFeatures.retainedBatches)
+    await stage.boot()
+    await stage.beginBatching()
+    await stage.publish(0, 't', 'new')
+    assert.deepEqual([await stage.valueOn(2, 't'), stage.broker(0).retainedBatches.stats.batches], ['new', 0])
+  })
+
+  it('do not delay publishers for a paused member, and take bounded memory', async () => {
+    await startWithPending()
+    stage.world.node('node-2').stop()
+    assert((await stage.publish(0, 't', 'newer')) < 100)
+    const { mqtt, retainedBatches } = stage.broker(0)
+    const before = retainedBatches.stats.batches
+    for (let count = 0; count < 4200; count++) {
+      mqtt.publications.publish(brokerMessage('fill', 'x'.repeat(1000), 0, true))
+      if (count % 500 === 0) await stage.pass(1)
+    }
+    assert.equal(retainedBatches.stats.batches - before, limits.retainedBatchesMax)
+    stage.world.node('node-2').continue(false)
+    await stage.pass(1500)
+    assert.equal(stage.broker(2).mqtt.retained.checksum, mqtt.retained.checksum)
+  })
+
+  for (const isRestarted of [false, true]) {
+    it(`are not taken for deleted because a ${isRestarted ? 'restarted' : 'surviving'} member never got them`, async () => {
+      await startWithPending({ retained: { retainedTombstoneTtlMs: 20_000 } })
+      await stage.publish(0, 'pending', 'value')
+      await stage.publish(2, 'later', 'value')
+      await stage.pass(200)
+      crash(0, 1)
+      if (isRestarted) stage.world.node('node-2').crash('test')
+      await stage.pass(20_000)
+      await stage.publish(2, 'later', '')
+      await stage.pass(21_000)
+      stage.broker(2).mqtt.retained.sweep()
+      await stage.boot(2)
+      await stage.pass(10_000)
+      for (const node of [0, 1, 2]) assert.equal(await stage.valueOn(node, 'pending'), 'value')
+    })
+  }
+})

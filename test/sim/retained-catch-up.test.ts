@@ -1,0 +1,95 @@
+import assert from 'node:assert/strict'
+import { renderStatus } from '../../src/cli/views/status-view.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import { RetainedStage } from './support/retained-stage.ts'
+
+describe('anti-entropy of retained messages under constant updates', function () {
+  this.timeout(120_000)
+
+  it('runs no comparison while the members agree, although all of them write the same topics', async () => {
+    const stage = await new RetainedStage({ nodes: 4 }).boot()
+    const random = stage.world.random('updates')
+    stage.world.jumpWallClock('node-1', 400)
+    stage.world.clock.repeat(30, () => {
+      const message = brokerMessage(`t/${random.uint32() % 20}`, random.fraction() < 0.2 ? '' : 'x', 1, true)
+      stage.broker(random.uint32() % 4).mqtt.publications.publish(message)
+    })
+    await stage.pass(13_000)
+    for (const node of [0, 1, 2, 3]) {
+      assert(stage.broker(node).retainedBatches.stats.messages > 100)
+      assert.equal(stage.broker(node).retainedSync.stats.passes, 0)
+    }
+  })
+
+  describe('with many topics', () => {
+    const TOPICS = 16_000
+
+    /** Starts all nodes but the last, with messages from a minute ago. The first node updates ten per second. */
+    async function start(): Promise<RetainedStage> {
+      const stage = await new RetainedStage().boot(2)
+      const time = stage.broker(0).mqtt.retained.hybridClock.next() - 60_000 * 2048
+      for (let number = 0; number < TOPICS; number++) {
+        const entry = { ...brokerMessage(`t/${number}`, 'first', 1, true), stamp: { time, origin: 1 } }
+        for (const node of [0, 1]) stage.broker(node).mqtt.retained.apply(entry)
+      }
+      let count = 0
+      stage.world.clock.repeat(100, () => {
+        const message = brokerMessage(`t/${(count++ * 7919) % TOPICS}`, 'updated', 1, true)
+        stage.world.nodes.find(({ isReady }) => isReady)?.broker?.mqtt.publications.publish(message)
+      })
+      await stage.pass(500)
+      return stage
+    }
+
+    it('copies them to a new node in bulk, shows the progress, and continues from another member if the source fails', async () => {
+      const stage = await start()
+      let rowsRead = 0
+      for (const node of [0, 1]) {
+        const { retained } = stage.broker(node).mqtt
+        const readPage = retained.readPage.bind(retained)
+        retained.readPage = async after => {
+          const page = await readPage(after)
+          rowsRead += page.length
+          return page
+        }
+        stage.world.conditions.slow(`node-${node}`, 'node-2', 500)
+      }
+      const joiner = stage.world.node('node-2')
+      joiner.boot()
+      const progress = (): RegExpExecArray | null => {
+        const cluster = stage.broker(0).clusterStatus()
+        const text = renderStatus({ ready: true, checks: [], cluster } as never, 0)
+        return /node-2 is catching up on retained messages from (node-\d): \d+ of 16000 copied/.exec(text)
+      }
+      await stage.until(() => progress() !== null, 20_000, 100)
+      const source = stage.world.node(progress()?.[1] ?? '')
+      assert(!joiner.isReady && rowsRead < TOPICS)
+      source.shouldRestart = false
+      source.crash('test')
+      await stage.until(() => joiner.isReady, 40_000, 100)
+      assert.equal(stage.broker(2).mqtt.retained.count, TOPICS)
+      assert(rowsRead >= TOPICS && rowsRead < 1.25 * TOPICS, `${rowsRead} rows`)
+    })
+
+    it('lists only recent changes for a returning node, and still finds an old difference', async () => {
+      const stage = await start()
+      const returning = stage.world.node('node-1')
+      returning.shouldRestart = false
+      returning.crash('test')
+      await stage.pass(15_000)
+      const { retained } = stage.broker(0).mqtt
+      retained.apply({ ...brokerMessage('ancient', 'value', 1, true), stamp: { time: 2048, origin: 1 } })
+      const topicsOf = retained.topicsOf.bind(retained)
+      let wholeBuckets = 0
+      retained.topicsOf = (bucket, selection) => {
+        if (selection?.sinceMs === 0) wholeBuckets++
+        return topicsOf(bucket, selection)
+      }
+      returning.boot()
+      await stage.until(() => returning.isReady, 20_000, 10)
+      assert.equal(await stage.valueOn(1, `t/${(140 * 7919) % TOPICS}`), 'updated')
+      assert.equal(await stage.valueOn(1, 'ancient'), 'value')
+      assert.equal(wholeBuckets, 1)
+    })
+  })
+})
