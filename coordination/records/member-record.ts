@@ -45,6 +45,7 @@ export function decodeMember(
     ...(isMemberReplica(copy) ? { copy } : {}),
     ...(typeof standIn === 'string' && isNodeId(standIn) ? { standIn } : {}),
     ...(typeof failoverVersion === 'number' ? { failoverVersion } : {}),
+    ...(typeof fields['journalVersion'] === 'number' ? { journalVersion: fields['journalVersion'] } : {}),
     ...(typeof fields['routedGrowth'] === 'number' ? { routedGrowth: fields['routedGrowth'] } : {}),
   }
 }

@@ -22,7 +22,7 @@ import { errorMessage, GrapevineError } from '../core/errors.ts'
 import type { AccessPolicy } from '../core/ports/access-policy.ts'
 import type { ByteStream } from '../core/ports/byte-stream.ts'
 import type { Timer } from '../core/ports/clock.ts'
-import { FAILOVER_VERSION, type Member, type MemberReplica } from '../core/ports/membership.ts'
+import { FAILOVER_VERSION, JOURNAL_VERSION, type Member, type MemberReplica } from '../core/ports/membership.ts'
 import type {
   ClusterStatus,
   Metric,
@@ -51,6 +51,7 @@ import { describeCluster } from './operator/cluster-status.ts'
 import { ownReplicaMetrics } from './metrics/replica-metrics.ts'
 import { connectorMetrics } from './metrics/connector-metrics.ts'
 import { nodeMetrics } from './metrics/node-metrics.ts'
+import { JournalUpgrade } from './replication/journal-upgrade.ts'
 import type { ReplicaManager } from './replication/replica-manager.ts'
 import type { NodeEventReporter } from './events/node-event-reporter.ts'
 import type { OperatorMessages } from './operator/operator-messages.ts'
@@ -95,6 +96,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly #onServing: (() => void)[] = []
   readonly #onFailed: ((error: Error) => void)[] = []
   readonly #replicaManager: ReplicaManager | undefined
+  readonly #journalUpgrade: JournalUpgrade
   #phase: Phase = 'new'
   #storeError: string | undefined
   #loadReports: Timer | undefined
@@ -131,6 +133,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#replicaManager = assembleReplication(ports, options, cluster)
+    this.#journalUpgrade = new JournalUpgrade(ports, options.standIn !== undefined)
 
     const isServing = (): boolean => this.#phase === 'serving'
     const operator = assembleOperator(ports, options, { ...cluster, ...routing, ...mqtt }, isServing)
@@ -170,6 +173,7 @@ export class BrokerNode implements NodeStatusSource {
       ...(access.digest === undefined ? {} : { access: access.digest }),
       ...placeOf(this.#options),
       failoverVersion: FAILOVER_VERSION,
+      journalVersion: JOURNAL_VERSION,
       routedGrowth: 0,
       ...(standIn === undefined ? {} : { standIn }),
     })
@@ -310,6 +314,7 @@ export class BrokerNode implements NodeStatusSource {
     const holdsNothing = this.mqtt.sessions.isEmpty && this.forwarder.areQueuesEmpty
     if (hadJoined && holdsNothing) this.forwarder.farewell()
     this.forwarder.stop()
+    this.#journalUpgrade.stop()
     this.#replicaManager?.stop()
     if (hadJoined) await this.coordinator.leave(holdsNothing, this.mqtt.sessions.haveMigrated)
   }
@@ -328,7 +333,9 @@ export class BrokerNode implements NodeStatusSource {
     this.coordinator.addListener({
       onMembersChanged: members => this.#membersChanged(members),
       onKnownNodesChanged: () => {
-        if (this.#phase !== 'stopping') this.offlineNodes.update()
+        if (this.#phase === 'stopping') return
+        this.offlineNodes.update()
+        this.#updateJournalLayout()
       },
       onUnseenChanged: () => this.interest.setUnseen(this.coordinator.unseen.list.length),
       onLeaderChanged: leader => {
@@ -390,12 +397,17 @@ export class BrokerNode implements NodeStatusSource {
     this.mqtt.sessions.tails.setMembers(peers.map(({ nodeId }) => nodeId))
     this.retainedBatches.setMembers(this.coordinator.members)
     this.retainedPlacement.setMembers(this.coordinator.members)
+    this.#updateJournalLayout()
     this.#replicaManager?.setMembers(this.coordinator.members)
     if (this.#options.standIn === undefined) this.retainedSync.setMembers(peers)
     this.offlineNodes.update()
     this.interest.setMembers(peers, this.coordinator.mayAcknowledge())
     this.#ports.transport.setMembers(peers)
     this.#serveWhenSynchronized()
+  }
+
+  #updateJournalLayout(): void {
+    this.#journalUpgrade.update(this.coordinator.members, this.coordinator.knownNodes.retired)
   }
 
   #reportLoad(): void {

@@ -10,6 +10,8 @@ import { GrapevineError } from '../core/errors.ts'
  */
 
 const VERSION = 6
+/** Only subscription lists have this version, so that an older release reports them as newer data and can read all other records. */
+const LIST_VERSION = 7
 /**
  * The oldest version that is still read. Version 2 has no publication ids, version 3 no publisher in outbox messages,
  * version 4 no 'large retained entry' records, and version 5 no shared subscription in queued messages.
@@ -34,6 +36,7 @@ const kinds = {
   'changed keys': 16,
   'retained coverage': 17,
   'retained checkpoint': 20,
+  'subscription list': 20,
 } as const
 type Kind = keyof typeof kinds
 
@@ -41,10 +44,14 @@ type Kind = keyof typeof kinds
 export const BODY_AT = 2
 const CHECKSUM_BYTES = 4
 
+function versionOf(kind: Kind): number {
+  return kind === 'subscription list' ? LIST_VERSION : VERSION
+}
+
 /** Allocates a record. The caller fills in the body from byte 2 on, then calls `seal`. */
 export function allocate(kind: Kind, bodyBytes: number): Buffer {
   const bytes = Buffer.allocUnsafe(BODY_AT + bodyBytes + CHECKSUM_BYTES)
-  bytes[0] = VERSION
+  bytes[0] = versionOf(kind)
   bytes[1] = kinds[kind]
   return bytes
 }
@@ -69,11 +76,11 @@ export function unseal(key: string, record: Uint8Array, kind: Kind, bodyBytesMin
     throw corrupt(key, 'its checksum is wrong')
   }
   const version = bytes.readUInt8(0)
-  if (version > VERSION) {
+  if (version > versionOf(kind)) {
     throw new GrapevineError(
       'STORE_CORRUPT',
       `the stored record ${JSON.stringify(key)} was written by a newer Grapevine (record version ${version}, ` +
-        `this version supports up to ${VERSION}); start the newer version again, or move the data directory away to start empty`,
+        `this version supports up to ${versionOf(kind)}); start the newer version again, or move the data directory away to start empty`,
     )
   }
   if (version < VERSION_READ_MIN || !isKind(bytes, kind) || end - BODY_AT < bodyBytesMin) {

@@ -8,6 +8,7 @@ import { corrupt } from './record-seal.ts'
  *
  *   session/<client>/0                   the session
  *   session/<client>/1/<filter>          a subscription
+ *   session/<client>/1/##                all subscriptions as one list, instead of a row for each; `##` is not a valid filter
  *   session/<client>/2/<position>        a queued or released message; 16 decimal digits, so that keys sort by position
  *   session/<client>/3/<packet id>       a received QoS 2 packet identifier, decimal
  *   session/<client>/4                   the will
@@ -23,6 +24,9 @@ import { corrupt } from './record-seal.ts'
  */
 
 export const SESSIONS_PREFIX = 'session/'
+
+/** Takes the place of the filter in the key of a subscription list. */
+export const LIST_FILTER = '##'
 
 const POSITION_DIGITS = 16
 /** Indexed by the number of digits in a position: the part of its key between the client's prefix and those digits. */
@@ -54,6 +58,10 @@ export function sessionKey(prefix: string): string {
 
 export function subscriptionKey(prefix: string, filter: string): string {
   return `${prefix}1/${filter}`
+}
+
+export function subscriptionListKey(prefix: string): string {
+  return subscriptionKey(prefix, LIST_FILTER)
 }
 
 /** Returns the filter if `key` is a subscription key under that prefix. Much cheaper than `parseKey`. */

@@ -12,19 +12,22 @@ import type {
 import type { StorePage } from '../core/ports/storage/store.ts'
 import { queuedBytes, type MessageId, type Publication } from '../core/publication.ts'
 import { corrupt } from './record-seal.ts'
-import { filterOfKey, parseKey, type SessionKey } from './session-keys.ts'
+import { filterOfKey, LIST_FILTER, parseKey, type SessionKey } from './session-keys.ts'
 import {
   checkKnown,
   decodeQueueEntry,
   decodeReceived,
   decodeSession,
   decodeSubscription,
+  decodeSubscriptionList,
   decodeWill,
 } from './session-record-codec.ts'
-import { LoadedFilters, SessionRows } from './session-rows.ts'
+import { SessionRows } from './session-rows.ts'
+import { parseList } from './subscription-list.ts'
+import { SubscriptionRows } from './subscription-rows.ts'
 
 interface PartialSession extends StoredSession {
-  readonly subscriptions: SubscriptionRecord[]
+  subscriptions: SubscriptionRecord[]
   readonly queue: StoredQueueEntry[]
   rest?: { readonly positions: PositionSet; bytes: number; readonly ids: MessageId[]; last?: Publication }
   readonly received: ReceivedRecord[]
@@ -41,34 +44,39 @@ export interface LoadedSession {
 
 export class SessionLoader {
   readonly #queuedMax: number
-  /** The session that the last row belongs to. It is complete once there are no more rows. */
-  last: LoadedSession | undefined
+  /** The session that the last row belongs to. */
+  #last: LoadedSession | undefined
 
   /** `queuedMax`: queued messages per session to load into memory; see `SessionJournal.load` for the exceptions. */
   constructor(queuedMax: number) {
     this.#queuedMax = queuedMax
   }
 
-  /** Yields the sessions that the page completes; its final session stays in `this.last`. Throws STORE_CORRUPT. */
+  /** Yields the sessions that the page completes, which excludes its final one. Throws STORE_CORRUPT. */
   *take(page: StorePage): Iterable<LoadedSession> {
     // An indexed loop, because `for...of` allocates inside a generator.
     for (let i = 0; i < page.length; i++) {
       const { 0: key, 1: value } = page[i] as StorePage[number]
-      const { last } = this
+      const last = this.#last
       // Fast path that avoids `parseKey` for subscriptions, which are often most of the rows.
       const filter = last && filterOfKey(last.rows.prefix, key)
-      if (filter !== undefined) {
-        last?.stored.subscriptions.push(decodeSubscription(key, filter, value))
+      if (last !== undefined && filter !== undefined) {
+        addSubscriptions(last, key, filter, value)
         continue
       }
       const parsed = parseKey(key)
       if (parsed.type === 'session') {
-        if (last !== undefined) yield last
-        this.last = beginSession(parsed, key, value)
+        if (last !== undefined) yield completed(last)
+        this.#last = beginSession(parsed, key, value)
       } else if (last?.stored.session.clientId === parsed.clientId && last.rows.slot === parsed.slot)
         this.#addRow(last, parsed, key, value)
       else throw corrupt(key, 'its session is missing')
     }
+  }
+
+  /** Returns the final session, if any. Call after the last page. */
+  finish(): LoadedSession | undefined {
+    return this.#last && completed(this.#last)
   }
 
   #addRow({ stored, rows, isOver }: LoadedSession, parsed: SessionKey, key: string, value: Uint8Array): void {
@@ -109,8 +117,26 @@ function beginSession({ clientId, slot }: SessionKey, key: string, value: Uint8A
     known: [],
     will: undefined,
   }
-  const rows = new SessionRows(clientId, slot, new LoadedFilters(stored.subscriptions))
+  const rows = new SessionRows(clientId, slot)
   return { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
+}
+
+function addSubscriptions({ stored, rows }: LoadedSession, key: string, filter: string, value: Uint8Array): void {
+  if (filter === LIST_FILTER ? stored.subscriptions.length > 0 : rows.subscriptions.isList)
+    throw corrupt(key, 'the subscriptions of its session are stored twice')
+  if (filter === LIST_FILTER) {
+    const list = decodeSubscriptionList(key, value)
+    stored.subscriptions = parseList(list)
+    rows.subscriptions = new SubscriptionRows(list, stored.subscriptions.length, true)
+  } else stored.subscriptions.push(decodeSubscription(key, filter, value))
+}
+
+function completed(loaded: LoadedSession): LoadedSession {
+  const { subscriptions } = loaded.stored
+  const size = subscriptions.length
+  if (size > 0 && !loaded.rows.subscriptions.isList)
+    loaded.rows.subscriptions = new SubscriptionRows({ size, records: () => subscriptions }, size)
+  return loaded
 }
 
 function addQueued(loaded: PartialSession, entry: StoredQueueEntry, wholeMax: number): void {

@@ -17,7 +17,7 @@ import {
   writePublication,
   writeText,
 } from './publication-codec.ts'
-import { allocate, bit, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from './record-seal.ts'
+import { allocate, bit, BODY_AT, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from './record-seal.ts'
 
 /*
  * Bodies of the session journal's records (record-seal.ts defines the envelope):
@@ -26,6 +26,7 @@ import { allocate, bit, bodyEnd, corrupt, hasBit, isKind, seal, unseal } from '.
  *                        (4), disconnected at (8), `Marks` (the rest, JSON)
  *   subscription         flags (1: bits 0–1 QoS, 2 no local, 3 retain as published, 4 has identifier, 5 has `fromPosition`,
  *                        6 `isLeft`), identifier (4), `fromPosition` (8) if present
+ *   subscription list    UTF-8 (subscription-list.ts)
  *   queued message       flags (1: bits 0–1 QoS of the delivery, 2 its retain, 3 came by a shared subscription), count of
  *                        subscription identifiers (4), each of them (4), [group (2 + n), filter (2 + n)],
  *                        publication (publication-codec.ts)
@@ -129,6 +130,17 @@ export function decodeSubscription(key: string, filter: string, record: Uint8Arr
     ...(hasBit(flags, 5) ? { fromPosition: bytes.readDoubleBE(7) } : {}),
     ...(hasBit(flags, 6) ? { isLeft: true } : {}),
   }
+}
+
+export function encodeSubscriptionList(key: string, list: string): Uint8Array {
+  const bytes = allocate('subscription list', Buffer.byteLength(list))
+  bytes.write(list, BODY_AT)
+  return seal(key, bytes)
+}
+
+export function decodeSubscriptionList(key: string, record: Uint8Array): string {
+  const bytes = unseal(key, record, 'subscription list', 1)
+  return bytes.toString('utf8', BODY_AT, bodyEnd(bytes))
 }
 
 export function encodeQueued(key: string, record: Omit<QueuedRecord, 'position'>): Uint8Array {

@@ -1,16 +1,16 @@
 import type { ClientId } from '../core/ids.ts'
 import { PositionSet } from '../core/collections/position-set.ts'
-import type { FilterSource, SubscriptionRecord } from '../core/ports/storage/session-journal.ts'
+import type { FilterSource, SubscriptionLayout } from '../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../core/ports/storage/store.ts'
 import {
   clientPrefix,
   queuedKey,
   receivedKey,
   sessionKey,
-  subscriptionKey,
   willKey,
   type Slot,
 } from './session-keys.ts'
+import { SubscriptionRows } from './subscription-rows.ts'
 
 /**
  * An in-memory index of the rows that one session has in the store, without their values.
@@ -21,17 +21,16 @@ export class SessionRows {
   readonly slot: Slot
   readonly #clientId: ClientId
   #prefix: string | undefined
+  subscriptions: SubscriptionRows
   // Collections are created on first use, since most sessions have few kinds of rows.
-  /** The filters that have a row. Converted to a set on first use. */
-  #filters: Set<string> | FilterSource | undefined
   positions: PositionSet | undefined
   received: Set<number> | undefined
   /** Keys of the rows that record delivered message ids, for deduplication. */
   known: Set<string> | undefined
   hasWill = false
 
-  constructor(clientId: ClientId, slot: Slot, filters?: FilterSource) {
-    this.#filters = filters
+  constructor(clientId: ClientId, slot: Slot, subscriptions = new SubscriptionRows()) {
+    this.subscriptions = subscriptions
     this.slot = slot
     this.#clientId = clientId
   }
@@ -41,29 +40,12 @@ export class SessionRows {
     return (this.#prefix ??= clientPrefix(this.#clientId, this.slot))
   }
 
-  /** The filters that have a row, as a set that the caller may modify. */
-  get filters(): Set<string> {
-    const held = this.#filters
-    if (held instanceof Set) return held
-    const filters = new Set<string>()
-    for (const [filter] of held ?? []) filters.add(filter)
-    return (this.#filters = filters)
-  }
-
-  /** Saves memory by using `source` as the filter list, provided that it has as many filters as there are subscription rows. */
-  shareFilters(source: FilterSource): void {
-    if (this.#filters?.size === source.size) this.#filters = source
+  /** Frees the cached prefix. Returns the source of the subscriptions if `RowsByClient` can recreate this object from that alone. */
+  compact(): FilterSource | undefined {
     this.#prefix = undefined
-  }
-
-  /** True if `source` is in use as the filter list, and the session is in the first slot with no rows but its record and subscriptions. */
-  isOnly(source: FilterSource): boolean {
     const others = (this.positions?.size ?? 0) + (this.received?.size ?? 0) + (this.known?.size ?? 0)
-    return this.#filters === source && others === 0 && !this.hasWill && this.slot === ''
-  }
-
-  unshareFilters(source: FilterSource): void {
-    if (this.#filters === source) this.#filters = this.filters
+    const isPlain = this.subscriptions.isList && others === 0 && !this.hasWill && this.slot === ''
+    return isPlain ? this.subscriptions.source : undefined
   }
 
   /** Records a row at this queue position. Returns false if the position already has one. */
@@ -84,9 +66,7 @@ export class SessionRows {
   /** Returns the operations that delete all rows, starting with the session record. */
   deletes(): StoreOperation[] {
     const { prefix, positions, received, known } = this
-    const filters = this.#filters === undefined ? [] : this.filters
-    const batch: StoreOperation[] = [{ type: 'del', key: sessionKey(prefix) }]
-    for (const filter of filters) batch.push({ type: 'del', key: subscriptionKey(prefix, filter) })
+    const batch: StoreOperation[] = [{ type: 'del', key: sessionKey(prefix) }, ...this.subscriptions.deletes(prefix)]
     for (const position of positions ?? []) batch.push({ type: 'del', key: queuedKey(prefix, position) })
     for (const packetId of received ?? []) batch.push({ type: 'del', key: receivedKey(prefix, packetId) })
     for (const key of known ?? []) batch.push({ type: 'del', key })
@@ -96,7 +76,7 @@ export class SessionRows {
 }
 
 /**
- * The rows of each session, except staged ones. For an offline session with nothing but subscriptions it may hold just the
+ * The rows of each session, except staged ones. For an offline session with nothing but a subscription list it may hold just the
  * `FilterSource`, until the next lookup.
  */
 export class RowsByClient {
@@ -109,7 +89,7 @@ export class RowsByClient {
   get(clientId: ClientId): SessionRows | undefined {
     const held = this.#held.get(clientId)
     if (held === undefined || held instanceof SessionRows) return held
-    const rows = new SessionRows(clientId, '', held)
+    const rows = new SessionRows(clientId, '', new SubscriptionRows(held, held.size, true))
     this.#held.set(clientId, rows)
     return rows
   }
@@ -122,27 +102,16 @@ export class RowsByClient {
     this.#held.delete(clientId)
   }
 
-  /** See `SessionRows.shareFilters`. */
-  shareFilters(clientId: ClientId, source: FilterSource): void {
-    const rows = this.get(clientId)
-    rows?.shareFilters(source)
-    if (rows?.isOnly(source) === true) this.#held.set(clientId, source)
-  }
-}
-
-/** The subscriptions of a session that is being loaded; the list may still grow. */
-export class LoadedFilters implements FilterSource {
-  readonly #records: readonly SubscriptionRecord[]
-
-  constructor(records: readonly SubscriptionRecord[]) {
-    this.#records = records
+  /** Like `set`, in as little memory as possible. */
+  setCompact(clientId: ClientId, rows: SessionRows): void {
+    this.#held.set(clientId, rows.compact() ?? rows)
   }
 
-  get size(): number {
-    return this.#records.length
-  }
-
-  *[Symbol.iterator](): Iterator<readonly [string, SubscriptionRecord]> {
-    for (const record of this.#records) yield [record.filter, record]
+  /** A live view of the sessions for which `SubscriptionRows.isConvertible` holds. */
+  *convertible(layout: SubscriptionLayout): Iterable<readonly [ClientId, SessionRows]> {
+    for (const [clientId, held] of this.#held) {
+      const isConvertible = held instanceof SessionRows ? held.subscriptions.isConvertible(layout) : layout === 'rows'
+      if (isConvertible) yield [clientId, this.get(clientId) as SessionRows]
+    }
   }
 }

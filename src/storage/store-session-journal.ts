@@ -14,6 +14,7 @@ import type {
   StagedOrigin,
   StoredQueueEntry,
   StoredSession,
+  SubscriptionLayout,
   SubscriptionRecord,
   WillRecord,
 } from '../core/ports/storage/session-journal.ts'
@@ -31,7 +32,6 @@ import {
   sessionKey,
   SESSIONS_PREFIX,
   type Slot,
-  subscriptionKey,
   willKey,
 } from './session-keys.ts'
 import {
@@ -41,7 +41,6 @@ import {
   encodeReceived,
   encodeReleased,
   encodeSession,
-  encodeSubscription,
   encodeWill,
 } from './session-record-codec.ts'
 import { SessionLoader, type LoadedSession } from './session-loader.ts'
@@ -54,7 +53,7 @@ interface OrphanSet {
 }
 
 /**
- * The session journal in the local store, with one row per subscription, message and so on (session-keys.ts).
+ * The session journal in the local store, with one row per session, message and so on (session-keys.ts).
  *
  * It indexes each session's keys in memory (session-rows.ts), so `deleteSession` is one atomic batch without reads and
  * `load` has no leftovers to clean up. That costs memory for each subscription (see `shareFilters`) and very little per queued message.
@@ -71,6 +70,8 @@ export class StoreSessionJournal implements SessionJournal {
   /** By client id, the key slots (see `Slot`) that hold orphaned shared-subscription messages. */
   readonly #orphanSlots = new Map<ClientId, Set<Slot>>()
   #lastOrphanSet: OrphanSetId = 0
+  #layout: SubscriptionLayout = 'list'
+  mayHaveLists = false
 
   constructor(writer: JournalWriter) {
     this.#writer = writer
@@ -109,11 +110,33 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   shareFilters(clientId: ClientId, source: FilterSource): void {
-    this.#rows.shareFilters(clientId, source)
+    const rows = this.#rows.get(clientId)
+    if (rows === undefined) return
+    rows.subscriptions.share(source)
+    this.#rows.setCompact(clientId, rows)
   }
 
   unshareFilters(clientId: ClientId, source: FilterSource): void {
-    this.#rows.get(clientId)?.unshareFilters(source)
+    this.#rows.get(clientId)?.subscriptions.unshare(source)
+  }
+
+  setLayout(layout: SubscriptionLayout): Iterator<void, void> {
+    this.#layout = layout
+    return this.#convertAll(layout)
+  }
+
+  /** Staged sessions come first, so that one that is activated meanwhile is not missed. */
+  *#convertAll(layout: SubscriptionLayout): Generator<void, void> {
+    for (const rows of this.#staged.values()) {
+      if (!rows.subscriptions.isConvertible(layout)) continue
+      this.#writeSubscriptions(rows, rows.subscriptions.convert(rows.prefix, layout))
+      yield
+    }
+    for (const [clientId, rows] of this.#rows.convertible(layout)) {
+      this.#writeSubscriptions(rows, rows.subscriptions.convert(rows.prefix, layout))
+      this.#rows.setCompact(clientId, rows)
+      yield
+    }
   }
 
   endWithOrphans(record: SessionRecord, positions: readonly number[]): OrphanSetId {
@@ -171,15 +194,18 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   #putSubscription(rows: SessionRows, subscription: SubscriptionRecord): number {
-    rows.filters.add(subscription.filter)
-    const key = subscriptionKey(rows.prefix, subscription.filter)
-    return this.#writer.put(key, encodeSubscription(key, subscription))
+    const batch = rows.subscriptions.change(rows.prefix, subscription.filter, subscription, this.#layout)
+    return this.#writeSubscriptions(rows, batch)
   }
 
   deleteSubscription(clientId: ClientId, filter: string): number {
-    const rows = this.#rows.get(clientId)
-    rows?.filters.delete(filter)
-    return this.#writer.delete(subscriptionKey(rows?.prefix ?? clientPrefix(clientId), filter))
+    const rows = this.#rows.get(clientId) ?? new SessionRows(clientId, this.#freeSlot(clientId))
+    return this.#writeSubscriptions(rows, rows.subscriptions.change(rows.prefix, filter, undefined, this.#layout))
+  }
+
+  #writeSubscriptions(rows: SessionRows, batch: readonly StoreOperation[]): number {
+    this.mayHaveLists ||= rows.subscriptions.isList
+    return batch.length === 0 ? this.appended : this.#writer.write(batch)
   }
 
   enqueue(clientId: ClientId, message: QueuedRecord, maySplit = false): number {
@@ -341,11 +367,13 @@ export class StoreSessionJournal implements SessionJournal {
     const loader = new SessionLoader(queuedMax)
     for await (const page of pagesOf(this.#writer, SESSIONS_PREFIX))
       for (const loaded of loader.take(page)) yield this.#register(loaded)
-    if (loader.last !== undefined) yield this.#register(loader.last)
+    const last = loader.finish()
+    if (last !== undefined) yield this.#register(last)
   }
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {
     const { clientId } = stored.session
+    this.mayHaveLists ||= rows.subscriptions.isList
     if (isOver) return { ...stored, orphanSet: this.#addOrphanSet(clientId, rows) }
     const place = stored.staged === undefined ? this.#rows : this.#staged
     if (place.has(clientId)) throw corrupt(sessionKey(rows.prefix), 'the session is stored twice')

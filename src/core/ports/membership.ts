@@ -57,6 +57,8 @@ export interface MemberDescription {
   readonly standIn?: NodeId
   /** `FAILOVER_VERSION` of the member's release; absent for release 0.1.0, which counts as version 1. */
   readonly failoverVersion?: number
+  /** `JOURNAL_VERSION` of the member's release; absent for releases up to 0.2.0, which count as version 1. */
+  readonly journalVersion?: number
   /** The latest queue resize (`QueueDeclaration.growth`) whose new partitions the member is ready to route to; absent for release 0.1.0. */
   readonly routedGrowth?: number
 }
@@ -70,6 +72,9 @@ export const FAILOVER_VERSION = 2
 export function supportsCurrentFailover({ failoverVersion = 1 }: Pick<Member, 'failoverVersion'>): boolean {
   return failoverVersion >= FAILOVER_VERSION
 }
+
+/** The newest session journal that this release can load from a replica. Version 2 adds subscription lists (PROTOCOL 16.12). */
+export const JOURNAL_VERSION = 2
 
 export interface Member extends PeerAddress, MemberDescription {}
 

@@ -96,6 +96,15 @@ export class SessionSubscriptions {
     else for (const packed of this.#services.index.readPacked(this.#slot)) yield [packed.filter, packed]
   }
 
+  /** Returns the subscriptions in their stored form, without unpacking them. */
+  records(): SubscriptionRecord[] {
+    return Array.from(this, ([filter, subscription]) => {
+      const { qos, noLocal, retainAsPublished, subscriptionIdentifiers, fromPosition } = subscription
+      const [subscriptionIdentifier] = subscriptionIdentifiers
+      return { filter, qos, noLocal, retainAsPublished, subscriptionIdentifier, fromPosition }
+    })
+  }
+
   /** Packs the subscriptions of a journaled session, unless `#canPack` rules that out or one is shared. */
   pack(): void {
     if (!this.#session.isJournaled) return

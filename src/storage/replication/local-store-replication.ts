@@ -24,6 +24,9 @@ export class LocalStoreReplication implements StoreReplication {
   /** Nodes that did not support replication when their link last came up. */
   readonly #withoutReplication = new Set<NodeId>()
   readonly #honoringRestarts = new Set<NodeId>()
+  #withheld: readonly NodeId[] = []
+  /** Nodes in `#withheld` whose link is up, which `#own` has not been told. */
+  readonly #unusedLinks = new Set<NodeId>()
   #own: ReplicaSet | undefined
 
   constructor(
@@ -47,10 +50,12 @@ export class LocalStoreReplication implements StoreReplication {
         this.#withoutReplication.delete(peer.nodeId)
         if ((features & peerFeatures.restartNotice) !== 0) this.#honoringRestarts.add(peer.nodeId)
         this.#host.linkUp(peer)
-        this.#own?.linkUp(peer.nodeId)
+        if (this.#withheld.includes(peer.nodeId)) this.#unusedLinks.add(peer.nodeId)
+        else this.#own?.linkUp(peer.nodeId)
       },
       onPeerDown: peer => {
         this.#honoringRestarts.delete(peer.nodeId)
+        this.#unusedLinks.delete(peer.nodeId)
         this.#host.linkDown(peer)
         this.#own?.linkDown(peer.nodeId)
       },
@@ -85,6 +90,15 @@ export class LocalStoreReplication implements StoreReplication {
 
   replicateTo(nodeId: NodeId | undefined): void {
     this.#own?.follow(nodeId)
+  }
+
+  withholdFrom(nodeIds: readonly NodeId[]): void {
+    this.#withheld = nodeIds
+    for (const nodeId of this.#unusedLinks) {
+      if (nodeIds.includes(nodeId)) continue
+      this.#unusedLinks.delete(nodeId)
+      this.#own?.linkUp(nodeId)
+    }
   }
 
   lacksReplication(nodeId: NodeId): boolean {

@@ -31,6 +31,8 @@ export interface StoreReplication {
   /** Makes commits wait for every replica that the ledger may name. Call once, before links come up. */
   begin(life: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
   replicateTo(nodeId: NodeId | undefined): void
+  /** Sends none of this node's rows over new links to these nodes, until a later call omits them. */
+  withholdFrom(nodeIds: readonly NodeId[]): void
   /** True if that node, when its link last came up, ran a version that cannot host replicas. */
   lacksReplication(nodeId: NodeId): boolean
   /** True if there is a link to that node and, as a replica host, it would honor a restart notice. */

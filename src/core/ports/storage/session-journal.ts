@@ -201,10 +201,14 @@ export interface StoredSession {
   readonly will: WillRecord | undefined
 }
 
-/** A session's subscriptions, keyed by filter. */
-export interface FilterSource extends Iterable<readonly [filter: string, subscription: unknown]> {
+/** A session's subscriptions. */
+export interface FilterSource {
   readonly size: number
+  records(): readonly SubscriptionRecord[]
 }
+
+/** How a session's subscriptions are stored: together in one row if they fit, or in one row each, as releases up to 0.2.0 require. */
+export type SubscriptionLayout = 'list' | 'rows'
 
 /** The unloaded part of a long queue. These messages count as unsent, and none came from a shared subscription. */
 export interface UnloadedMessages {
@@ -257,6 +261,13 @@ export interface SessionJournal {
    */
   shareFilters(clientId: ClientId, source: FilterSource): void
   unshareFilters(clientId: ClientId, source: FilterSource): void
+  /**
+   * Sets the layout in which subscriptions are written, initially `list`. Each step of the result converts one stored session atomically.
+   * Other changes may be made between steps. The result of an earlier call must not be used any more.
+   */
+  setLayout(layout: SubscriptionLayout): Iterator<void, void>
+  /** False as long as no subscription list has been loaded or written. */
+  readonly mayHaveLists: boolean
   /**
    * Like `deleteSession` for an existing session, but keeps the messages at `positions` (at least one) as orphaned
    * messages, which can coexist with a later session of the same client id.
