@@ -127,6 +127,11 @@ export class ClusterOwnership {
     return withRetries(this.#context, VERIFY_TIMEOUT_MS, () => this.#check.findSuperseded(sessions))
   }
 
+  /** Like `verifyStored`, for a node that has started. Resolves with undefined while the store is unavailable or being replaced. */
+  verifyDeferred(sessions: Iterable<OwnedSession>): Promise<ClientId[] | undefined> {
+    return this.#check.findSupersededWhileActive(sessions)
+  }
+
   /**
    * Checks the sessions that were staged when an earlier incarnation ended. Returns the token of each one whose ownership record
    * shows that it migrated here; the caller discards the rest. Rejects with COORDINATION_UNAVAILABLE.

@@ -57,6 +57,23 @@ export class OwnershipCheck {
     return superseded
   }
 
+  /** See `ClusterOwnership.verifyDeferred`. Reclaiming sessions in a replaced store is left to `findLost`. */
+  async findSupersededWhileActive(sessions: Iterable<OwnedSession>): Promise<ClientId[] | undefined> {
+    const { epoch, presence } = this.#components
+    const { current } = epoch
+    const { generation } = presence
+    if (!presence.isActive() || epoch.claimed !== current) return undefined
+    try {
+      const superseded = await this.#readBack(sessions)
+      // A store that was restored from a backup may still have this node's member key, but lack newer records.
+      if (superseded.length > 0 && !(await epoch.isCurrent())) return undefined
+      return epoch.current === current && presence.generation === generation ? superseded : undefined
+    } catch (error) {
+      if (!(error instanceof GrapevineError) && presence.isActive()) throw error
+      return undefined
+    }
+  }
+
   /** Returns the sessions taken or ended while this node was unregistered, or claimed by others first in a replaced store. */
   async findLost(): Promise<readonly ClientId[]> {
     const { store, keys, epoch, claims, owned, promises, presence, registration } = this.#components
@@ -76,7 +93,7 @@ export class OwnershipCheck {
       ]
     }
     promises.reset()
-    const lost = [...(await claims.reclaimAll())]
+    const lost = await this.#reclaimStored()
     if (presence.mayHaveLost) {
       await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))
       for (const clientId of (await this.#compare(owned.list())).superseded) lost.push(clientId)

@@ -52,6 +52,11 @@ export class PresenceEvents {
     if (isClientSession && disconnectedAtMs === undefined) this.#unreported.set(clientId, username)
   }
 
+  /** True if the client was connected when the node crashed, and that has yet to be published. */
+  hasCrashReport(clientId: ClientId): boolean {
+    return this.#unreported.has(clientId)
+  }
+
   /** Cancels the crash report of a client whose stored session was discarded or replaced, as by a Clean Start on another node. */
   superseded(clientId: ClientId): void {
     this.#unreported.delete(clientId)

@@ -181,7 +181,11 @@ export class BrokerNode implements NodeStatusSource {
     this.bans.start(matches => this.mqtt.sessions.disconnectMatching(matches))
     await this.queues.load(this.mqtt)
     const { sessions } = this.mqtt
-    // A promoted replica verifies most offline sessions (`isPassive`) last, so that returning clients need not wait (PROTOCOL 16.6).
+    sessions.verification.defer({
+      findSuperseded: deferred => this.coordinator.ownership.verifyDeferred(deferred),
+      backgroundTurn: () => this.#ports.shedding?.backgroundTurn(),
+    })
+    // A promoted replica verifies the other passive sessions last, so that returning clients need not wait (PROTOCOL 16.6).
     sessions.departures.isVerifying = standIn !== undefined
     await this.#verify(sessions.unclaimed().filter(({ isPassive }) => standIn === undefined || !isPassive))
     const staged = sessions.arrivals.staged()
@@ -210,7 +214,12 @@ export class BrokerNode implements NodeStatusSource {
     if (standIn === undefined) return
     // Report the load now, so that the number of sessions the promoted replica has to migrate is visible at once.
     this.#reportLoad()
-    await this.#verify(sessions.held.unclaimed())
+    await this.#verify({
+      // A live view, which a retry iterates again.
+      *[Symbol.iterator]() {
+        for (const session of sessions.held.unclaimed()) if (!session.mayBeStale) yield session
+      },
+    })
     sessions.departures.isVerifying = false
     this.#serveWhenSynchronized()
   }

@@ -15,6 +15,7 @@ describe('StoreSessionJournal', function () {
     for (const [what, key] of [
       ['session', 'session/a%2Fb/0'],
       ['subscription', 'session/a%2Fb/1/x/y'],
+      ['subscription list', 'session/a%2Fb/1/##'],
       ['queued message', 'session/a%2Fb/2/0000000000000007'],
       ['released QoS 2 message', 'session/a%2Fb/2/0000000000000008'],
       ['received QoS 2 packet id', 'session/a%2Fb/3/65535'],
@@ -25,7 +26,9 @@ describe('StoreSessionJournal', function () {
         const dir = await temporaryDir()
         const store = await openLevelStore(dir)
         try {
-          write(sessionJournal(store))
+          const journal = sessionJournal(store)
+          if (what === 'subscription') journal.setLayout('rows')
+          write(journal)
           await store.flush()
           const record = Buffer.from((await store.get(key)) ?? assert.fail(`nothing at ${key}`))
           record[4] = (record[4] ?? 0) ^ 1
@@ -43,7 +46,7 @@ describe('StoreSessionJournal', function () {
       const { store, commit } = memory()
       write(sessionJournal(store))
       await commit([{ type: 'del', key: 'session/a%2Fb/0' }])
-      await assert.rejects(loaded(sessionJournal(store)), isCorrupt('session/a%2Fb/1/x/y'))
+      await assert.rejects(loaded(sessionJournal(store)), isCorrupt('session/a%2Fb/1/##'))
     })
 
     it('fails with STORE_CORRUPT for malformed keys', async () => {

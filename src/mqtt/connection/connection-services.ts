@@ -19,7 +19,7 @@ export interface ConnectionServices extends MqttServices {
   readonly queues?: QueuePort | undefined
   readonly links?: Pick<InboundLinks, 'accept'> | undefined
   /** Absent unless `options.presenceEvents` is set. */
-  readonly presence?: Pick<PresenceEvents, 'connected' | 'closed'> | undefined
+  readonly presence?: Pick<PresenceEvents, 'connected' | 'closed' | 'hasCrashReport'> | undefined
 }
 
 export interface SessionsForConnections {

@@ -9,7 +9,7 @@
 import { NEVER_EXPIRES } from '../../core/limits.ts'
 import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { queueNameOf } from '../../core/queue-names.ts'
-import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
+import type { ClaimAnswer, ClaimRequest } from '../../core/ports/session-ownership.ts'
 import {
   ConnackEncoder,
   refusalOf,
@@ -20,6 +20,7 @@ import {
 import type { ConnectionServices } from './connection-services.ts'
 import type { PendingEstablishment, PendingEstablishments } from './pending-establishments.ts'
 import type { SessionArrivals } from '../migration/session-arrivals.ts'
+import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import { willRecord } from '../session/will.ts'
@@ -30,6 +31,7 @@ interface EstablisherComponents {
   readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
   readonly claims: ConnectClaims
   readonly pending: PendingEstablishments
+  readonly verification: Pick<DeferredVerification, 'verify'>
   readonly held: HeldSessions
   readonly wills: Pick<WillScheduler, 'cancel'>
   readonly arrivals: Pick<SessionArrivals, 'isStaged' | 'activate'>
@@ -96,7 +98,7 @@ export class SessionEstablisher {
     if (this.#claims.has(clientId) || !this.#services.ownership.mayAcknowledge()) return false
     this.#claims.set(clientId, undefined)
     const claim = { clientId, cleanStart: false, expiryIntervalSeconds, will: undefined, offeredBy }
-    const answer = await this.#services.ownership.claim(claim)
+    const answer = await this.#verifyAndClaim(claim)
     this.#onClaimed(clientId, undefined, answer)
     return answer.status === 'claimed'
   }
@@ -121,7 +123,17 @@ export class SessionEstablisher {
       return
     }
     this.#claims.set(clientId, request)
-    void ownership.claim(claim).then(answer => this.#onClaimed(clientId, request, answer))
+    void this.#verifyAndClaim(claim).then(answer => this.#onClaimed(clientId, request, answer))
+  }
+
+  /** The claim overwrites the ownership record, which is the only evidence of whether a session with `mayBeStale` is current. */
+  #verifyAndClaim(claim: ClaimRequest): Promise<ClaimAnswer> {
+    const { ownership } = this.#services
+    const session = this.#held.get(claim.clientId)
+    if (session?.mayBeStale !== true) return ownership.claim(claim)
+    return this.#components.verification
+      .verify(session)
+      .then(isVerified => (isVerified ? ownership.claim(claim) : { status: 'refused', reason: 'unavailable' }))
   }
 
   #onClaimed(clientId: ClientId, claimed: ConnectRequest | undefined, answer: ClaimAnswer): void {

@@ -21,6 +21,7 @@ import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
 import type { SessionArrivals } from './session-arrivals.ts'
@@ -40,6 +41,7 @@ const GAP = 2 ** 26
 const ROUTED_MS = 2000
 
 interface DepartureComponents {
+  readonly verification: Pick<DeferredVerification, 'verify'>
   readonly held: HeldSessions
   readonly wills: Pick<WillScheduler, 'cancel'>
   readonly arrivals: Pick<SessionArrivals, 'isStaged'>
@@ -78,7 +80,11 @@ export class SessionDepartures implements DepartingSessions {
     if (arrivals.isStaged(clientId)) return 'busy'
     const session = held.get(clientId)
     if (session?.isJournaled !== true || session.expiryIntervalSeconds === 0) return 'nothing'
-    if (this.isVerifying && compareTokens(session.token, token) !== 0) return 'busy'
+    if ((this.isVerifying || session.mayBeStale) && compareTokens(session.token, token) !== 0) {
+      if (session.mayBeStale) void this.#components.verification.verify(session)
+      return 'busy'
+    }
+    session.mayBeStale = false
     if (!isOwnedUnder(session, token)) return isClaimedAgain(session, token) ? 'busy' : 'nothing'
     if (session.departure === undefined) {
       held.stopServing(session)

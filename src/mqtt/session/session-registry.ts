@@ -24,6 +24,7 @@ import { SessionArrivals } from '../migration/session-arrivals.ts'
 import { SessionDepartures } from '../migration/session-departures.ts'
 import { SessionTails } from '../migration/session-tails.ts'
 import { CommitWaiters } from './commit-waiters.ts'
+import { DeferredVerification } from './deferred-verification.ts'
 import { HeldSessions } from './held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from './session.ts'
@@ -42,6 +43,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly tails: SessionTails
   /** Sessions migrating to other nodes. */
   readonly departures: SessionDepartures
+  readonly verification: DeferredVerification
   readonly commits: CommitWaiters
   readonly #services: ConnectionServices
   readonly #connections = new Set<ClientConnection>()
@@ -65,10 +67,11 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const wills = (this.#wills = new WillScheduler(shared, claims))
     const orphans = (this.orphans = new OrphanedMessages(shared))
     const held = (this.held = new HeldSessions(shared, wills, orphans, pending))
+    const verification = (this.verification = new DeferredVerification(shared, held))
     const waits = (this.#waits = new ArrivalWaits(shared, commits))
     const arrivals = (this.arrivals = new SessionArrivals(services, { held, orphans, waits, commits }))
-    this.departures = new SessionDepartures(services, { held, wills, arrivals, commits })
-    const connecting = { claims, pending, held, wills, arrivals, orphans }
+    this.departures = new SessionDepartures(services, { held, wills, arrivals, commits, verification })
+    const connecting = { claims, pending, held, wills, arrivals, orphans, verification }
     const establisher = (this.establisher = new SessionEstablisher(services, connecting))
     const following = { claims, held, orphans, arrivals, establisher, waits, commits }
     this.tails = new SessionTails(services, following)
@@ -146,6 +149,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.held.serve()
     this.#redistributeDenied()
     this.orphans.serve()
+    void this.verification.verifyAll()
     this.#services.scheduler.wake()
   }
 
@@ -193,9 +197,9 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.held.wentOffline(session)
   }
 
-  /** Returns the stored sessions that this incarnation has not claimed. */
+  /** Returns the stored sessions that this incarnation has not claimed, except those whose verification is deferred. */
   unclaimed(): readonly Session[] {
-    return [...this.held.byId.values()].filter(session => !session.isClaimed)
+    return [...this.held.byId.values()].filter(session => !session.isClaimed && !session.mayBeStale)
   }
 
   /** Discards sessions that have ended or that another node now owns. Departing sessions are kept, as their tail is still to be sent. */
@@ -317,6 +321,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.#isStopped = true
     this.#sweepTimer.cancel()
     this.held.stop()
+    this.verification.stop()
     this.#watch.stop()
     for (const connection of [...this.#connections]) {
       connection.disconnect(reason.serverShuttingDown, 'the node is stopping')

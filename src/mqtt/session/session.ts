@@ -57,6 +57,8 @@ export class Session implements LocalDelivery {
   token: FencingToken
   /** False for a restored session, and for one that has begun to migrate away, until this incarnation claims its ownership. */
   isClaimed: boolean
+  /** True while a restored session awaits its `DeferredVerification`. */
+  mayBeStale = false
   #client: SessionClient | undefined
   /** Seconds for which the session outlives its connection; 0 ends it with the connection. */
   expiryIntervalSeconds = 0
@@ -222,12 +224,12 @@ export class Session implements LocalDelivery {
 
   /** Initializes a new session from the journal or from a migration. `sent`: the positions already sent, if known. */
   restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
-    const { expiryIntervalSeconds, disconnectedAtMs, departure, ...others } = stored.session
+    const { expiryIntervalSeconds, disconnectedAtMs, departure, tails, floors, gaps, hadWills } = stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
     this.departure = departure
-    if (others.tails ?? others.floors ?? others.gaps ?? others.hadWills) this.history.restore(others)
+    if (tails ?? floors ?? gaps ?? hadWills) this.history.restore(stored.session)
     this.will = stored.will
     if (departure?.isWithdrawn !== true) this.subscriptions.restore(stored.subscriptions)
     const { inflightMax } = this.#services.options

@@ -1,0 +1,120 @@
+/**
+ * Compares stored sessions with their ownership records while the node already serves, so that a start does not wait for one read of the
+ * coordination store per session (PROTOCOL 7.2).
+ *
+ * Until then a session has `mayBeStale` set. It is routed and queues messages, which are discarded with it if it was superseded. Invariant:
+ * such a session is neither claimed here nor handed over under another token than its own.
+ */
+import { pause } from '../../core/backoff.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+import type { HeldSessions } from './held-sessions.ts'
+import type { Session } from './session.ts'
+
+export interface VerificationPorts {
+  /** Returns the sessions that were superseded, or undefined if the coordination store cannot tell now. */
+  findSuperseded(sessions: readonly Session[]): Promise<readonly ClientId[] | undefined>
+  /** See `LoadShedding.backgroundTurn`. */
+  backgroundTurn(): Promise<void> | undefined
+}
+
+type VerificationServices = Pick<ConnectionServices, 'clock' | 'timeline' | 'presence' | 'logger'>
+
+/** Sessions per step of the background pass. The first step is not deferred, so a small node starts fully verified. */
+const SESSIONS_PER_STEP = 1000
+const STEP_PAUSE_MS = 250
+/** A session that expires sooner is not deferred, because its expiry would be reported even if it is stale. */
+const LIFETIME_MS_MIN = 600_000
+
+interface Batch {
+  readonly sessions: Session[]
+  readonly isVerified: Promise<boolean>
+}
+
+export class DeferredVerification {
+  readonly #services: VerificationServices
+  readonly #held: HeldSessions
+  /** Each session is in at most one batch at a time, so that an old result cannot overwrite a newer one. */
+  readonly #batches = new Map<Session, Batch>()
+  #gathering: Batch | undefined
+  #deferred: Session[] = []
+  #ports: VerificationPorts | undefined
+  #isStopped = false
+
+  constructor(services: VerificationServices, held: HeldSessions) {
+    this.#services = services
+    this.#held = held
+  }
+
+  /** Sets `mayBeStale` on the restored sessions whose verification can wait. The caller verifies all others. */
+  defer(ports: VerificationPorts): void {
+    const nowMs = this.#services.timeline.now()
+    const candidates = [...this.#held.byId.values()].filter(session => this.#isHarmless(session, nowMs))
+    this.#ports = ports
+    this.#deferred = candidates.slice(SESSIONS_PER_STEP)
+    for (const session of this.#deferred) session.mayBeStale = true
+  }
+
+  /** Verifies a session with `mayBeStale` now, and discards it if it was superseded. Resolves with false if that is still unknown. */
+  verify(session: Session): Promise<boolean> {
+    let batch = this.#batches.get(session)
+    if (batch === undefined) {
+      batch = this.#gathering ??= this.#beginBatch()
+      batch.sessions.push(session)
+      this.#batches.set(session, batch)
+    }
+    return batch.isVerified
+  }
+
+  /** Verifies all deferred sessions in the background, and keeps retrying while the coordination store is unavailable. */
+  async verifyAll(): Promise<void> {
+    const { clock, logger } = this.#services
+    const sessions = this.#deferred.length
+    while (this.#deferred.length > 0) {
+      await pause(clock, STEP_PAUSE_MS)
+      await this.#ports?.backgroundTurn()
+      if (this.#isStopped) return
+      const step = this.#deferred.slice(-SESSIONS_PER_STEP).filter(session => this.#isUndecided(session))
+      const results = await Promise.all(new Set(step.map(session => this.verify(session))))
+      if (!results.includes(false)) this.#deferred.splice(-SESSIONS_PER_STEP)
+    }
+    if (sessions > 0)
+      logger.info('verified the ownership of all stored sessions', { event: 'session.verified', sessions })
+  }
+
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  /** True if the session, were it stale, would publish and redistribute nothing while it waits for its verification. */
+  #isHarmless(session: Session, nowMs: number): boolean {
+    const { clientId, isPassive, will, disconnectedAtMs = nowMs, expiryIntervalSeconds } = session
+    if (!isPassive || will !== undefined || this.#services.presence?.hasCrashReport(clientId) === true) return false
+    if (session.queuedCount > 0 && session.orphanedMessages().length > 0) return false
+    return disconnectedAtMs + expiryIntervalSeconds * 1000 > nowMs + LIFETIME_MS_MIN
+  }
+
+  #isUndecided(session: Session): boolean {
+    return session.mayBeStale && this.#held.get(session.clientId) === session
+  }
+
+  #beginBatch(): Batch {
+    const sessions: Session[] = []
+    const endOfTurn = new Promise<void>(resolve => this.#services.clock.defer(resolve))
+    return { sessions, isVerified: endOfTurn.then(() => this.#verifyBatch(sessions)) }
+  }
+
+  async #verifyBatch(sessions: readonly Session[]): Promise<boolean> {
+    this.#gathering = undefined
+    const found = await this.#ports?.findSuperseded(sessions)
+    for (const session of sessions) this.#batches.delete(session)
+    if (found === undefined || this.#isStopped) return false
+    const superseded = new Set(found)
+    for (const session of sessions) {
+      // A session that began to migrate during the read has a newer record without being stale.
+      if (this.#isUndecided(session) && superseded.has(session.clientId)) this.#held.surrender(session.clientId)
+      session.mayBeStale = false
+    }
+    return true
+  }
+}

@@ -1,0 +1,58 @@
+import assert from 'node:assert/strict'
+import { ClusterLab } from '../faults/cluster-lab.ts'
+import { LabClient } from '../faults/lab-client.ts'
+import { replicasInSync } from '../faults/replicas-in-sync.ts'
+import { NetworkLab } from '../support/network-lab.ts'
+import { releasedSoftware } from './released-software.ts'
+import { readRelease } from './released.ts'
+
+const [NEW, OLD] = ['n0', 'n1']
+const TOPICS = ['a', 'b', 'c']
+
+describe('subscriptions that release 114a1152 stored', function () {
+  this.timeout(600_000)
+  let lab: ClusterLab
+
+  before(async function () {
+    const missing = await NetworkLab.unavailableReason()
+    if (missing !== undefined) {
+      console.warn(`      ${missing}`)
+      this.skip()
+    }
+    const software = await releasedSoftware((await readRelease('114a1152')).commit)
+    lab = await ClusterLab.start(2, { sessions: { copies: 2, drainTimeoutMs: 0 } }, { software })
+  })
+  after(() => lab?.close())
+
+  async function connect(nodeId: string, clientId: string): Promise<LabClient> {
+    const client = new LabClient(nodeId, lab.node(nodeId).mqtt, { clientId, clean: false, expirySeconds: 600 })
+    assert.equal((await client.connack)?.reasonCode, 0)
+    return client
+  }
+
+  const untilConverted = (layout: string): Promise<void> =>
+    lab.until(`the layout is ${layout}`, () => new RegExp(`layout\\W+${layout}`).test(lab.output))
+
+  it('become a list after the upgrade, and rows again for a replica host of that release, which can fail over', async () => {
+    const device = await connect(NEW, 'device')
+    for (const topic of TOPICS) await device.subscribe(topic)
+    device.end()
+    await lab.stop(OLD)
+    await lab.stop(NEW)
+    lab.upgrade(NEW)
+    await lab.startNode(NEW)
+    await untilConverted('list')
+
+    await lab.startNode(OLD)
+    await untilConverted('rows')
+    await replicasInSync(lab, [NEW, OLD])
+    await lab.kill(NEW)
+    await lab.destroyDisk(NEW)
+    const resumed = await connect(OLD, 'device')
+    const publisher = await connect(OLD, 'publisher')
+    for (const topic of TOPICS) publisher.publish(topic, topic)
+    await lab.until('all messages arrive', () => resumed.received.length >= TOPICS.length)
+    assert.deepEqual(resumed.received, TOPICS)
+    for (const client of [publisher, resumed]) client.end()
+  })
+})

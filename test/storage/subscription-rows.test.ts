@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
+import type { SubscriptionRecord } from '../../src/core/ports/storage/session-journal.ts'
+import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { encodeSubscription } from '../../src/storage/session-record-codec.ts'
+import { LIST_ENTRIES_MAX } from '../../src/storage/subscription-list.ts'
+import { loaded, session, subscription } from '../contract/session-journal-contract.ts'
+import { sessionJournal } from './harnesses.ts'
+
+const filters = fc.constantFrom('a', 'a/+', '#', '!', 'ü/😀', '$share/g/a', 'x'.repeat(1200), 'y'.repeat(1200))
+const subscriptions: fc.Arbitrary<SubscriptionRecord> = fc.record(
+  {
+    filter: filters,
+    qos: fc.constantFrom(0, 1, 2),
+    noLocal: fc.boolean(),
+    retainAsPublished: fc.boolean(),
+    subscriptionIdentifier: fc.constantFrom(undefined, 1, 268_435_455),
+    fromPosition: fc.constantFrom(0, 2 ** 52),
+    isLeft: fc.constant(true),
+  },
+  { requiredKeys: ['filter', 'qos', 'noLocal', 'retainAsPublished', 'subscriptionIdentifier'], noNullPrototype: true },
+)
+const steps = fc.oneof(
+  { arbitrary: subscriptions, weight: 2 },
+  fc.record({ remove: filters }),
+  fc.record({ layout: fc.constantFrom('list', 'rows'), converts: fc.boolean() }),
+  fc.constantFrom('restart', 'share'),
+)
+
+describe('The stored subscriptions of a session', function () {
+  this.timeout(60_000)
+
+  it('survive any sequence of changes, conversions and restarts, and are deleted with the session', async () => {
+    const property = fc.asyncProperty(fc.array(steps, { minLength: 20 }), async sequence => {
+      const { store, keys, ...lab } = open()
+      let { journal } = lab
+      const expected = new Map<string, SubscriptionRecord>()
+      let source = { size: 0, records: () => [...expected.values()] }
+      await keys()
+      for (const step of sequence) {
+        const before = store.appended
+        if (step === 'restart') await loaded((journal = sessionJournal(store)))
+        else if (step === 'share') journal.shareFilters('c', (source = { ...source, size: expected.size }))
+        else if ('layout' in step) {
+          const conversion = journal.setLayout(step.layout)
+          if (step.converts) conversion.next()
+          if (step.converts && step.layout === 'rows') assert.ok(!(await keys()).includes('1/##'))
+        } else if ('remove' in step) {
+          journal.unshareFilters('c', source)
+          journal.deleteSubscription('c', step.remove)
+          expected.delete(step.remove)
+        } else {
+          journal.unshareFilters('c', source)
+          journal.putSubscription('c', step)
+          expected.set(step.filter, step)
+        }
+        assert.ok(store.appended <= before + 1, 'a crash could split the change')
+        await keys()
+        const [stored] = await loaded(sessionJournal(store))
+        assert.deepEqual(new Set(stored?.subscriptions), new Set(expected.values()))
+      }
+      journal.deleteSession('c')
+      assert.deepEqual(await keys(), [])
+    })
+    await fc.assert(property, { numRuns: 60 })
+  })
+
+  it('share one row until they no longer fit', async () => {
+    const { journal, keys } = open()
+    for (let i = 0; i < LIST_ENTRIES_MAX; i++) journal.putSubscription('c', subscription(`t/${i}`))
+    assert.deepEqual(await keys(), ['0', '1/##'])
+    journal.putSubscription('c', subscription('one more'))
+    assert.equal((await keys()).length, LIST_ENTRIES_MAX + 2)
+  })
+
+  it('are converted while the session is staged', async () => {
+    const { journal, keys } = open()
+    journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
+    journal.stage('c', { type: 'subscription', subscription: subscription('a') })
+    journal.setLayout('rows').next()
+    assert.deepEqual(await keys(), ['0', '~0', '~1/a'])
+  })
+
+  for (const key of ['session/c/1/#', 'session/c/1/b']) {
+    it(`fail to load with STORE_CORRUPT if the row ${key} exists beside the list`, async () => {
+      const { journal, store, keys } = open()
+      journal.putSubscription('c', subscription('a'))
+      store.append([{ type: 'put', key, value: encodeSubscription(key, subscription('')) }])
+      await keys()
+      await assert.rejects(loaded(sessionJournal(store)), { code: 'STORE_CORRUPT', message: /stored twice/ })
+    })
+  }
+})
+
+/** Returns a journal with the session `c`. `keys` commits, and lists that session's keys without their prefix. */
+function open() {
+  const clock = new VirtualClock()
+  const store = new MemoryStore({ clock })
+  const journal = sessionJournal(store)
+  journal.putSession(session('c'))
+  const keys = async (): Promise<string[]> => {
+    await clock.advance(1)
+    return (await store.page('session/', 'session0', 100)).map(([key]) => key.slice('session/c/'.length))
+  }
+  return { store, journal, keys }
+}
