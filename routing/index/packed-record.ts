@@ -33,7 +33,8 @@ export function packRecord(subscriptions: readonly LocalSubscription[], hashed: 
       (retainAsPublished ? RETAIN_AS_PUBLISHED : 0) |
       (hashed[i] ? HASHED : 0)
     fields[1 + 2 * i] = hashed[i] ? filter.slice(prefix.length) : filter
-    fields[2 + 2 * i] = `${OPTIONS[flags]}${subscriptionIdentifiers[0] ?? ''}`
+    const options = OPTIONS[flags] as string
+    fields[2 + 2 * i] = subscriptionIdentifiers.length === 0 ? options : `${options}${subscriptionIdentifiers[0]}`
   }
   // Unlike concatenation, `join` yields a flat string that holds no reference to its parts.
   return fields.join('\0')
@@ -90,7 +91,9 @@ function commonPrefix(subscriptions: readonly LocalSubscription[], hashed: reado
     if (hashed[i] !== true) continue
     const { filter } = subscriptions[i] as LocalSubscription
     prefix ??= filter
-    if (filter.startsWith(prefix)) continue
+    // V8 compares whole strings much faster than `startsWith` compares their characters.
+    const head = filter.substring(0, prefix.length)
+    if (head === prefix) continue
     let length = 0
     while (filter.charCodeAt(length) === prefix.charCodeAt(length)) length++
     prefix = prefix.slice(0, length)

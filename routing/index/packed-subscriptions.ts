@@ -62,13 +62,17 @@ export class PackedSubscriptions {
     const slot = this.#freeSlots.pop() ?? this.#records.length
     this.#records[slot] = ''
     this.#subscribers[slot] = subscriber
-    const hashed = subscriptions.map(subscription => {
+    const hashes = subscriptions.map(({ filter }) => this.#hashOf(filter))
+    // A separate loop lets the CPU overlap its cache misses, which dominate an insertion into a large table.
+    const mayExist = hashes.map(hash => this.#table.mayHave(hash))
+    const hashed = subscriptions.map((subscription, i) => {
       const { filter } = subscription
       const shape = hasWildcard(filter) ? shapeOf(filter) : undefined
-      const hash = this.#hashOf(filter)
+      const hash = hashes[i] as number
+      const isNew = mayExist[i] === false || this.#table.find(hash, filter, this.#holds) === -1
       const hasRoom =
         shape === undefined || this.#shapes.has(shape) || this.#shapes.size < limits.wildcardShapesMax
-      if (!place(subscription, hasRoom && this.#table.find(hash, filter, this.#holds) === -1)) return false
+      if (!place(subscription, hasRoom && isNew)) return false
       this.#table.add(hash, slot)
       if (shape !== undefined) this.#countShape(shape, 1)
       return true

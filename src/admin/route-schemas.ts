@@ -6,6 +6,9 @@ import { errorSchema } from './routes/status-schemas.ts'
 
 type JsonSchema = Record<string, unknown>
 
+/** Converted only once, since all routes have it and each conversion delays a node's start. */
+const errorJsonSchema = z.toJSONSchema(errorSchema, { target: 'openapi-3.0' })
+
 /** Converts a zod schema to the JSON Schema that validates and documents a request. */
 export function jsonSchema(schema: z.ZodType): JsonSchema {
   return z.toJSONSchema(schema, { target: 'openapi-3.0', io: 'input' })
@@ -16,7 +19,7 @@ export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): 
   return Object.fromEntries(
     Object.entries({ ...byStatus, '4xx': errorSchema, '5xx': errorSchema }).map(([status, schema]) => [
       status,
-      z.toJSONSchema(schema, { target: 'openapi-3.0' }),
+      schema === errorSchema ? structuredClone(errorJsonSchema) : z.toJSONSchema(schema, { target: 'openapi-3.0' }),
     ]),
   )
 }

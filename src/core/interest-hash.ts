@@ -51,8 +51,8 @@ export class TopicHasher {
   /** Hashes `text` into `low` and `high`. */
   hash(text: string): void {
     const { length } = text
-    let a = this.#seedLow
-    let b = this.#seedHigh
+    let a = this.#seedLow | 0
+    let b = this.#seedHigh | 0
     let i = 0
     for (; i + 1 < length; i += 2) {
       const two = text.charCodeAt(i) | (text.charCodeAt(i + 1) << 16)

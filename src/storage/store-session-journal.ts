@@ -19,6 +19,7 @@ import type {
   WillRecord,
 } from '../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../core/ports/storage/store.ts'
+import { BatchedReads } from './batched-reads.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
 import { corrupt } from './record-seal.ts'
@@ -64,6 +65,7 @@ interface OrphanSet {
  */
 export class StoreSessionJournal implements SessionJournal {
   readonly #writer: JournalWriter
+  readonly #reads: BatchedReads
   readonly #rows = new RowsByClient()
   readonly #staged = new Map<ClientId, SessionRows>()
   readonly #orphanSets = new Map<OrphanSetId, OrphanSet>()
@@ -75,6 +77,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   constructor(writer: JournalWriter) {
     this.#writer = writer
+    this.#reads = new BatchedReads(writer)
   }
 
   get appended(): number {
@@ -241,7 +244,7 @@ export class StoreSessionJournal implements SessionJournal {
     if (max === 1) {
       // Many offline sessions have a single message, and a lookup costs far less than an iterator.
       const key = queuedKey(prefix, position)
-      const value = await this.#writer.get(key)
+      const value = await this.#reads.get(key)
       if (value !== undefined) return [decodeQueueEntry(key, value, position)]
     }
     const page = await this.#writer.page(queuedKey(prefix, position), queueEnd(prefix), max)

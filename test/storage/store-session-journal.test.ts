@@ -133,6 +133,20 @@ describe('StoreSessionJournal', function () {
     assert.deepEqual([sequences, store.appended], [[1, 1], 1])
   })
 
+  it('gives each session its own message when several queues are read in the same turn', async () => {
+    const { store, commit } = memory()
+    const journal = sessionJournal(store)
+    const positions = [3, 1, 2]
+    for (const position of positions) {
+      journal.putSession(session(`c${position}`))
+      journal.enqueue(`c${position}`, message(position))
+    }
+    await commit([{ type: 'del', key: 'other' }])
+    const queues = await Promise.all(positions.map(position => journal.readQueue(`c${position}`, position, 1)))
+    const payloads = queues.flat().map(entry => 'publication' in entry && String(entry.publication.payload))
+    assert.deepEqual(payloads, ['message 3', 'message 1', 'message 2'])
+  })
+
   it('yields sessions one at a time while loading', async () => {
     const { store, commit } = memory()
     const journal = sessionJournal(store)

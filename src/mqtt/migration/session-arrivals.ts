@@ -169,6 +169,7 @@ export class SessionArrivals implements ArrivingSessions {
 
   /** After a restart, resumes a migrated session's deduplication and its wait for migration tails. */
   restored(session: Session, { known: noted, rest }: Pick<StoredSession, 'known' | 'rest'>): void {
+    if (noted.length === 0 && session.tails.length === 0) return
     const known = noted.length === 0 ? noted : [...noted, ...(rest?.ids ?? []).map(id => ({ id }))]
     const { waits } = this.#components
     closeFinishedTails(session.queue, session.tails)

@@ -233,7 +233,7 @@ export class Session implements LocalDelivery {
     this.will = stored.will
     if (departure?.isWithdrawn !== true) this.subscriptions.restore(stored.subscriptions)
     const { inflightMax } = this.#services.options
-    const held = heldFrom(this.tails)
+    const held = stored.queue.length === 0 ? Infinity : heldFrom(this.tails)
     // The journal has no sent flags. Without `sent`, assume that the first `inflightMax` messages were sent, except those held for a tail.
     for (const entry of stored.queue) {
       const mayBeSent = this.queuedCount < inflightMax && entry.position < held
