@@ -7,17 +7,18 @@ interface Batch {
 
 /** Combines the lookups made before the next microtask into one, because waking LevelDB's thread costs more than a lookup. */
 export class BatchedReads {
-  readonly #store: Pick<Store, 'getMany'>
+  readonly #store: Pick<Store, 'get' | 'getMany'>
   #gathering: Batch | undefined
 
-  constructor(store: Pick<Store, 'getMany'>) {
+  constructor(store: Pick<Store, 'get' | 'getMany'>) {
     this.#store = store
   }
 
-  async get(key: string): Promise<Uint8Array | undefined> {
+  get(key: string): Promise<Uint8Array | undefined> {
     const { keys, values } = (this.#gathering ??= this.#begin())
     const index = keys.push(key) - 1
-    return (await values)[index]
+    // A corrupt row fails the whole batch, but must fail only its own lookup.
+    return values.then(found => found[index], () => this.#store.get(key))
   }
 
   #begin(): Batch {
