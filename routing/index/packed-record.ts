@@ -34,7 +34,8 @@ export function packRecord(subscriptions: readonly LocalSubscription[], hashed: 
       (hashed[i] ? HASHED : 0)
     fields[1 + 2 * i] = hashed[i] ? filter.slice(prefix.length) : filter
     const options = OPTIONS[flags] as string
-    fields[2 + 2 * i] = subscriptionIdentifiers.length === 0 ? options : `${options}${subscriptionIdentifiers[0]}`
+    fields[2 + 2 * i] =
+      subscriptionIdentifiers.length === 0 ? options : `${options}${subscriptionIdentifiers[0]}`
   }
   // Unlike concatenation, `join` yields a flat string that holds no reference to its parts.
   return fields.join('\0')

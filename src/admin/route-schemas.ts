@@ -19,7 +19,9 @@ export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): 
   return Object.fromEntries(
     Object.entries({ ...byStatus, '4xx': errorSchema, '5xx': errorSchema }).map(([status, schema]) => [
       status,
-      schema === errorSchema ? structuredClone(errorJsonSchema) : z.toJSONSchema(schema, { target: 'openapi-3.0' }),
+      schema === errorSchema
+        ? structuredClone(errorJsonSchema)
+        : z.toJSONSchema(schema, { target: 'openapi-3.0' }),
     ]),
   )
 }

@@ -22,7 +22,12 @@ import { errorMessage, GrapevineError } from '../core/errors.ts'
 import type { AccessPolicy } from '../core/ports/access-policy.ts'
 import type { ByteStream } from '../core/ports/byte-stream.ts'
 import type { Timer } from '../core/ports/clock.ts'
-import { FAILOVER_VERSION, JOURNAL_VERSION, type Member, type MemberReplica } from '../core/ports/membership.ts'
+import {
+  FAILOVER_VERSION,
+  JOURNAL_VERSION,
+  type Member,
+  type MemberReplica,
+} from '../core/ports/membership.ts'
 import type {
   ClusterStatus,
   Metric,

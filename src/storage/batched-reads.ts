@@ -18,7 +18,10 @@ export class BatchedReads {
     const { keys, values } = (this.#gathering ??= this.#begin())
     const index = keys.push(key) - 1
     // A corrupt row fails the whole batch, but must fail only its own lookup.
-    return values.then(found => found[index], () => this.#store.get(key))
+    return values.then(
+      found => found[index],
+      () => this.#store.get(key),
+    )
   }
 
   #begin(): Batch {

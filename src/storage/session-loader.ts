@@ -121,7 +121,12 @@ function beginSession({ clientId, slot }: SessionKey, key: string, value: Uint8A
   return { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
 }
 
-function addSubscriptions({ stored, rows }: LoadedSession, key: string, filter: string, value: Uint8Array): void {
+function addSubscriptions(
+  { stored, rows }: LoadedSession,
+  key: string,
+  filter: string,
+  value: Uint8Array,
+): void {
   if (filter === LIST_FILTER ? stored.subscriptions.length > 0 : rows.subscriptions.isList)
     throw corrupt(key, 'the subscriptions of its session are stored twice')
   if (filter === LIST_FILTER) {

@@ -2,14 +2,7 @@ import type { ClientId } from '../core/ids.ts'
 import { PositionSet } from '../core/collections/position-set.ts'
 import type { FilterSource, SubscriptionLayout } from '../core/ports/storage/session-journal.ts'
 import type { StoreOperation } from '../core/ports/storage/store.ts'
-import {
-  clientPrefix,
-  queuedKey,
-  receivedKey,
-  sessionKey,
-  willKey,
-  type Slot,
-} from './session-keys.ts'
+import { clientPrefix, queuedKey, receivedKey, sessionKey, willKey, type Slot } from './session-keys.ts'
 import { SubscriptionRows } from './subscription-rows.ts'
 
 /**
@@ -66,7 +59,10 @@ export class SessionRows {
   /** Returns the operations that delete all rows, starting with the session record. */
   deletes(): StoreOperation[] {
     const { prefix, positions, received, known } = this
-    const batch: StoreOperation[] = [{ type: 'del', key: sessionKey(prefix) }, ...this.subscriptions.deletes(prefix)]
+    const batch: StoreOperation[] = [
+      { type: 'del', key: sessionKey(prefix) },
+      ...this.subscriptions.deletes(prefix),
+    ]
     for (const position of positions ?? []) batch.push({ type: 'del', key: queuedKey(prefix, position) })
     for (const packetId of received ?? []) batch.push({ type: 'del', key: receivedKey(prefix, packetId) })
     for (const key of known ?? []) batch.push({ type: 'del', key })
@@ -110,7 +106,8 @@ export class RowsByClient {
   /** A live view of the sessions for which `SubscriptionRows.isConvertible` holds. */
   *convertible(layout: SubscriptionLayout): Iterable<readonly [ClientId, SessionRows]> {
     for (const [clientId, held] of this.#held) {
-      const isConvertible = held instanceof SessionRows ? held.subscriptions.isConvertible(layout) : layout === 'rows'
+      const isConvertible =
+        held instanceof SessionRows ? held.subscriptions.isConvertible(layout) : layout === 'rows'
       if (isConvertible) yield [clientId, this.get(clientId) as SessionRows]
     }
   }

@@ -203,7 +203,10 @@ export class StoreSessionJournal implements SessionJournal {
 
   deleteSubscription(clientId: ClientId, filter: string): number {
     const rows = this.#rows.get(clientId) ?? new SessionRows(clientId, this.#freeSlot(clientId))
-    return this.#writeSubscriptions(rows, rows.subscriptions.change(rows.prefix, filter, undefined, this.#layout))
+    return this.#writeSubscriptions(
+      rows,
+      rows.subscriptions.change(rows.prefix, filter, undefined, this.#layout),
+    )
   }
 
   #writeSubscriptions(rows: SessionRows, batch: readonly StoreOperation[]): number {

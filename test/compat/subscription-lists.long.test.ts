@@ -25,7 +25,11 @@ describe('subscriptions that release 114a1152 stored', function () {
   after(() => lab?.close())
 
   async function connect(nodeId: string, clientId: string): Promise<LabClient> {
-    const client = new LabClient(nodeId, lab.node(nodeId).mqtt, { clientId, clean: false, expirySeconds: 600 })
+    const client = new LabClient(nodeId, lab.node(nodeId).mqtt, {
+      clientId,
+      clean: false,
+      expirySeconds: 600,
+    })
     assert.equal((await client.connack)?.reasonCode, 0)
     return client
   }

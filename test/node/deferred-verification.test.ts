@@ -32,7 +32,8 @@ describe('A restarted node that serves before it has verified all stored session
   afterEach(() => assert.deepEqual(world.uncaughtErrors, []))
 
   const held = () => home.broker?.mqtt.sessions.sessions.get('device')
-  const wasPresent = () => world.history.connections.findLast(({ clientId }) => clientId === 'device')?.sessionPresent
+  const wasPresent = () =>
+    world.history.connections.findLast(({ clientId }) => clientId === 'device')?.sessionPresent
 
   /** Stores enough sessions ahead of the device's for its verification to be deferred, and starts the node. */
   async function start({ isDeferred } = { isDeferred: true }): Promise<void> {

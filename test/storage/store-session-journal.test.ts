@@ -142,7 +142,9 @@ describe('StoreSessionJournal', function () {
       journal.enqueue(`c${position}`, message(position))
     }
     await commit([{ type: 'del', key: 'other' }])
-    const queues = await Promise.all(positions.map(position => journal.readQueue(`c${position}`, position, 1)))
+    const queues = await Promise.all(
+      positions.map(position => journal.readQueue(`c${position}`, position, 1)),
+    )
     const payloads = queues.flat().map(entry => 'publication' in entry && String(entry.publication.payload))
     assert.deepEqual(payloads, ['message 3', 'message 1', 'message 2'])
   })

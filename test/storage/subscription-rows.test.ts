@@ -8,7 +8,16 @@ import { LIST_ENTRIES_MAX } from '../../src/storage/subscription-list.ts'
 import { loaded, session, subscription } from '../contract/session-journal-contract.ts'
 import { sessionJournal } from './harnesses.ts'
 
-const filters = fc.constantFrom('a', 'a/+', '#', '!', 'ü/😀', '$share/g/a', 'x'.repeat(1200), 'y'.repeat(1200))
+const filters = fc.constantFrom(
+  'a',
+  'a/+',
+  '#',
+  '!',
+  'ü/😀',
+  '$share/g/a',
+  'x'.repeat(1200),
+  'y'.repeat(1200),
+)
 const subscriptions: fc.Arbitrary<SubscriptionRecord> = fc.record(
   {
     filter: filters,
@@ -19,7 +28,10 @@ const subscriptions: fc.Arbitrary<SubscriptionRecord> = fc.record(
     fromPosition: fc.constantFrom(0, 2 ** 52),
     isLeft: fc.constant(true),
   },
-  { requiredKeys: ['filter', 'qos', 'noLocal', 'retainAsPublished', 'subscriptionIdentifier'], noNullPrototype: true },
+  {
+    requiredKeys: ['filter', 'qos', 'noLocal', 'retainAsPublished', 'subscriptionIdentifier'],
+    noNullPrototype: true,
+  },
 )
 const steps = fc.oneof(
   { arbitrary: subscriptions, weight: 2 },

@@ -133,7 +133,9 @@ export class SessionEstablisher {
     if (session?.mayBeStale !== true) return ownership.claim(claim)
     return this.#components.verification
       .verify(session)
-      .then(isVerified => (isVerified ? ownership.claim(claim) : { status: 'refused', reason: 'unavailable' }))
+      .then(isVerified =>
+        isVerified ? ownership.claim(claim) : { status: 'refused', reason: 'unavailable' },
+      )
   }
 
   #onClaimed(clientId: ClientId, claimed: ConnectRequest | undefined, answer: ClaimAnswer): void {

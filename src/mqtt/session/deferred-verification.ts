@@ -89,7 +89,8 @@ export class DeferredVerification {
   /** True if the session, were it stale, would publish and redistribute nothing while it waits for its verification. */
   #isHarmless(session: Session, nowMs: number): boolean {
     const { clientId, isPassive, will, disconnectedAtMs = nowMs, expiryIntervalSeconds } = session
-    if (!isPassive || will !== undefined || this.#services.presence?.hasCrashReport(clientId) === true) return false
+    if (!isPassive || will !== undefined || this.#services.presence?.hasCrashReport(clientId) === true)
+      return false
     if (session.queuedCount > 0 && session.orphanedMessages().length > 0) return false
     return disconnectedAtMs + expiryIntervalSeconds * 1000 > nowMs + LIFETIME_MS_MIN
   }
@@ -112,7 +113,8 @@ export class DeferredVerification {
     const superseded = new Set(found)
     for (const session of sessions) {
       // A session that began to migrate during the read has a newer record without being stale.
-      if (this.#isUndecided(session) && superseded.has(session.clientId)) this.#held.surrender(session.clientId)
+      if (this.#isUndecided(session) && superseded.has(session.clientId))
+        this.#held.surrender(session.clientId)
       session.mayBeStale = false
     }
     return true

@@ -224,7 +224,8 @@ export class Session implements LocalDelivery {
 
   /** Initializes a new session from the journal or from a migration. `sent`: the positions already sent, if known. */
   restore(stored: StoredSession, sent?: ReadonlySet<number>): void {
-    const { expiryIntervalSeconds, disconnectedAtMs, departure, tails, floors, gaps, hadWills } = stored.session
+    const { expiryIntervalSeconds, disconnectedAtMs, departure, tails, floors, gaps, hadWills } =
+      stored.session
     this.isJournaled = true
     this.expiryIntervalSeconds = expiryIntervalSeconds
     this.disconnectedAtMs = disconnectedAtMs
