@@ -66,6 +66,10 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
     return this.#byteCount
   }
 
+  reserve(count: number): void {
+    this.#topics.reserve(count)
+  }
+
   set(publication: Publication): void {
     const { topic } = publication
     const known = this.#topics.find(topic)

@@ -14,6 +14,8 @@ export const NONE = -1
 const NODES_MIN = 16
 /** The longest topic that MQTT allows. */
 const TOPIC_BYTES_MAX = 65_535
+/** Scratch buffer of `topicOf`, with space for one more slash. */
+const path = Buffer.allocUnsafeSlow(TOPIC_BYTES_MAX + 1)
 
 export class TopicTable {
   readonly names = new TopicNames()
@@ -30,17 +32,19 @@ export class TopicTable {
   #end = 1
   /** Head of the free list, which is linked through `#nexts`. */
   #free = NONE
-  /** The first node in each of the hash table's `#end` slots, or 0. The table grows one slot at a time, by linear hashing. */
+  /** The first node in each of the hash table's slots, or 0. The table grows one slot at a time, by linear hashing. */
   #slots = new Int32Array(NODES_MIN)
-  /** The next node in the same slot, or 0. */
-  #chains = new Int32Array(NODES_MIN)
-  #hashes = new Int32Array(NODES_MIN)
+  #slotCount = 1
+  /** Two values per node, side by side to save a cache miss: its hash, and the next node in its slot or 0. */
+  #chains = new Int32Array(2 * NODES_MIN)
   /** The latest lookup, because storing one message looks its topic up several times. */
   #lastTopic: string | undefined
   #lastNode: number | undefined
+  /** Where the latest lookup left the tree, which is where `add` continues. Offsets are into `#text`. */
+  readonly #branch = { parent: ROOT, child: NONE, start: 0, end: 0 }
 
-  /** Scratch buffer for the current topic and one more slash. */
-  readonly #text = Buffer.allocUnsafeSlow(TOPIC_BYTES_MAX + 1)
+  /** The bytes of `#lastTopic`. */
+  readonly #text = Buffer.allocUnsafeSlow(TOPIC_BYTES_MAX)
   readonly #secret: number
   readonly #multiplier: number
 
@@ -55,24 +59,24 @@ export class TopicTable {
     return this.#end
   }
 
+  /** Enlarges the hash table for about this many topics, which is much cheaper while it is empty. */
+  reserve(count: number): void {
+    while (this.#slotCount < count) this.#addSlot()
+  }
+
   /** Marks the topic as in use and returns its node. */
   add(topic: string): number {
-    const bytes = this.#text
-    const length = bytes.write(topic)
-    let node = ROOT
-    let start = 0
-    while (start <= length) {
-      const child = this.#find(node, bytes, start, levelEnd(bytes, start, length))
-      if (child === NONE) {
-        node = this.#addChild(node, bytes, start, length)
-        break
-      }
-      const shared = this.names.sharedLength(child, bytes, start, length)
-      node = shared === this.names.lengthOf(child) ? child : this.#split(child, shared)
+    const known = this.find(topic)
+    if (known !== undefined) return known
+    const { child, end } = this.#branch
+    let { parent: node, start } = this.#branch
+    if (child !== NONE) {
+      const shared = this.names.sharedLength(child, this.#text, start, end)
+      node = this.#split(child, shared)
       start += shared + 1
     }
+    if (start <= end) node = this.#addChild(node, this.#text, start, end)
     this.#isUsed[node] = 1
-    this.#lastTopic = topic
     this.#lastNode = node
     return node
   }
@@ -85,32 +89,35 @@ export class TopicTable {
 
   #lookUp(topic: string): number | undefined {
     const bytes = this.#text
-    const length = bytes.write(topic)
-    let node = ROOT
-    let start = 0
-    while (start <= length) {
-      node = this.#find(node, bytes, start, levelEnd(bytes, start, length))
-      if (node === NONE) return undefined
-      const shared = this.names.sharedLength(node, bytes, start, length)
-      if (shared !== this.names.lengthOf(node)) return undefined
-      start += shared + 1
+    const branch = this.#branch
+    branch.parent = ROOT
+    branch.start = 0
+    branch.end = bytes.write(topic)
+    while (branch.start <= branch.end) {
+      const { parent, start, end } = branch
+      const child = (branch.child = this.#find(parent, bytes, start, levelEnd(bytes, start, end)))
+      if (child === NONE) return undefined
+      const shared = this.names.sharedLength(child, bytes, start, end)
+      if (shared !== this.names.lengthOf(child)) return undefined
+      branch.parent = child
+      branch.start += shared + 1
     }
-    return this.#isUsed[node] === 1 ? node : undefined
+    branch.child = NONE
+    return this.isUsed(branch.parent) ? branch.parent : undefined
   }
 
   /** Marks the node's topic as unused and prunes empty branches. */
   remove(node: number): void {
     // Split names are not merged, because devices that come and go would split them again.
     this.#isUsed[node] = 0
-    this.#lastTopic = undefined
     for (const listener of this.removalListeners) listener.onRemoved(node)
     this.#prune(node)
   }
 
   topicOf(node: number): string {
-    let start = this.#text.length
-    for (let at = node; at !== ROOT; at = this.parentOf(at)) start = this.names.prepend(at, this.#text, start)
-    return this.#text.toString('utf8', start + 1)
+    let start = path.length
+    for (let at = node; at !== ROOT; at = this.parentOf(at)) start = this.names.prepend(at, path, start)
+    return path.toString('utf8', start + 1)
   }
 
   isUsed(node: number): boolean {
@@ -141,6 +148,7 @@ export class TopicTable {
   }
 
   #prune(leaf: number): void {
+    this.#lastTopic = undefined
     let node = leaf
     while (node !== ROOT && !this.isUsed(node) && this.#children[node] === NONE && !this.#pins.has(node)) {
       this.#unlink(node)
@@ -156,9 +164,9 @@ export class TopicTable {
     for (
       let node = this.#slots[this.#slotOf(hash)] as number;
       node !== 0;
-      node = this.#chains[node] as number
+      node = this.#chains[2 * node + 1] as number
     ) {
-      if (this.#hashes[node] !== hash || this.#parents[node] !== parent) continue
+      if (this.#chains[2 * node] !== hash || this.#parents[node] !== parent) continue
       if (this.names.beginsWith(node, bytes, start, end)) return node
     }
     return NONE
@@ -191,9 +199,15 @@ export class TopicTable {
     const node = this.#end++
     if (node === this.#parents.length) this.#grow()
     this.#children[node] = NONE
-    // The new slot takes its nodes from the slot whose number differs only in the highest bit.
-    this.#rehash(node ^ (1 << (31 - Math.clz32(node))))
+    this.reserve(this.#end)
     return node
+  }
+
+  /** The new slot takes its nodes from the slot whose number differs only in the highest bit. */
+  #addSlot(): void {
+    const slot = this.#slotCount++
+    if (slot === this.#slots.length) this.#slots = grown(this.#slots, this.#slotCount)
+    this.#rehash(slot ^ (1 << (31 - Math.clz32(slot))))
   }
 
   /** Inserts a named node after its sibling `previous`, which is `NONE` for an only child. */
@@ -206,7 +220,7 @@ export class TopicTable {
       this.#join(node, this.#nexts[previous] as number)
       this.#join(previous, node)
     }
-    this.#hashes[node] = this.#hashOfNode(node)
+    this.#chains[2 * node] = this.#hashOfNode(node)
     this.#enter(node)
   }
 
@@ -214,7 +228,7 @@ export class TopicTable {
     const parent = this.parentOf(node)
     if (this.#children[parent] === node) this.#children[parent] = this.siblingOf(node)
     this.#join(this.#previous[node] as number, this.#nexts[node] as number)
-    this.#rehash(this.#slotOf(this.#hashes[node] as number), node)
+    this.#rehash(this.#slotOf(this.#chains[2 * node] as number), node)
   }
 
   #join(previous: number, next: number): void {
@@ -223,8 +237,8 @@ export class TopicTable {
   }
 
   #enter(node: number): void {
-    const slot = this.#slotOf(this.#hashes[node] as number)
-    this.#chains[node] = this.#slots[slot] as number
+    const slot = this.#slotOf(this.#chains[2 * node] as number)
+    this.#chains[2 * node + 1] = this.#slots[slot] as number
     this.#slots[slot] = node
   }
 
@@ -233,15 +247,15 @@ export class TopicTable {
     let node = this.#slots[slot] as number
     this.#slots[slot] = 0
     while (node !== 0) {
-      const next = this.#chains[node] as number
+      const next = this.#chains[2 * node + 1] as number
       if (node !== removed) this.#enter(node)
       node = next
     }
   }
 
   #slotOf(hash: number): number {
-    const mask = -1 >>> Math.clz32(this.#end)
-    return (hash & mask) < this.#end ? hash & mask : hash & (mask >>> 1)
+    const mask = -1 >>> Math.clz32(this.#slotCount)
+    return (hash & mask) < this.#slotCount ? hash & mask : hash & (mask >>> 1)
   }
 
   #hashOfNode(node: number): number {
@@ -262,8 +276,6 @@ export class TopicTable {
     this.#nexts = grown(this.#nexts, this.#end)
     this.#previous = grown(this.#previous, this.#end)
     this.#isUsed = grown(this.#isUsed, this.#end)
-    this.#slots = grown(this.#slots, this.#end)
-    this.#chains = grown(this.#chains, this.#end)
-    this.#hashes = grown(this.#hashes, this.#end)
+    this.#chains = grown(this.#chains, 2 * this.#parents.length)
   }
 }

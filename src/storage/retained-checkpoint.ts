@@ -31,6 +31,7 @@ const HEAD_KEY = 'retained-index'
 const SEGMENT_PREFIX = 'retained-index/'
 /** Loading a segment's row takes about as long as loading this many changes. */
 const SEGMENT_COST = 4
+const TYPICAL_CHANGE_BYTES = 50
 /** The log is compacted when loading it costs this many times as much as loading each entry once. */
 const COST_RATIO_MAX = 2
 /** Limits on the steps of one write during a compaction, and on their size. */
@@ -77,6 +78,7 @@ export class RetainedCheckpoint {
     }
     this.#oldest = this.#first = head.first
     this.#end = head.end
+    state.reserve(head.bytes / TYPICAL_CHANGE_BYTES)
     // Record this opening now, so that the checkpoint survives a crash during the load.
     this.#store.append(this.#headRow())
     for await (const page of pagesOf(this.#store, SEGMENT_PREFIX))
@@ -103,7 +105,7 @@ export class RetainedCheckpoint {
   }
 
   /** Checks every segment before any is applied, because a partial load could not be undone. */
-  async #verifiedHead(): Promise<CheckpointHead | undefined> {
+  async #verifiedHead(): Promise<(CheckpointHead & { readonly bytes: number }) | undefined> {
     const row = await this.#store.get(HEAD_KEY)
     if (row === undefined) return undefined
     if (!hasValidChecksum(HEAD_KEY, row)) return this.#reject('its head is damaged')
@@ -111,13 +113,15 @@ export class RetainedCheckpoint {
     if (head.opening !== this.#disk.openings.previous)
       return this.#reject('the store has since been copied, or opened without updating it')
     let next = head.first
+    let bytes = 0
     for await (const page of pagesOf(this.#store, SEGMENT_PREFIX))
       for (const [key, value] of page) {
         if (numberOf(key) < head.first) continue
         if (numberOf(key) !== next++ || !hasValidChecksum(key, value))
           return this.#reject('a segment is missing or damaged')
+        bytes += value.length
       }
-    return next === head.end ? head : this.#reject('its head does not match its last segment')
+    return next === head.end ? { ...head, bytes } : this.#reject('its head does not match its last segment')
   }
 
   #reject(reason: string): undefined {

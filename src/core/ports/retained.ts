@@ -46,7 +46,7 @@ export interface RetainedJournal {
 }
 
 /** The journal's entries in memory, including tombstones. Their payloads may be missing. */
-export interface RetainedState extends Pick<RetainedIndex, 'entries'> {
+export interface RetainedState extends Pick<RetainedIndex, 'entries' | 'reserve'> {
   count(): number
   set(entry: RetainedEntry): void
   delete(topic: string): void
@@ -99,6 +99,8 @@ export interface EntrySelection {
 
 /** In-memory index of retained messages that matches a filter without scanning every topic. */
 export interface RetainedIndex {
+  /** A hint at startup that about this many topics will be added. */
+  reserve(count: number): void
   /** Stores or replaces the topic's message. */
   set(publication: Publication): void
   /** Returns false if the topic had no message. */

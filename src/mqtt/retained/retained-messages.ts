@@ -139,6 +139,7 @@ export class RetainedMessages implements RetainedReplica {
   async restore(onEntry: () => void): Promise<void> {
     const state: RetainedState = {
       count: () => this.entryCount,
+      reserve: count => this.#index.reserve(count),
       entries: () => this.#entries(),
       delete: topic => this.#unset(topic),
       set: entry => {

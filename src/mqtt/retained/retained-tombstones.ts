@@ -11,7 +11,8 @@ export class RetainedTombstones {
   }
 
   get(topic: string): RetainedEntry | undefined {
-    return this.#entries.get(topic)
+    // A lookup hashes the topic even if the map is empty.
+    return this.size === 0 ? undefined : this.#entries.get(topic)
   }
 
   values(): IterableIterator<RetainedEntry> {
@@ -37,7 +38,7 @@ export class RetainedTombstones {
   }
 
   delete(topic: string): void {
-    if (!this.#entries.delete(topic)) return
+    if (this.size === 0 || !this.#entries.delete(topic)) return
     const bucket = retainedBucket(retainedHash(topic))
     const topics = this.#buckets[bucket]
     topics?.delete(topic)

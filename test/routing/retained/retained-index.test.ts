@@ -164,6 +164,7 @@ describe('TopicTreeRetainedIndex', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(topic, fc.nat(3), fc.nat(1)), { maxLength: 60 }), changes => {
         const index = new TopicTreeRetainedIndex(7)
+        index.reserve(changes.length)
         const model = new Map<string, RetainedEntry>()
         for (const [time, [name, bytes, kind]] of changes.entries()) {
           if (bytes === 0) {
