@@ -76,6 +76,8 @@ export class ForwardReceiver {
   retained: RetainedSink = { apply: () => false }
   readonly #components: ReceiverComponents
   readonly #senders = new Map<NodeId, Source>()
+  /** The senders with deliveries or refusals that are not reported yet, so that the work per commit does not grow with the cluster. */
+  readonly #unanswered = new Map<NodeId, Source>()
   readonly #supportsHold = new Set<NodeId>()
   #isAcceptDue = false
 
@@ -100,6 +102,7 @@ export class ForwardReceiver {
         unreported: [],
       }
       this.#senders.set(nodeId, sender)
+      this.#unanswered.delete(nodeId)
     }
     if (sender.isGreeted) return
     // Report refusals first: RESUME accepts everything up to its sequence, after which the peer could no longer redispatch them.
@@ -148,7 +151,8 @@ export class ForwardReceiver {
       this.backPressure.hold(new RemotePublisher(this.#components.transport, nodeId, sequence))
     if (storeSequence === undefined) this.#refuse(sender, sequence)
     incoming.delivered(sequence, storeSequence ?? 0, journal.committed)
-    this.#scheduleAccept()
+    this.#unanswered.set(nodeId, sender)
+    if (storeSequence === undefined || incoming.accepted === sequence) this.#scheduleAccept()
     return true
   }
 
@@ -253,9 +257,8 @@ export class ForwardReceiver {
   }
 
   onCommitted(upTo: number): void {
-    for (const { incoming } of this.#senders.values()) {
-      if (incoming.committed(upTo)) this.#scheduleAccept()
-    }
+    for (const { incoming } of this.#unanswered.values()) incoming.committed(upTo)
+    this.sendAccepts()
   }
 
   /** Schedules one cumulative ACCEPT per peer for the end of the event loop turn. */
@@ -272,13 +275,14 @@ export class ForwardReceiver {
 
   /** Sends pending ACCEPT frames. Also called when a full link has drained. */
   sendAccepts(): void {
-    for (const [nodeId, sender] of this.#senders) {
+    for (const [nodeId, sender] of this.#unanswered) {
       const { accepted } = sender.incoming
       if (!sender.isGreeted || !this.#sendRefusals(nodeId, sender) || accepted <= sender.reportedAccepted)
         continue
       const frame = encodePosition(frameKind.accept, accepted)
       if (!this.#components.transport.send(nodeId, 'forward', frame)) continue
       sender.reportedAccepted = accepted
+      if (!sender.incoming.isWaiting) this.#unanswered.delete(nodeId)
       this.#components.local.point.tracer?.accepted(nodeId, accepted)
     }
   }

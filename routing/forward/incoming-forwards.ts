@@ -25,6 +25,11 @@ export class IncomingForwards {
     return this.#accepted
   }
 
+  /** True while a delivery waits for the journal. */
+  get isWaiting(): boolean {
+    return this.#waiting.length > 0
+  }
+
   /** False for a duplicate, which must not be delivered again. */
   isNew(sequence: number): boolean {
     return sequence > this.#received

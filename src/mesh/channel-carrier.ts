@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { Stream } from '@libp2p/interface'
 import type { ByteStream } from '../core/ports/byte-stream.ts'
+import { LeanStream } from './lean-muxer.ts'
 
 /** The byte stream underneath a channel. */
 export type ChannelCarrier = Pick<ByteStream, 'write' | 'destroy' | 'listen'>
@@ -20,6 +21,7 @@ export function streamCarrier(stream: Stream): ChannelCarrier {
         if (data instanceof Uint8Array) listener.onData(data)
         else for (const chunk of data) listener.onData(chunk)
       })
+      if (stream instanceof LeanStream) stream.onChunk = chunk => listener.onData(chunk)
       // The stream may have closed while libp2p was still handing it over, before the close listener above was added.
       if (stream.status !== 'open') queueMicrotask(() => listener.onClose(undefined))
     },

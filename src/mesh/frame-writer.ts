@@ -96,6 +96,7 @@ export class FrameWriter {
 
   /** Writes as much as the sink accepts. */
   flush(): void {
+    if (this.#queuedBytes === 0 && this.#drainBelowBytes === 0) return
     this.#closeFrame()
     while (!this.#blocked && this.#fullAt < this.#full.length) {
       const chunk = this.#full[this.#fullAt] as Uint8Array
@@ -103,7 +104,7 @@ export class FrameWriter {
       this.#writeToSink(chunk)
     }
     if (this.#fullAt === this.#full.length) {
-      this.#full.length = this.#fullAt = 0
+      if (this.#fullAt > 0) this.#full.length = this.#fullAt = 0
       if (!this.#blocked && this.#tailEnd > this.#tailStart) {
         const start = this.#tailStart
         this.#tailStart = this.#tailEnd

@@ -12,6 +12,9 @@ const DATA_BYTES_MAX = 65_536
 /** The peer may not open a stream once a connection has this many. A connection normally carries about ten. */
 const STREAMS_MAX = 1024
 
+/** Output of this size is written at once, without being copied into one buffer. */
+const LARGE_OUTPUT_BYTES = 16 * 1024
+
 const frameTypes = { open: 0, data: 1, end: 2, reset: 3 } as const
 type FrameType = (typeof frameTypes)[keyof typeof frameTypes]
 
@@ -24,7 +27,9 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
   readonly #socket: TLSSocket
   readonly #streams = new Map<number, LeanStream>()
   #nextId: number
-  #isCorked = false
+  /** Headers and data of the frames that the next `#flush` writes. */
+  #output: Uint8Array[] = []
+  #outputBytes = 0
   /** Collects the header of the frame being read. */
   readonly #header = Buffer.alloc(HEADER_BYTES)
   #headerBytes = 0
@@ -63,17 +68,26 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
     const header = Buffer.allocUnsafe(HEADER_BYTES)
     header.writeUInt32BE(id, 0)
     header.writeUInt32BE(type * 2 ** 24 + bytes, 4)
-    if (!this.#isCorked) {
-      this.#isCorked = true
-      this.#socket.cork()
-      queueMicrotask(() => {
-        this.#isCorked = false
-        this.#socket.uncork()
-      })
+    if (this.#output.push(header) === 1) process.nextTick(this.#flush)
+    for (const part of data) this.#output.push(part)
+    this.#outputBytes += HEADER_BYTES + bytes
+    if (this.#outputBytes >= LARGE_OUTPUT_BYTES) this.#flush()
+    return !this.#socket.writableNeedDrain
+  }
+
+  readonly #flush = (): void => {
+    const output = this.#output
+    const bytes = this.#outputBytes
+    if (bytes === 0) return
+    this.#output = []
+    this.#outputBytes = 0
+    if (bytes < LARGE_OUTPUT_BYTES) {
+      this.#socket.write(Buffer.concat(output, bytes))
+      return
     }
-    let canSendMore = this.#socket.write(header)
-    for (const part of data) canSendMore = this.#socket.write(part)
-    return canSendMore
+    this.#socket.cork()
+    for (const part of output) this.#socket.write(part)
+    this.#socket.uncork()
   }
 
   #read(chunk: Uint8Array): void {
@@ -82,7 +96,7 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
       if (bytes > 0) {
         const end = Math.min(chunk.length, at + bytes)
         this.#bytesLeft -= end - at
-        this.#stream?.onData(at === 0 && end === chunk.length ? chunk : chunk.subarray(at, end))
+        this.#stream?.receive(at === 0 && end === chunk.length ? chunk : chunk.subarray(at, end))
         at = end
       } else {
         this.#header[this.#headerBytes++] = chunk[at++] as number
@@ -125,7 +139,10 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
   }
 }
 
-class LeanStream extends AbstractStream {
+/** A libp2p stream with shortcuts past libp2p's byte lists and events, which cost more than handling a small frame does. */
+export class LeanStream extends AbstractStream {
+  /** If set, receives data instead of the `message` event while no earlier data is buffered. */
+  onChunk: ((chunk: Uint8Array) => void) | undefined
   readonly #muxer: LeanMuxer
   readonly #id: number
 
@@ -133,6 +150,21 @@ class LeanStream extends AbstractStream {
     super(init)
     this.#muxer = muxer
     this.#id = id
+  }
+
+  receive(chunk: Uint8Array): void {
+    if (this.onChunk !== undefined && this.readStatus === 'readable' && this.readBufferLength === 0)
+      this.onChunk(chunk)
+    else this.onData(chunk)
+  }
+
+  override send(data: Parameters<AbstractStream['send']>[0]): boolean {
+    const isClear =
+      this.writeStatus === 'writable' && !this.writableNeedsDrain && this.writeBufferLength === 0
+    if (!isClear || !(data instanceof Uint8Array) || data.length > DATA_BYTES_MAX) return super.send(data)
+    const canSendMore = this.#muxer.write(this.#id, frameTypes.data, [data], data.length)
+    if (!canSendMore) this.onMuxerNeedsDrain()
+    return canSendMore
   }
 
   sendData(data: Parameters<AbstractStream['sendData']>[0]): ReturnType<AbstractStream['sendData']> {

@@ -48,8 +48,7 @@ export class Libp2pPeerTransport implements PeerTransport {
   readonly #peerListeners: PeerListener[] = []
   readonly #drainListeners: ((nodeId: NodeId, channel: PeerChannel) => void)[] = []
   readonly #linkListener: PeerLinkListener
-  readonly #dirty = new Set<PeerLink>()
-  #lastDirty: PeerLink | undefined
+  #dirty: PeerLink[] = []
   /** Peer id → the last reason its hello was refused, so that repeated dials produce only one warning. */
   readonly #refused = new Map<string, string>()
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
@@ -152,7 +151,7 @@ export class Libp2pPeerTransport implements PeerTransport {
       return false
     }
     if (!link.send(channel, frame, highWaterBytes)) return false
-    if (link !== this.#lastDirty) this.#markDirty(link)
+    if (!link.isFlushDue) this.#markDirty(link)
     return true
   }
 
@@ -166,7 +165,7 @@ export class Libp2pPeerTransport implements PeerTransport {
   ): boolean {
     const link = this.#connectors.get(nodeId)?.link
     if (link?.sendPiece(channel, head, source, start, end) !== true) return false
-    if (link !== this.#lastDirty) this.#markDirty(link)
+    if (!link.isFlushDue) this.#markDirty(link)
     return true
   }
 
@@ -203,15 +202,13 @@ export class Libp2pPeerTransport implements PeerTransport {
   }
 
   #markDirty(link: PeerLink): void {
-    this.#lastDirty = link
-    if (this.#dirty.size === 0) this.#components.clock.defer(() => this.#flush())
-    this.#dirty.add(link)
+    link.isFlushDue = true
+    if (this.#dirty.push(link) === 1) this.#components.clock.defer(this.#flush)
   }
 
-  #flush(): void {
-    const links = [...this.#dirty]
-    this.#dirty.clear()
-    this.#lastDirty = undefined
+  readonly #flush = (): void => {
+    const links = this.#dirty
+    this.#dirty = []
     for (const link of links) link.flush()
   }
 

@@ -41,6 +41,8 @@ export class PeerLink {
   readonly id: string
   readonly peer: PeerAddress
   features = 0
+  /** Set by the caller that has scheduled `flush`, which clears it. */
+  isFlushDue = false
   #state: 'handshaking' | 'up' | 'closed' = 'handshaking'
   readonly #options: PeerLinkOptions
   readonly #streams = new Map<PeerChannel, ChannelStream>()
@@ -105,6 +107,7 @@ export class PeerLink {
   }
 
   flush(): void {
+    this.isFlushDue = false
     if (this.#state !== 'up') return
     this.#hasSent = true
     for (const stream of this.#streams.values()) stream.writer.flush()

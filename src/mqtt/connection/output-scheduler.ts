@@ -15,7 +15,6 @@ export interface Flushable {
 export class OutputScheduler {
   readonly #clock: Clock
   #dirty: Flushable[] = []
-  #spare: Flushable[] = []
   #scheduled = false
   readonly #waitingForStore = new Set<Flushable>()
   readonly #stopped = new Set<Flushable>()
@@ -67,9 +66,7 @@ export class OutputScheduler {
   readonly #flushAll = (): void => {
     this.#scheduled = false
     const dirty = this.#dirty
-    this.#dirty = this.#spare
+    this.#dirty = []
     for (const connection of dirty) connection.flush()
-    dirty.length = 0
-    this.#spare = dirty
   }
 }
