@@ -32,6 +32,8 @@ export interface FailoverContext extends CoordinationContext {
 }
 
 const FAILURE_CHECK_INTERVAL_MS = 100
+/** Applies while the owners of all hosted replicas are members. */
+const IDLE_CHECK_INTERVAL_MS = 250
 /**
  * Failover delay for a node that migrated all its sessions, unless its machine has joined under another id. It is long, as only outboxes
  * for down nodes remain: a promoted replica would hold the node's id until those nodes return, so the node could not restart under it.
@@ -60,14 +62,22 @@ export class Failover {
 
   /** Call once this node is a member. */
   start(): void {
+    this.#checkEvery(FAILURE_CHECK_INTERVAL_MS, this.#context.clock.now())
+  }
+
+  #checkEvery(intervalMs: number, startedMs: number): void {
     const { clock, isMember } = this.#context
-    const startedMs = clock.now()
-    this.#checkTimer = clock.repeat(FAILURE_CHECK_INTERVAL_MS, () => {
-      for (const copy of this.#held()) {
+    this.#checkTimer?.cancel()
+    this.#checkTimer = clock.repeat(intervalMs, () => {
+      const held = this.#held()
+      for (const copy of held) {
         const { nodeId, heardMs = startedMs } = copy
         if (isMember(nodeId)) this.#incarnations.delete(nodeId)
         else if (!this.#checking.has(nodeId)) void this.#check(copy, clock.now() - heardMs)
       }
+      const isIdle = held.every(({ nodeId }) => isMember(nodeId))
+      const nextMs = isIdle ? IDLE_CHECK_INTERVAL_MS : FAILURE_CHECK_INTERVAL_MS
+      if (nextMs !== intervalMs) this.#checkEvery(nextMs, startedMs)
     })
   }
 

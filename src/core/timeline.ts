@@ -15,7 +15,7 @@ import type { TimelineMemory } from './ports/storage/timeline-memory.ts'
 export const WALL_CLOCK_GAP_MS_MAX = 30 * 24 * 3_600_000
 const SAVE_INTERVAL_MS = 60_000
 /** Interval between checks for system suspend. Short, because `now` lags by the suspend time until the next check. */
-const CHECK_INTERVAL_MS = 100
+const CHECK_INTERVAL_MS = 250
 /** Shorter reported suspends are measurement noise. */
 const SUSPEND_MS_MIN = 100
 /** A wall clock that deviates from its expected value by more than this is considered to have been set. */

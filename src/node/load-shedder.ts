@@ -11,6 +11,9 @@ import type { Metric } from '../core/ports/operator/node-status.ts'
 type Client = Parameters<LoadShedding['admitsConnect']>[0]
 
 const SAMPLE_INTERVAL_MS = 50
+/** Applies after `QUIET_SAMPLES` samples without an overload, a CONNECT or background work. */
+const QUIET_SAMPLE_INTERVAL_MS = 250
+const QUIET_SAMPLES = 20
 const DELAY_MS_MAX = 100
 /** Consecutive late samples before CONNECTs are delayed. A single stall, such as a garbage collection, causes only one. */
 const LATE_SAMPLES_FOR_CONNECTS = 5
@@ -31,6 +34,7 @@ export class LoadShedder implements LoadShedding {
   readonly #delayed = new Set<Client>()
   #timer: Timer | undefined
   #lateSamples = 0
+  #quietSamples = 0
   #urgentUntilMs = -Infinity
   #resumedAtMs = -Infinity
   #warnedAtMs = -Infinity
@@ -41,24 +45,21 @@ export class LoadShedder implements LoadShedding {
   constructor({ clock, logger }: { clock: Pick<Clock, 'now' | 'repeat'>; logger: Logger }) {
     this.#clock = clock
     this.#logger = logger
-    let sampledMs = clock.now()
-    this.#timer = clock.repeat(SAMPLE_INTERVAL_MS, () => {
-      const nowMs = clock.now()
-      const delayMs = nowMs - sampledMs - SAMPLE_INTERVAL_MS
-      sampledMs = nowMs
-      this.#onSample(nowMs, delayMs)
-    })
+    this.#sampleEvery(SAMPLE_INTERVAL_MS)
   }
 
   backgroundTurn(): Promise<void> {
+    this.#noteActivity()
     return this.#isPausing ? new Promise(resolve => this.#paused.push(resolve)) : Promise.resolve()
   }
 
   noteUrgentWork(): void {
+    this.#noteActivity()
     if (this.#timer !== undefined) this.#urgentUntilMs = this.#clock.now() + URGENT_MS
   }
 
   admitsConnect(client: Client): boolean {
+    this.#noteActivity()
     if (client === this.#admitting) this.#admitting = undefined
     else if (this.#isDelayingConnects) {
       if (!this.#delayed.has(client)) this.#connectsDelayed++
@@ -101,8 +102,28 @@ export class LoadShedder implements LoadShedding {
     return this.#lateSamples >= LATE_SAMPLES_FOR_CONNECTS
   }
 
+  #noteActivity(): void {
+    if (this.#quietSamples >= QUIET_SAMPLES && this.#timer !== undefined)
+      this.#sampleEvery(SAMPLE_INTERVAL_MS)
+    this.#quietSamples = 0
+  }
+
+  #sampleEvery(intervalMs: number): void {
+    // The clock may defer the first sample by up to an interval.
+    let dueMs = this.#clock.now() + 2 * intervalMs
+    this.#timer?.cancel()
+    this.#timer = this.#clock.repeat(intervalMs, () => {
+      const nowMs = this.#clock.now()
+      const delayMs = nowMs - dueMs
+      dueMs = nowMs + intervalMs
+      this.#onSample(nowMs, delayMs)
+    })
+  }
+
   #onSample(nowMs: number, delayMs: number): void {
     this.#lateSamples = delayMs > DELAY_MS_MAX ? this.#lateSamples + 1 : 0
+    if (this.#lateSamples > 0) this.#noteActivity()
+    else if (++this.#quietSamples === QUIET_SAMPLES) this.#sampleEvery(QUIET_SAMPLE_INTERVAL_MS)
     if (!this.#isPausing || nowMs - this.#resumedAtMs >= BACKGROUND_PAUSE_MS_MAX) {
       this.#resumedAtMs = nowMs
       for (const resume of this.#paused.splice(0)) resume()

@@ -27,6 +27,9 @@ const HEAP_COLLECTIBLE = 0.02
 const HEAP_RESERVE_BYTES = 32 * 1024 * 1024
 /** The disk stops counting as full when this multiple of `freeBytesMin` is free. */
 const DISK_RECOVERED = 1.25
+/** The disk is not checked again before it could be full at this write rate, for up to `DISK_PAUSE_MS_MAX`. */
+const DISK_BYTES_PER_MS = 4 * 1024 * 1024
+const DISK_PAUSE_MS_MAX = 2000
 const MIB = 1024 * 1024
 
 interface Components {
@@ -47,6 +50,7 @@ export class ResourceMonitor implements Capacity {
   /** A promoted replica did not fit. The data it loaded is garbage and must not make the heap count as full. */
   #hasReplicaGarbage = false
   #isDiskFull = false
+  #diskCheckAtMs = 0
   #freeBytes: number | undefined
 
   /** `freeBytesMin`: disk space to keep free; 0 allows the whole disk to be used. */
@@ -61,7 +65,7 @@ export class ResourceMonitor implements Capacity {
     await this.#checkDisk()
     this.#timer = this.#components.clock.repeat(INTERVAL_MS, () => {
       this.#checkHeap()
-      void this.#checkDisk()
+      if (this.#components.clock.now() >= this.#diskCheckAtMs) void this.#checkDisk()
     })
   }
 
@@ -144,6 +148,8 @@ export class ResourceMonitor implements Capacity {
   async #checkDisk(): Promise<void> {
     this.#freeBytes = await this.#components.resources.freeDiskBytes()
     if (this.#freeBytes === undefined) return
+    const pauseMs = Math.min(DISK_PAUSE_MS_MAX, (this.#freeBytes - this.#freeBytesMin) / DISK_BYTES_PER_MS)
+    this.#diskCheckAtMs = this.#components.clock.now() + pauseMs
     const isFull = this.#freeBytes < this.#freeBytesMin * (this.#isDiskFull ? DISK_RECOVERED : 1)
     if (isFull === this.#isDiskFull) return
     this.#isDiskFull = isFull

@@ -1,10 +1,10 @@
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type {
   HistogramMetric,
   Metric,
   NodeStatusSource,
   NumberMetric,
 } from '../core/ports/operator/node-status.ts'
+import { LoopDelay } from './loop-delay.ts'
 
 /** One node's metrics in the Prometheus text format. */
 export interface MetricsRegistry {
@@ -16,16 +16,13 @@ export interface MetricsRegistry {
 }
 
 const PREFIX = 'grapevine_'
-const LOOP_RESOLUTION_MS = 20
-const NANOSECONDS = 1e9
 
 /**
  * Creates a registry for one node; several may exist in one process. Node metrics get the prefix `grapevine_`, and
  * process metrics keep their standard names.
  */
 export function createMetricsRegistry(source: Pick<NodeStatusSource, 'metrics'>): MetricsRegistry {
-  const loopDelay = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS })
-  loopDelay.enable()
+  const loopDelay = new LoopDelay()
   return {
     contentType: 'text/plain; version=0.0.4; charset=utf-8',
     text: () => {
@@ -33,9 +30,7 @@ export function createMetricsRegistry(source: Pick<NodeStatusSource, 'metrics'>)
       const byName = Map.groupBy([...own, ...processMetrics(loopDelay)], ({ name }) => name)
       return `${Array.from(byName.values(), familyText).join('\n\n')}\n`
     },
-    close: () => {
-      loopDelay.disable()
-    },
+    close: () => loopDelay.close(),
   }
 }
 
@@ -79,7 +74,7 @@ function valueText(value: number): string {
   return Number.isFinite(value) || Number.isNaN(value) ? String(value) : value > 0 ? '+Inf' : '-Inf'
 }
 
-function processMetrics(loopDelay: ReturnType<typeof monitorEventLoopDelay>): NumberMetric[] {
+function processMetrics(loopDelay: LoopDelay): NumberMetric[] {
   const gauge = (name: string, help: string, read: () => number): NumberMetric => ({
     name,
     help,
@@ -116,11 +111,7 @@ function processMetrics(loopDelay: ReturnType<typeof monitorEventLoopDelay>): Nu
     gauge(
       'nodejs_eventloop_lag_p99_seconds',
       '99th percentile of the event loop’s delay since the last scrape.',
-      () => {
-        const seconds = loopDelay.percentile(99) / NANOSECONDS
-        loopDelay.reset()
-        return seconds
-      },
+      () => loopDelay.take(99) / 1000,
     ),
   ]
 }

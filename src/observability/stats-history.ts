@@ -1,10 +1,9 @@
-import { monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Metric } from '../core/ports/operator/node-status.ts'
+import { LoopDelay } from './loop-delay.ts'
 
 export const STATS_INTERVAL_MS = 2000
 /** Points per series, which cover ten minutes. */
 const POINTS_MAX = 300
-const LOOP_RESOLUTION_MS = 50
 
 /** One value per interval, oldest first. Rates are per second. */
 export interface StatsSeries {
@@ -29,7 +28,7 @@ export class StatsHistory {
   process: ProcessStats = { cpuPercent: 0, memoryBytes: process.memoryUsage.rss(), eventLoopDelayMs: 0 }
   readonly #metrics: ReadonlyMap<string, readonly Metric[]>
   /** Separate from the histogram of `/metrics`, which every scrape resets. */
-  readonly #loopDelay = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS })
+  readonly #loopDelay = new LoopDelay()
   readonly #timer = setInterval(() => this.record(performance.now()), STATS_INTERVAL_MS).unref()
   #last: ReturnType<typeof readCounters>
   #lastMs: number
@@ -38,7 +37,6 @@ export class StatsHistory {
     this.#metrics = Map.groupBy(metrics, ({ name }) => name)
     this.#last = readCounters(this.#metrics)
     this.#lastMs = nowMs
-    this.#loopDelay.enable()
   }
 
   /** Ends the current interval at the monotonic time `nowMs` and appends its values to the series. */
@@ -60,14 +58,13 @@ export class StatsHistory {
     this.process = {
       cpuPercent: tenths((100 * (now.cpuMs - last.cpuMs)) / elapsedMs),
       memoryBytes: process.memoryUsage.rss(),
-      eventLoopDelayMs: tenths(Math.max(0, this.#loopDelay.max / 1e6 - LOOP_RESOLUTION_MS)),
+      eventLoopDelayMs: tenths(this.#loopDelay.take(100)),
     }
-    this.#loopDelay.reset()
   }
 
   close(): void {
     clearInterval(this.#timer)
-    this.#loopDelay.disable()
+    this.#loopDelay.close()
   }
 }
 

@@ -10,7 +10,9 @@ const READ_MS_MAX = 10
 
 /** Periodic tasks with an interval from `TICK_MS` to `SHARED_MS_MAX` share one timer: waking up costs an idle node more than the tasks do. */
 const TICK_MS = 50
-const SHARED_MS_MAX = 1000
+const SHARED_MS_MAX = 10_000
+/** Tasks whose interval is a multiple of this run only at multiples of it, so that an idle node wakes no more often. */
+const COARSE_TICK_MS = 250
 
 interface PeriodicTask {
   readonly intervalMs: number
@@ -22,6 +24,7 @@ interface PeriodicTask {
 export class SystemClock implements Clock {
   readonly #periodic = new Set<PeriodicTask>()
   #ticker: Timer | undefined
+  #tickAtMs = Infinity
 
   now(): number {
     return performance.now()
@@ -60,27 +63,45 @@ export class SystemClock implements Clock {
     if (intervalMs < TICK_MS || intervalMs > SHARED_MS_MAX) return startInterval(intervalMs, task)
     const periodic = { intervalMs, run: task, dueMs: this.now() + intervalMs }
     this.#periodic.add(periodic)
-    this.#ticker ??= startInterval(TICK_MS, () => this.#tick())
+    this.#wakeAt(tickOf(periodic))
     return { cancel: () => void this.#periodic.delete(periodic) }
+  }
+
+  #wakeAt(atMs: number): void {
+    if (atMs >= this.#tickAtMs) return
+    this.#tickAtMs = atMs
+    this.#ticker?.cancel()
+    this.#ticker = this.schedule(atMs - this.now(), () => this.#tick())
   }
 
   #tick(): void {
     const nowMs = this.now()
-    for (const task of this.#periodic) {
-      // Node's timers may fire up to a millisecond early.
-      if (task.dueMs > nowMs + 1) continue
-      // Keeps the average rate, without catching up after a stall.
-      task.dueMs = Math.max(task.dueMs, nowMs - TICK_MS) + task.intervalMs
-      task.run()
+    try {
+      for (const task of this.#periodic) {
+        if (tickOf(task) > nowMs) continue
+        // Keeps the average rate, without catching up after a stall.
+        task.dueMs = Math.max(task.dueMs, nowMs - tickMsOf(task)) + task.intervalMs
+        task.run()
+      }
+    } finally {
+      let nextMs = (this.#tickAtMs = Infinity)
+      for (const task of this.#periodic) nextMs = Math.min(nextMs, tickOf(task))
+      this.#wakeAt(nextMs)
     }
-    if (this.#periodic.size > 0) return
-    this.#ticker?.cancel()
-    this.#ticker = undefined
   }
 
   defer(task: () => void): void {
     setImmediate(task)
   }
+}
+
+function tickMsOf({ intervalMs }: PeriodicTask): number {
+  return intervalMs % COARSE_TICK_MS === 0 ? COARSE_TICK_MS : TICK_MS
+}
+
+/** Returns the time of the first tick at which the task is due. */
+function tickOf(task: PeriodicTask): number {
+  return Math.ceil(task.dueMs / tickMsOf(task)) * tickMsOf(task)
 }
 
 function startInterval(intervalMs: number, task: () => void): Timer {

@@ -9,6 +9,7 @@ describe('Load shedding', () => {
   let shedder: LoadShedder
   let harness: MqttHarness
   let warnings: unknown[]
+  let intervalMs: () => number
   /** Runs the shedder's next `count` samples of the event loop delay, each `delayMs` late. */
   let sample: (count: number, delayMs: number) => Promise<void>
 
@@ -20,6 +21,7 @@ describe('Load shedding', () => {
       return { cancel: () => undefined }
     }
     warnings = []
+    intervalMs = () => next.intervalMs
     shedder = new LoadShedder({
       clock: { now: () => nowMs, repeat },
       logger: { ...silentLogger, warn: (_message, { event }) => void warnings.push(event) },
@@ -103,6 +105,16 @@ describe('Load shedding', () => {
     const patient = await harness.connect('patient')
     await sample(1, 200)
     assert.ok(isConnected(patient))
+  })
+
+  it('samples less often while the node is quiet, and still detects an overload', async () => {
+    await sample(25, 0)
+    assert.equal(intervalMs(), 250)
+    await sample(5, 200)
+    assert.deepEqual([intervalMs(), metrics()], [50, [2, 0]])
+    await sample(25, 0)
+    await harness.connect('a')
+    assert.equal(intervalMs(), 50)
   })
 
   it('keeps serving connected clients during an overload', async () => {

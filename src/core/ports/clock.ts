@@ -18,7 +18,7 @@ export interface Clock {
   suspendedMs(): number
   /** Runs `task` once, `delayMs` (≥ 0) from now. Real timers do not keep the process alive. */
   schedule(delayMs: number, task: () => void): Timer
-  /** Runs `task` every `intervalMs` (> 0), first after one interval, until cancelled. A real clock may defer it to a 50 ms tick. */
+  /** Runs `task` every `intervalMs` (> 0), first after one interval, until cancelled. A real clock may defer it by up to 250 ms. */
   repeat(intervalMs: number, task: () => void): Timer
   /** Runs `task` after the current I/O events are handled. Cheap; meant for flushing once per tick. Not cancellable. */
   defer(task: () => void): void
