@@ -57,11 +57,10 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   }
 
   get possible(): readonly NamedReplica[] {
-    const named = [
-      ...this.#eligible(),
-      ...this.#unsettled,
-      ...(this.#wanted === undefined ? [] : [this.#wanted]),
-    ]
+    const eligible = this.#eligible()
+    // The usual case, which every commit reads several times.
+    if (this.#unsettled.length === 0 && eligible[0] === this.#wanted) return eligible
+    const named = [...eligible, ...this.#unsettled, ...(this.#wanted === undefined ? [] : [this.#wanted])]
     return [...new Map(named.map(copy => [copy.name, copy])).values()]
   }
 

@@ -14,6 +14,7 @@ import type {
 } from '../../src/core/ports/replication/store-replication.ts'
 import { BrokerNode } from '../../src/node/broker-node.ts'
 import { continuedTimeline } from '../../src/node/replication/promoted-replica.ts'
+import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
 import { storeJournals } from '../../src/storage/store-journals.ts'
 import type { GossipMember } from './gossip-network.ts'
@@ -67,7 +68,8 @@ export class SimBroker {
       standIn,
       copy,
     } = options
-    const store = new PacedStore(options.store)
+    const lingers = copying !== undefined && standIn === undefined
+    const store = new PacedStore(lingers ? new LingeringStore(options.store, clock) : options.store)
     const journals = storeJournals(store, logger)
     const random = world.processRandom()
     const keys = new CoordinationKeys(world.cluster)

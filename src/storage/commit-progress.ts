@@ -67,6 +67,7 @@ export class CommitProgress {
     this.#committed = upTo
     for (const listener of this.#commitListeners) listener(upTo)
     const waiting = this.#waiters
+    if (waiting.length === 0) return
     this.#waiters = waiting.filter(waiter => waiter.sequence > upTo)
     for (const waiter of waiting) if (waiter.sequence <= upTo) waiter.resolve()
   }

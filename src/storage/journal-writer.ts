@@ -85,6 +85,13 @@ export class JournalWriter {
     return this.#append({ type: 'del', key })
   }
 
+  /** See `Store.deleteLazily`. */
+  deleteLazily(key: string, scope: string): void {
+    if (this.#gathering !== undefined || this.#hasFailed || this.#store.deleteLazily === undefined)
+      this.delete(key)
+    else this.#store.deleteLazily(key, scope)
+  }
+
   /** Writes `operations` (at least one) as one batch. */
   write(operations: readonly StoreOperation[]): number {
     if (this.#gathering === undefined) return this.#take(operations)

@@ -4,6 +4,11 @@ import { SequencedStore } from './commit-progress.ts'
 
 type Batch = readonly StoreOperation[]
 
+interface LazyDelete {
+  readonly key: string
+  readonly scope: string
+}
+
 /** Limits on the writes passed to the underlying store between two commits. A batch is never split, so the last one may exceed them. */
 export interface WriteBudget {
   readonly operations: number
@@ -21,7 +26,7 @@ export class PacedStore extends SequencedStore implements Store {
   readonly #store: Store
   readonly #budget: WriteBudget
   /** Batches that wait for the underlying store. Entries before `#head` have been passed on. */
-  #backlog: (Batch | (() => Batch) | undefined)[] = []
+  #backlog: (Batch | (() => Batch) | LazyDelete | undefined)[] = []
   #head = 0
   /** Operations passed to the underlying store since the last commit. */
   #operations = 0
@@ -70,6 +75,19 @@ export class PacedStore extends SequencedStore implements Store {
     return sequence
   }
 
+  deleteLazily(key: string, scope: string): void {
+    if (this.#store.deleteLazily === undefined) this.append([{ type: 'del', key }])
+    else if (this.#backlog.length > 0) this.#backlog.push({ key, scope })
+    else this.#store.deleteLazily(key, scope)
+  }
+
+  override async flush(): Promise<void> {
+    const hadBacklog = this.#backlog.length > 0
+    await Promise.all([this.#store.flush(), super.flush()])
+    // The lazy deletes in the backlog had no sequence number to wait for.
+    if (hadBacklog) await this.#store.flush()
+  }
+
   #pass(batch: Batch): number {
     this.#operations += batch.length
     for (const operation of batch) if (operation.type === 'put') this.#bytes += operation.value.length
@@ -80,7 +98,8 @@ export class PacedStore extends SequencedStore implements Store {
     const backlog = this.#backlog
     for (let next = backlog[this.#head]; next !== undefined && mayContinue(); next = backlog[this.#head]) {
       backlog[this.#head++] = undefined
-      this.#pass(typeof next === 'function' ? next() : next)
+      if ('scope' in next) this.#store.deleteLazily?.(next.key, next.scope)
+      else this.#pass(typeof next === 'function' ? next() : next)
     }
     if (this.#head === 0 || this.#head * 2 < backlog.length) return
     this.#backlog = backlog.slice(this.#head)

@@ -236,9 +236,18 @@ export class StoreSessionJournal implements SessionJournal {
   }
 
   dequeue(clientId: ClientId, position: number): number {
+    return this.#writer.delete(this.#removePosition(clientId, position))
+  }
+
+  dequeueLazily(clientId: ClientId, position: number): void {
+    this.#writer.deleteLazily(this.#removePosition(clientId, position), clientId)
+  }
+
+  /** Returns the key of the position's row. */
+  #removePosition(clientId: ClientId, position: number): string {
     const rows = this.#rows.get(clientId)
     rows?.positions?.delete(position)
-    return this.#writer.delete(queuedKey(rows?.prefix ?? clientPrefix(clientId), position))
+    return queuedKey(rows?.prefix ?? clientPrefix(clientId), position)
   }
 
   async readQueue(clientId: ClientId, position: number, max: number): Promise<readonly StoredQueueEntry[]> {

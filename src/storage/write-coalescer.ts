@@ -24,18 +24,20 @@ export class WriteCoalescer {
   }
 }
 
-/** Keeps the last operation on each key. If `isNew` shows that a key did not exist before the group, its put and delete cancel out. */
 function lastOnEachKey(operations: readonly StoreOperation[]): StoreOperation[] {
   const byKey = new Map<string, StoreOperation>()
-  for (const next of operations) {
-    const { key } = next
-    const earlier = byKey.get(key)
-    // Only the first operation's `isNew` describes the key's state before the group, so that flag is kept.
-    const isNew = earlier?.type === 'put' && earlier.isNew === true
-    if (next.type === 'del' && isNew) byKey.delete(key)
-    else if (next.type === 'del' || earlier === undefined || (next.isNew === true) === isNew)
-      byKey.set(key, next)
-    else byKey.set(key, { ...next, isNew })
-  }
+  for (const next of operations) mergeOperation(byKey, next)
   return [...byKey.values()]
+}
+
+/** Keeps the last operation on each key. If `isNew` shows that a key did not exist before the group, its put and delete cancel out. */
+export function mergeOperation(byKey: Map<string, StoreOperation>, next: StoreOperation): void {
+  const { key } = next
+  const earlier = byKey.get(key)
+  // Only the first operation's `isNew` describes the key's state before the group, so that flag is kept.
+  const isNew = earlier?.type === 'put' && earlier.isNew === true
+  if (next.type === 'del' && isNew) byKey.delete(key)
+  else if (next.type === 'del' || earlier === undefined || (next.isNew === true) === isNew)
+    byKey.set(key, next)
+  else byKey.set(key, { ...next, isNew })
 }

@@ -8,6 +8,7 @@ import { ReplicatedStore } from '../../src/storage/replication/replicated-store.
 import { JournalWriter } from '../../src/storage/journal-writer.ts'
 import { LevelStore, type SyncMode } from '../../src/storage/level-store.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
+import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
 import type { Store } from '../../src/core/ports/storage/store.ts'
 import { StoreRetainedJournal } from '../../src/storage/store-retained-journal.ts'
@@ -42,6 +43,15 @@ export function pacedHarness(): Promise<StoreHarness> {
   const disk: SimDisk = new Map()
   return makeStoreHarness(
     () => Promise.resolve(new PacedStore(new SimStore({ clock, disk }), { operations: 3, bytes: 4096 })),
+    ms => clock.advance(ms),
+  )
+}
+
+export function lingeringHarness(): Promise<StoreHarness> {
+  const clock = new VirtualClock()
+  const disk: SimDisk = new Map()
+  return makeStoreHarness(
+    () => Promise.resolve(new LingeringStore(new SimStore({ clock, disk }), clock)),
     ms => clock.advance(ms),
   )
 }

@@ -5,6 +5,7 @@ import {
   replicatedHarness,
   journalHarness,
   levelHarness,
+  lingeringHarness,
   memoryHarness,
   pacedHarness,
   retainedHarness,
@@ -15,6 +16,7 @@ storeContract('MemoryStore', memoryHarness)
 storeContract('SimStore', simHarness)
 storeContract('ReplicatedStore', replicatedHarness)
 storeContract('PacedStore', pacedHarness)
+storeContract('LingeringStore', lingeringHarness)
 for (const sync of ['always', 'batch', 'never'] as const) {
   storeContract(`LevelStore with sync ${sync}`, () => levelHarness(sync))
 }
@@ -22,6 +24,7 @@ for (const sync of ['always', 'batch', 'never'] as const) {
 sessionJournalContract('StoreSessionJournal on MemoryStore', () => journalHarness(memoryHarness()))
 sessionJournalContract('StoreSessionJournal on SimStore', () => journalHarness(simHarness()))
 sessionJournalContract('StoreSessionJournal on PacedStore', () => journalHarness(pacedHarness()))
+sessionJournalContract('StoreSessionJournal on LingeringStore', () => journalHarness(lingeringHarness()))
 sessionJournalContract('StoreSessionJournal on LevelStore', () => journalHarness(levelHarness('batch')))
 
 retainedJournalContract('StoreRetainedJournal on MemoryStore', () => retainedHarness(memoryHarness()))

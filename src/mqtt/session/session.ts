@@ -611,7 +611,10 @@ export class Session implements LocalDelivery {
 
   #complete(message: QueuedMessage): void {
     this.#queue?.complete(message)
-    this.#forget(message.position)
+    // QoS 1 permits a duplicate after a crash. A durable queue instead confirms acknowledgements once they are committed.
+    if (message.qos === 1 && this.isJournaled && this.isClient)
+      this.#services.journal.dequeueLazily(this.clientId, message.position)
+    else this.#forget(message.position)
     this.pump()
   }
 

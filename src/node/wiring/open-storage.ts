@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { limits } from '../../core/limits.ts'
 import { LevelStore } from '../../storage/level-store.ts'
+import { LingeringStore } from '../../storage/lingering-store.ts'
 import { PacedStore } from '../../storage/paced-store.ts'
 import { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
 import { storeJournals, type StoreJournals } from '../../storage/store-journals.ts'
@@ -44,7 +45,7 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
     machineRun: await machineRun(config.storage.sync),
     entriesMax: limits.changeLogEntriesMax,
   })
-  const store = new PacedStore(replicated ?? disk)
+  const store = new PacedStore(replicated === undefined ? disk : new LingeringStore(replicated, clock))
   closers.add(() => store.close())
   return { room, disk, replicated, journals: storeJournals(store, logger, disk), boot }
 }

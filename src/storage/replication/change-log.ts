@@ -111,10 +111,11 @@ export class ChangeLog {
     while (this.#entries.size >= this.#entriesMax || (this.#length > LENGTH_MAX && this.#entries.size > 0))
       this.#dropOldest()
     this.#entries.set(this.#nextIndex++, entry)
-    return [
-      ...this.#obsolete.splice(0).map(key => ({ type: 'del', key }) as const),
-      encode(keyOf(entry, this.#entriesMax), entry),
-    ]
+    const entryKey = keyOf(entry, this.#entriesMax)
+    const operations = [encode(entryKey, entry)]
+    for (const key of this.#obsolete) if (key !== entryKey) operations.push({ type: 'del', key })
+    this.#obsolete = []
+    return operations
   }
 
   /** Returns at least the replicated keys changed since batch `sequence` of an earlier `run`, or undefined if the log cannot list them. */

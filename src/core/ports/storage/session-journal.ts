@@ -286,6 +286,8 @@ export interface SessionJournal {
    */
   enqueue(clientId: ClientId, message: QueuedRecord, maySplit?: boolean): number
   dequeue(clientId: ClientId, position: number): number
+  /** Like `dequeue`, but may be committed up to 50 ms later, whatever `committed` says, so a crash is more likely to bring the message back. */
+  dequeueLazily(clientId: ClientId, position: number): void
   /**
    * Returns up to `max` committed queue entries from `position` on, in order. May return fewer, but at least one if any
    * exists. Throws like `load`.

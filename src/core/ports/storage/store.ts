@@ -35,6 +35,11 @@ export interface Store {
   readonly isBacklogged?: boolean
   /** Like `append`, but calls `makeBatch` only when the batch is due to be written. */
   appendLazily?(makeBatch: () => readonly StoreOperation[]): number
+  /**
+   * Deletes a row that may reappear after a crash. `appended` need not cover the delete, but `flush` and `close` do. Lazy deletes with
+   * the same `scope` take effect in order.
+   */
+  deleteLazily?(key: string, scope: string): void
   /** Sequence of the last batch appended, 0 before the first. */
   readonly appended: number
   /** Sequence up to which batches are committed, 0 before the first. */

@@ -1,0 +1,180 @@
+import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
+import { SequencedStore } from './commit-progress.ts'
+import { LingerPolicy } from './linger-policy.ts'
+import { mergeOperation } from './write-coalescer.ts'
+
+const LINGER_MS = 3
+const LAZY_DELETE_MS = 50
+/** A write of this size has amortized its fixed cost, and does not wait. */
+const OPERATIONS_MAX = 256
+const BYTES_MAX = 256 * 1024
+
+interface HeldBatch {
+  readonly sequence: number
+  readonly sinceMs: number
+}
+
+/**
+ * Delays small writes briefly, so that they share one disk write and one round trip to the replica (PROTOCOL 16.13). A new row that is
+ * deleted lazily in that time, such as a message that its subscriber has acknowledged, is never written.
+ *
+ * Invariant: a batch is committed only when it and all earlier ones are committed in the underlying store or cancelled.
+ */
+export class LingeringStore extends SequencedStore implements Store {
+  readonly #store: Store
+  readonly #clock: Clock
+  readonly #policy = new LingerPolicy()
+  /** The next write: the last operation on each key. */
+  readonly #pending = new Map<string, StoreOperation>()
+  #pendingBytes = 0
+  /** The batches in `#pending`, oldest first. The key is the batch, or its operation if it has only one. */
+  readonly #held = new Map<object, HeldBatch>()
+  /** The scopes of the lazy deletes in `#pending`. */
+  readonly #lazyScopes = new Set<string>()
+  /** Uncommitted writes, oldest first: the sequence in the underlying store, and the last batch that does not depend on the write. */
+  readonly #writes: { underlying: number; readonly after: number }[] = []
+  /** True for the rest of an event loop turn with a write. Further batches join that write instead of waiting. */
+  #isWriting = false
+  #lingerTimer: Timer | undefined
+  #lazyTimer: Timer | undefined
+  #isTurnEndDue = false
+
+  constructor(store: Store, clock: Clock) {
+    super()
+    this.#store = store
+    this.#clock = clock
+    store.onFailed(error => this.progress.fail(error))
+    store.onCommitted(upTo => {
+      while ((this.#writes[0]?.underlying ?? Infinity) <= upTo) this.#writes.shift()
+      this.#commit()
+    })
+  }
+
+  append(batch: readonly StoreOperation[]): number {
+    const sequence = this.progress.append(batch.length)
+    const nowMs = this.#isWriting ? 0 : this.#clock.now()
+    if (this.#isWriting || !this.#policy.mayWait(nowMs) || this.#overflows(batch)) {
+      this.#write(sequence - 1, batch)
+      return sequence
+    }
+    for (const operation of batch) mergeOperation(this.#pending, operation)
+    const id = batch.length === 1 ? (batch[0] as StoreOperation) : batch
+    if (!this.#held.has(id)) this.#held.set(id, { sequence, sinceMs: nowMs })
+    this.#lingerTimer ??= this.#clock.schedule(LINGER_MS, this.#onLingerTimer)
+    return sequence
+  }
+
+  /** Counts the batch's bytes as pending. Returns true if the next write is then large enough. */
+  #overflows(batch: readonly StoreOperation[]): boolean {
+    for (const operation of batch) if (operation.type === 'put') this.#pendingBytes += operation.value.length
+    return this.#pending.size + batch.length >= OPERATIONS_MAX || this.#pendingBytes >= BYTES_MAX
+  }
+
+  deleteLazily(key: string, scope: string): void {
+    this.progress.assertOpen()
+    const earlier = this.#pending.get(key)
+    mergeOperation(this.#pending, { type: 'del', key })
+    if (earlier?.type === 'put' && !this.#pending.has(key)) {
+      this.#pendingBytes -= earlier.value.length
+      // With an earlier delete of the scope pending, the batch still waits for the write, or a crash could bring back only the older row.
+      if (this.#lazyScopes.has(scope) || !this.#held.delete(earlier)) return
+      this.#policy.cancelled()
+      this.#awaitTurnEnd()
+    } else {
+      this.#lazyScopes.add(scope)
+      if (this.#pending.size >= OPERATIONS_MAX) this.#write()
+      else this.#lazyTimer ??= this.#clock.schedule(LAZY_DELETE_MS, () => this.#write())
+    }
+  }
+
+  readonly #onLingerTimer = (): void => {
+    this.#lingerTimer = undefined
+    // Timers run before the turn's input is read, and that input may cancel the held batches.
+    if (this.#held.size > 0) this.#awaitTurnEnd()
+  }
+
+  #awaitTurnEnd(): void {
+    if (this.#isTurnEndDue) return
+    this.#isTurnEndDue = true
+    this.#clock.defer(this.#onTurnEnd)
+  }
+
+  readonly #onTurnEnd = (): void => {
+    this.#isTurnEndDue = this.#isWriting = false
+    const oldest = this.#oldestHeld
+    if (oldest !== undefined && this.#lingerTimer === undefined) {
+      const nowMs = this.#clock.now()
+      const leftMs = Math.floor(oldest.sinceMs + LINGER_MS - nowMs)
+      if (leftMs > 0) {
+        this.#lingerTimer = this.#clock.schedule(leftMs, this.#onLingerTimer)
+      } else {
+        this.#policy.waited(oldest.sinceMs, nowMs)
+        this.#write()
+      }
+    }
+    this.#commit()
+  }
+
+  get #oldestHeld(): HeldBatch | undefined {
+    return this.#held.size === 0 ? undefined : this.#held.values().next().value
+  }
+
+  /** Passes on the pending operations, which cover the batches up to `upTo`, and then `next`. */
+  #write(upTo = this.appended, next?: readonly StoreOperation[]): void {
+    if (this.progress.hasFailed) return
+    const after = (this.#oldestHeld?.sequence ?? upTo + 1) - 1
+    if (this.#pending.size > 0 || this.#held.size > 0) {
+      if (this.#pending.size > 0) this.#pass([...this.#pending.values()], after)
+      this.#pending.clear()
+      this.#held.clear()
+      this.#lazyScopes.clear()
+      this.#lazyTimer?.cancel()
+      this.#lazyTimer = undefined
+      this.#awaitTurnEnd()
+    }
+    this.#pendingBytes = 0
+    if (next !== undefined) this.#pass(next, upTo)
+  }
+
+  #pass(batch: readonly StoreOperation[], after: number): void {
+    const underlying = this.#store.append(batch)
+    const current = this.#isWriting ? this.#writes.at(-1) : undefined
+    if (current === undefined) this.#writes.push({ underlying, after })
+    else current.underlying = underlying
+    this.#isWriting = true
+    this.#awaitTurnEnd()
+  }
+
+  #commit(): void {
+    const upTo = this.#writes[0]?.after ?? (this.#oldestHeld?.sequence ?? this.appended + 1) - 1
+    if (upTo > this.committed && !this.progress.hasFailed) this.progress.commit(upTo)
+  }
+
+  override async flush(): Promise<void> {
+    this.#write()
+    await Promise.all([this.#store.flush(), super.flush()])
+  }
+
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.#store.get(key)
+  }
+
+  getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
+    return this.#store.getMany(keys)
+  }
+
+  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
+    return this.#store.range(prefix)
+  }
+
+  page(from: string, to: string, max: number): Promise<StorePage> {
+    return this.#store.page(from, to, max)
+  }
+
+  close(): Promise<void> {
+    this.progress.close()
+    this.#write()
+    return this.#store.close()
+  }
+}
