@@ -121,7 +121,8 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   }
 
   *expiredAt(nowMs: number): Generator<string | undefined> {
-    for (let node = 1; node < this.#topics.end; node++) {
+    const { end } = this.#topics
+    for (let node = 1; node < end; node++) {
       const expiresAtMs = this.#kinds[node] === 0 ? this.#whole.get(node)?.expiresAtMs : this.#expiryAt(node)
       if (expiresAtMs !== undefined && expiresAtMs <= nowMs) yield this.#topics.topicOf(node)
       else if (node % EXPIRY_CHECKS_PER_STEP === 0) yield undefined
@@ -129,7 +130,8 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
   }
 
   *entries(): Generator<RetainedEntry | undefined> {
-    for (let node = 1; node < this.#topics.end; node++)
+    const { end } = this.#topics
+    for (let node = 1; node < end; node++)
       yield this.#isCompared(node) ? (this.#at(node) as RetainedEntry) : undefined
   }
 

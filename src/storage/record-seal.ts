@@ -35,7 +35,7 @@ const kinds = {
   'coordination mark': 15,
   'changed keys': 16,
   'retained coverage': 17,
-  'retained checkpoint': 20,
+  'retained checkpoint': 18,
   'subscription list': 20,
 } as const
 type Kind = keyof typeof kinds

@@ -34,7 +34,7 @@ const SEGMENT_COST = 4
 const TYPICAL_CHANGE_BYTES = 50
 /** The log is compacted when loading it costs this many times as much as loading each entry once. */
 const COST_RATIO_MAX = 2
-/** Limits on the steps of one write during a compaction, and on their size. */
+/** The steps per write of a compaction on an idle node, and the limit on the size of any of its writes. */
 const WRITE_STEPS = 1000
 const WRITE_BYTES = 1024 * 1024
 
@@ -53,6 +53,7 @@ export class RetainedCheckpoint {
   #end = 0
   /** The cost of loading the segments, in changes. */
   #cost = 0
+  #notedCount = 0
   #isCompacting = false
 
   /** No checkpoint is written until the store has `entriesMin` entries. */
@@ -100,6 +101,7 @@ export class RetainedCheckpoint {
   note(change: RetainedChange): void {
     this.#compactIfDue()
     if (this.#first === undefined && !this.#isCompacting) return
+    this.#notedCount++
     this.#changes.push(change)
     this.#sequences.push(this.#store.appended + 1)
   }
@@ -176,14 +178,17 @@ export class RetainedCheckpoint {
     await Promise.resolve()
     const first = this.#end
     this.#cost = 0
-    let [steps, bytes] = [0, 0]
+    let [stepsLeft, bytes] = [WRITE_STEPS, 0]
     for (const entry of state.entries()) {
       if (entry !== undefined) {
         this.note(entry)
         bytes += changeBytesMax(entry)
       }
-      if (++steps % WRITE_STEPS !== 0 && bytes < WRITE_BYTES) continue
+      if (--stepsLeft > 0 && bytes < WRITE_BYTES) continue
+      const noted = this.#notedCount
       await this.#write()
+      // Outpace the ongoing changes, or the new log would be due for compaction before it is complete.
+      stepsLeft = WRITE_STEPS + 2 * (this.#notedCount - noted)
       bytes = 0
     }
     await this.#write()

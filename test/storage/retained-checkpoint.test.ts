@@ -127,6 +127,15 @@ describe('the checkpoint of the retained index', function () {
     assert(segments().length < 40, `${segments().length} segments`)
   })
 
+  it('is completed while topics are added at a high rate', async () => {
+    for (let round = 0; round < 6; round++) {
+      for (let i = 0; i < 1200; i++) node.messages.publish(retainedMessage(`${round}/${i}`, 'x'))
+      const { store } = node
+      for (const { appended } = store; store.committed < appended;) await clock.advance(0.25)
+    }
+    assert(disk.entries.has('retained-index'))
+  })
+
   it('survives a start that fails during the load', async () => {
     await fill(50)
     await crash()

@@ -15,8 +15,13 @@ export class RetainedTombstones {
     return this.size === 0 ? undefined : this.#entries.get(topic)
   }
 
-  values(): IterableIterator<RetainedEntry> {
-    return this.#entries.values()
+  /** Oldest first. Ends even if tombstones are added faster than it is read. */
+  *values(): Generator<RetainedEntry> {
+    let left = this.size
+    for (const entry of this.#entries.values()) {
+      if (left-- === 0) return
+      yield entry
+    }
   }
 
   oldest(count: number): RetainedEntry[] {
