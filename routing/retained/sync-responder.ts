@@ -7,6 +7,12 @@ import { encodeEntry, type EntrySource } from './entry-frames.ts'
 /** Undefined means that the next frame is not ready yet. */
 type Frames<Result = void> = Generator<Uint8Array | undefined, Result>
 
+interface Page {
+  readonly frame: Uint8Array
+  /** Undefined if the page is empty. */
+  readonly lastTopic: string | undefined
+}
+
 /** Maximum buckets listed in response to one BUCKETS frame. The requester's next pass handles the rest. */
 const BUCKETS_PER_PASS = 1024
 const FRAME_BYTES = 32 * 1024
@@ -18,6 +24,8 @@ export class SyncResponder {
   readonly #source: EntrySource & { readonly clock: Clock }
   readonly #resume: () => void
   #listedCount = 0
+  /** The page that the peer will request next. It is prepared while the peer stores the previous one. */
+  #nextPage: { readonly pass: number; readonly after: string; readonly page: Promise<Page> } | undefined
 
   /** `resume` is called when a response can continue. */
   constructor(source: EntrySource & { readonly clock: Clock }, resume: () => void) {
@@ -56,14 +64,26 @@ export class SyncResponder {
 
   /** Responds to SCAN with the journal's next entries. */
   *page(pass: number, after: string): Frames {
+    const next = this.#nextPage
+    const reading = next?.pass === pass && next.after === after ? next.page : this.#readPage(pass, after)
     let frame: Uint8Array | undefined
-    void this.#source.replica.readPage(after).then(page => {
-      const entries = page.map(entry => encodeEntry(this.#source, entry))
-      frame = encodeRetainedFrame({ type: 'page', pass, entries })
+    void reading.then(page => {
+      const { lastTopic } = page
+      frame = page.frame
+      this.#nextPage =
+        lastTopic === undefined
+          ? undefined
+          : { pass, after: lastTopic, page: this.#readPage(pass, lastTopic) }
       this.#resume()
     })
     while (frame === undefined) yield undefined
     yield frame
+  }
+
+  async #readPage(pass: number, after: string): Promise<Page> {
+    const stored = await this.#source.replica.readPage(after)
+    const entries = stored.map(entry => encodeEntry(this.#source, entry))
+    return { frame: encodeRetainedFrame({ type: 'page', pass, entries }), lastTopic: stored.at(-1)?.topic }
   }
 
   #versionsOf(topics: Iterable<string>): RetainedVersion[] {

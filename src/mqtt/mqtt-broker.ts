@@ -71,7 +71,7 @@ export class MqttBroker {
   readonly #reader: QueueReader
   readonly #options: MqttOptions
   readonly #scheduler: OutputScheduler
-  readonly #retainedSweep: Timer
+  #retainedSweep: Timer
   readonly #access: CurrentAccess
   #sys: SysTopics | undefined
 
@@ -167,7 +167,7 @@ export class MqttBroker {
     })
     const late = { index: ports.index, clock: ports.clock, retained: this.retained }
     this.retained.unroutedListeners.add(entry => deliverLate(late, entry))
-    this.#retainedSweep = ports.clock.repeat(SWEEP_RETAINED_MS, () => this.retained.sweep())
+    this.#retainedSweep = this.#scheduleSweep()
   }
 
   /**
@@ -238,5 +238,16 @@ export class MqttBroker {
     this.sessions.stop()
     this.ended.summarize(true)
     this.#reader.stop()
+  }
+
+  /** All nodes sweep on the minute and drop the same tombstones. Otherwise their checksums would differ whenever deletions are frequent. */
+  #scheduleSweep(): Timer {
+    const { clock, timeline } = this.#ports
+    const delayMs = SWEEP_RETAINED_MS - (clock.wallNow() % SWEEP_RETAINED_MS)
+    const dueMs = timeline.now() + delayMs
+    return clock.schedule(delayMs, () => {
+      this.#retainedSweep = this.#scheduleSweep()
+      this.retained.sweep(dueMs)
+    })
   }
 }

@@ -119,6 +119,11 @@ describe('a rolling upgrade under load', function () {
       const client = await connect(nodeId, `retainer-${nodeId}`)
       client.publish(`retained/${nodeId}`, `${payload} ${nodeId}`, { retain: true })
       await lab.until('a retained message is acknowledged', () => client.unacknowledgedCount === 0)
+      // An upgraded node sends frequent updates in batches.
+      for (const text of ['1', '2', '3', `${payload} ${nodeId} updated`]) {
+        client.publish(`updated/${nodeId}`, text, { retain: true })
+        await lab.until('an update is acknowledged', () => client.unacknowledgedCount === 0)
+      }
       client.end()
     }
     const expected = nodeIds.map(nodeId => `${payload} ${nodeId}`)
@@ -127,6 +132,10 @@ describe('a rolling upgrade under load', function () {
       await client.subscribe('retained/+')
       await lab.until(`${nodeId} has what was retained ${payload}`, () => client.received.length >= 3)
       assert.deepEqual(client.received.toSorted(), expected)
+      await client.subscribe('updated/+')
+      await lab.until(`${nodeId} has the last updates`, () =>
+        expected.every(text => client.received.includes(`${text} updated`)),
+      )
       client.end()
     }
   }

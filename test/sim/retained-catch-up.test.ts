@@ -21,6 +21,19 @@ describe('anti-entropy of retained messages under constant updates', function ()
     }
   })
 
+  it('drops expired tombstones at the same time on members that started at different times', async () => {
+    const stage = await new RetainedStage({ nodes: 2, retained: { retainedTombstoneTtlMs: 20_000 } }).boot(1)
+    await stage.pass(10_000)
+    stage.world.node('node-1').boot()
+    await stage.pass(3000)
+    await stage.publish(0, 'deleted', '')
+    const counts = (): number[] => [0, 1].map(node => stage.broker(node).mqtt.retained.entryCount)
+    assert.deepEqual(counts(), [1, 1])
+    await stage.until(() => counts().includes(0), 90_000, 1000)
+    await stage.pass(100)
+    assert.deepEqual(counts(), [0, 0])
+  })
+
   describe('with many topics', () => {
     const TOPICS = 16_000
 
@@ -68,7 +81,7 @@ describe('anti-entropy of retained messages under constant updates', function ()
       source.crash('test')
       await stage.until(() => joiner.isReady, 40_000, 100)
       assert.equal(stage.broker(2).mqtt.retained.count, TOPICS)
-      assert(rowsRead >= TOPICS && rowsRead < 1.25 * TOPICS, `${rowsRead} rows`)
+      assert(rowsRead >= TOPICS && rowsRead < 1.3 * TOPICS, `${rowsRead} rows`)
     })
 
     it('lists only recent changes for a returning node, and still finds an old difference', async () => {

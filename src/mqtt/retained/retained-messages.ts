@@ -371,11 +371,11 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   /** Removes expired tombstones. An expired message becomes a tombstone, or a node with the topic's previous message would restore that. */
-  sweep(): void {
-    if (this.#scans.isIdle) this.#scans.run(this.#expire())
+  sweep(tombstonesUntilMs = this.#services.timeline.now()): void {
+    if (this.#scans.isIdle) this.#scans.run(this.#expire(tombstonesUntilMs))
   }
 
-  *#expire(): Generator<void> {
+  *#expire(tombstonesUntilMs: number): Generator<void> {
     for (const topic of this.#index.expiredAt(this.#services.timeline.now())) {
       const entry = topic === undefined ? undefined : this.entryOf(topic)
       if (entry !== undefined) this.#store(tombstoneOf(entry))
@@ -383,7 +383,7 @@ export class RetainedMessages implements RetainedReplica {
       yield
     }
     for (const tombstone of this.#tombstones.values()) {
-      if (this.#isExpired(tombstone)) this.#forgetTombstones([tombstone])
+      if ((tombstone.expiresAtMs ?? 0) <= tombstonesUntilMs) this.#forgetTombstones([tombstone])
       yield
     }
   }

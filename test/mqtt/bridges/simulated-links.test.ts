@@ -3,6 +3,7 @@ import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { crossFieldFaults } from '../../../src/config/cross-field-rules.ts'
 import { configSchema } from '../../../src/config/schema.ts'
 import { connectorSchema } from '../../../src/connectors/connector-types.ts'
+import { brokerMessage } from '../../../src/mqtt/own-publications.ts'
 import { encodeUserProperty } from '../../../src/mqtt/wire/properties.ts'
 import { Regions, type Region } from './regions.ts'
 
@@ -217,6 +218,16 @@ describe('links between simulated clusters', () => {
       const reader = await eu.client('fleet/#')
       await regions.pass(1)
       assert.deepEqual(reader.received.sort(), ['fleet/a=new', `fleet/large=${large}`])
+    })
+
+    it('are sent if they reach the owner of a new link only after its first scan', async () => {
+      await start()
+      const { retained } = (eu.brokers[0] ?? assert.fail()).mqtt
+      const stamp = { time: retained.hybridClock.next(), origin: 1 }
+      await regions.link()
+      retained.applyUnrouted({ ...brokerMessage('fleet/a', 'batched', 1, true), stamp })
+      await regions.pass(1)
+      assert.deepEqual(us.retained(), [['fleet/a=batched']])
     })
 
     it("are sent again if the link's full queue dropped them", async () => {
