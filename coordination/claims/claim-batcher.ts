@@ -3,11 +3,12 @@
  *
  * Each operation is a nested transaction with its own comparisons, so it fails independently; the outer transaction
  * compares this node's member key. When idle, a batch is sent at the end of the tick; under load, operations accumulate
- * behind the batches in flight. Invariants: operations for one client id run sequentially in submission order, and no
+ * behind the batches in flight, and linger briefly while several sessions are migrating.
+ * Invariants: operations for one client id run sequentially in submission order, and no
  * batch exceeds the store's size limits or writes a key twice.
  */
 import type { ClientId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type {
   CoordinationOutcome,
   CoordinationStore,
@@ -44,8 +45,14 @@ export const OPERATIONS_MAX = 120
 const BYTES_MAX = 512 * 1024
 /** Enough to keep the store busy while this node processes earlier responses. */
 export const BATCHES_UNDER_WAY_MAX = 8
-/** While a batch is in flight, another is sent only once this many operations are waiting. */
+/** While a batch is in flight or the batcher lingers, another is sent only once this many operations are waiting. */
 const EXTRA_BATCH_MIN = 40
+/** Linger after a response, per concurrent operation beyond the first. A client that reconnects alone never waits. */
+const LINGER_MS_PER_OPERATION = 8
+/** A takeover needs two batches, so it lingers for at most twice this time. */
+const LINGER_MS_MAX = 30
+/** How long `noteTakeover` and `noteOffer` stay in effect. */
+const MIGRATION_WINDOW_MS = 250
 
 export class ClaimBatcher {
   readonly #store: CoordinationStore
@@ -57,6 +64,9 @@ export class ClaimBatcher {
   readonly #busy = new Set<ClientId>()
   #inFlight = 0
   #isFlushDue = false
+  #linger: Timer | undefined
+  #takeoversUntilMs = -Infinity
+  #offersUntilMs = -Infinity
 
   /** `memberKey` returns this node's current member key and is called when a batch is sent. */
   constructor(
@@ -86,6 +96,32 @@ export class ClaimBatcher {
     })
   }
 
+  /**
+   * Call when a client's session is requested from another node. Migrations that share a batch also share the socket writes, journal
+   * commits and route announcements of all their later steps, which cost far more than the claim.
+   */
+  noteTakeover(): void {
+    this.#takeoversUntilMs = this.#clock.now() + MIGRATION_WINDOW_MS
+  }
+
+  /** Call when an offered session is requested. A drain or failover limits its offers in flight, so lingering would prolong it. */
+  noteOffer(): void {
+    this.#offersUntilMs = this.#clock.now() + MIGRATION_WINDOW_MS
+  }
+
+  #startLinger(concurrent: number): void {
+    this.#linger?.cancel()
+    this.#linger = undefined
+    const nowMs = this.#clock.now()
+    if (nowMs >= this.#takeoversUntilMs || nowMs < this.#offersUntilMs) return
+    if (concurrent < 2 || concurrent >= EXTRA_BATCH_MIN) return
+    const lingerMs = Math.min(LINGER_MS_MAX, (concurrent - 1) * LINGER_MS_PER_OPERATION)
+    this.#linger = this.#clock.schedule(lingerMs, () => {
+      this.#linger = undefined
+      this.#scheduleFlush()
+    })
+  }
+
   #scheduleFlush(): void {
     if (this.#isFlushDue) return
     this.#isFlushDue = true
@@ -104,7 +140,7 @@ export class ClaimBatcher {
   }
 
   #maySend(): boolean {
-    const batchMin = this.#inFlight === 0 ? 1 : EXTRA_BATCH_MIN
+    const batchMin = this.#inFlight === 0 && this.#linger === undefined ? 1 : EXTRA_BATCH_MIN
     return this.#waiting.length >= batchMin && this.#inFlight < BATCHES_UNDER_WAY_MAX
   }
 
@@ -152,6 +188,7 @@ export class ClaimBatcher {
       failure: [],
     })
     this.#inFlight--
+    this.#startLinger(this.#busy.size + this.#waiting.length)
     if (outcome.outcome === 'unknown') this.#stats.unknownBatches++
     batch.forEach(({ operation, transaction }, index) => {
       this.#busy.delete(operation.clientId)

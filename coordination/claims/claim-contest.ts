@@ -210,6 +210,8 @@ export class ClaimContest {
     }
     if (this.#isStillStaged()) return this.#swap('consented', holder.incarnation)
     this.#askedAtMs ??= this.#context.clock.now()
+    if (this.#request.offeredBy === undefined) this.#context.batcher.noteTakeover()
+    else this.#context.batcher.noteOffer()
     const answer = await this.#context.ask(holder, this.#request, owner.token, CONSENT_MS)
     if (answer === 'consent') return this.#swap('consented', holder.incarnation)
     return answer === 'retry' ? this.#rereadAndRefuse('contended') : this.#onUnreachable(holder.nodeId)

@@ -19,7 +19,8 @@ import { partKind, tailFlag } from './part-kinds.ts'
 /** Appends values to a growing buffer. */
 export class PartWriter {
   #nowMs: number
-  #bytes = Buffer.allocUnsafe(4096)
+  /** Small enough to come from Node's buffer pool; each migration has two writers. */
+  #bytes = Buffer.allocUnsafe(512)
   #length = 0
 
   /** `nowMs` is the current time on the clock that the written timestamps use; they are encoded relative to it. */

@@ -3,7 +3,7 @@
  * outboxes, and answers the same request from them (FLUSH and FLUSHED in WIRE.md).
  *
  * Each local request starts a round. At most one FLUSH is outstanding per peer, and a later round covers all earlier ones. The
- * first request after a pause is sent at once; later ones are batched, for longer the more peers there are. An unlinked
+ * first request after a pause is sent at once; later ones are batched, for longer the more peers and requests there are. An unlinked
  * or offline peer is asked when it returns. Invariant: unless forgotten, a peer counts as flushed only by a response on
  * the link that carried the request, about its queue as it was after the round began.
  */
@@ -15,6 +15,12 @@ import type { ForwardPeer } from './forward-peer.ts'
 
 /** FLUSH broadcasts are spaced by this time multiplied by the number of peers, since thousands of migrations may request one. */
 export const FLUSH_MS_PER_PEER = 4
+/**
+ * A broadcast that covers several requests delays the next by this much per further request, up to `BUSY_MS_MAX`. Migrations that share a
+ * broadcast also share the commits, frames and route withdrawals that end them.
+ */
+const BUSY_MS_PER_REQUEST = 20
+const BUSY_MS_MAX = 100
 
 interface Wait {
   readonly round: number
@@ -61,9 +67,10 @@ export class FlushRounds {
   }
 
   #begin(): void {
+    const busyMs = Math.min(BUSY_MS_MAX, (this.#round - this.#begun - 1) * BUSY_MS_PER_REQUEST)
     this.#begun = this.#round
     for (const peer of this.#peers.values()) this.ask(peer)
-    this.#pause = this.#clock.schedule(this.#peers.size * FLUSH_MS_PER_PEER, () => {
+    this.#pause = this.#clock.schedule(Math.max(busyMs, this.#peers.size * FLUSH_MS_PER_PEER), () => {
       this.#pause = undefined
       if (this.#begun < this.#round) this.#begin()
     })

@@ -73,7 +73,7 @@ describe('FlushRounds, which waits until peers have delivered what they had queu
       outcomes.push(asked(), asked())
       await clock.advance(1)
     }
-    await clock.advance(20)
+    await clock.advance(100)
     assert(outcomes.every(({ isDone }) => isDone))
     assert(asks <= 2 * 6, `${asks} questions`)
   })
@@ -138,6 +138,20 @@ describe('FlushRounds, which waits until peers have delivered what they had queu
     again.know(a)
     await clock.advance(500)
     assert.deepEqual(outcome.heard, [['b', 'c'], ['b']])
+  })
+
+  it('completes a steady stream of requests in few rounds, and a later request without delay', async () => {
+    const completedAtMs: number[] = []
+    for (let request = 0; request < 500; request++) {
+      a.forwarder.whenFlushed(() => void completedAtMs.push(clock.now()))
+      await clock.advance(2)
+    }
+    await clock.advance(250)
+    assert.equal(completedAtMs.length, 500)
+    assert.ok(new Set(completedAtMs).size < 20)
+    const later = asked()
+    await clock.advance(15)
+    assert.equal(later.isDone, true)
   })
 
   it('completes without waiting in a single-node cluster', async () => {
