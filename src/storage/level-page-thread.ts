@@ -71,6 +71,8 @@ export class LevelPageThread {
   async read(request: Request, committed: number): Promise<StorePage> {
     const turn = ++this.#reads
     const packed = await this.#ask(request, committed)
+    // Node.js keeps delivering a thread's messages as long as more arrive, so without this, no timer or socket would run during a scan.
+    if (packed !== undefined) await new Promise<void>(resolve => this.#clock.defer(resolve))
     const page = packed === undefined ? await readPage(this.#database, ...request) : unpack(packed)
     if (!this.#isEnabled) return page
     const lastKey = packed?.keys.at(-1)

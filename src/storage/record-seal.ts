@@ -36,7 +36,7 @@ const kinds = {
   'changed keys': 16,
   'retained coverage': 17,
   'retained checkpoint': 18,
-  'subscription list': 20,
+  'subscription list': 21,
 } as const
 type Kind = keyof typeof kinds
 

@@ -77,15 +77,14 @@ export function decodeSession(
 ): { session: Omit<SessionRecord, 'clientId'>; staged: StagedOrigin | undefined; isOver: boolean } {
   const bytes = unseal(key, record, 'session', SESSION_BYTES)
   const flags = bytes.readUInt8(2)
-  const marks = hasBit(flags, 1) ? readMarks(key, bytes.subarray(2 + SESSION_BYTES, bodyEnd(bytes))) : {}
-  const { staged, isOver, ...kept } = marks
   const session = {
     token: { epoch: bytes.readDoubleBE(3), revision: bytes.readDoubleBE(11) },
     expiryIntervalSeconds: bytes.readUInt32BE(19),
     disconnectedAtMs: hasBit(flags, 0) ? bytes.readDoubleBE(23) : undefined,
-    ...kept,
   }
-  return { session, staged, isOver: isOver === true }
+  if (!hasBit(flags, 1)) return { session, staged: undefined, isOver: false }
+  const { staged, isOver, ...kept } = readMarks(key, bytes.subarray(2 + SESSION_BYTES, bodyEnd(bytes)))
+  return { session: { ...session, ...kept }, staged, isOver: isOver === true }
 }
 
 /** Parses the JSON fields. No schema check is needed: the checksum shows that the journal wrote these bytes. */

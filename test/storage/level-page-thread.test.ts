@@ -58,6 +58,19 @@ describe('a long scan of a LevelStore', function () {
     while (runningThreads > 0) await sleep(50)
   })
 
+  it('lets the event loop turn between pages, although the thread has read ahead', async () => {
+    await scanUntilThreadServes()
+    let from = 'row/'
+    for (let i = 0; i < 16; i++) {
+      await sleep(20)
+      let hasTurned = false
+      setImmediate(() => (hasTurned = true))
+      const page = await store.page(from, 'row0', 2000)
+      assert.ok(hasTurned)
+      from = `${page.at(-1)?.[0]}\0`
+    }
+  })
+
   it('returns a row that is committed during the scan, although the thread has read ahead of it', async () => {
     await scanUntilThreadServes()
     const added = `${keyOf(ROWS - 1)}/added`
