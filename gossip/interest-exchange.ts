@@ -6,6 +6,7 @@ import type { InterestRecords } from '../src/core/ports/interest-records.ts'
 import type { Logger } from '../src/core/ports/logger.ts'
 import { areSiblings, type PeerAddress, type PeerTransport } from '../src/core/ports/peer-transport.ts'
 import type {
+  ExactFilterParts,
   AppliedLevel,
   InterestListener,
   LocalIndex,
@@ -184,8 +185,8 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#local.start(nodeId, incarnation)
   }
 
-  added(filter: string): void {
-    this.#local.change(filter, true)
+  added(filter: string, parts?: ExactFilterParts): void {
+    if (parts === undefined || !this.#local.addInitial(parts)) this.#local.change(filter, true)
   }
 
   removed(filter: string): void {

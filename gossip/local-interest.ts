@@ -10,7 +10,7 @@ import type { Incarnation, NodeId } from '../src/core/ids.ts'
 import { TopicHasher } from '../src/core/interest-hash.ts'
 import { limits } from '../src/core/limits.ts'
 import type { Clock } from '../src/core/ports/clock.ts'
-import type { LocalIndex } from '../src/core/ports/routing.ts'
+import type { ExactFilterParts, LocalIndex } from '../src/core/ports/routing.ts'
 import { hasWildcard } from '../src/core/topic.ts'
 import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import { bloomBitsAfter, bloomBitsFor } from './bloom-sizing.ts'
@@ -154,6 +154,14 @@ export class LocalInterest {
     const representation = isAdd ? this.#classify(filter) : this.#declassify(filter)
     if (representation === 'verbatim') return this.changePattern('', filter, isAdd ? 1 : 0)
     this.#changeHash(filter, isAdd)
+  }
+
+  /** A faster way to add a filter before `load` or `start`. Returns false if `change` must be called instead. */
+  addInitial({ prefix, suffix }: ExactFilterParts): boolean {
+    if (this.#initial === undefined || this.#pendingExact.size > 0) return false
+    this.#hasher.hashParts(prefix, suffix)
+    this.#initial.add(this.#hasher.low, this.#hasher.high)
+    return true
   }
 
   #changeHash(filter: string, isAdd: boolean): void {

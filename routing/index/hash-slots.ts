@@ -26,11 +26,6 @@ export class HashSlots {
     }
   }
 
-  /** True if an entry is stored where the search for `hash` begins. If not, `find` returns -1. */
-  mayHave(hash: number): boolean {
-    return this.#entries[(hash & this.#mask) * STRIDE + 1] !== 0
-  }
-
   add(hash: number, slot: number): void {
     if (++this.#size > LOAD_MAX * this.#mask) this.#resize(2 * (this.#mask + 1))
     this.#put(hash, slot + 1)

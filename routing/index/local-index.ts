@@ -6,6 +6,7 @@
  * lists each subscriber once, however many of its subscriptions match, and omits subscribers whose ACL denies the topic.
  */
 import type {
+  InterestListener,
   LocalDelivery,
   LocalGroup,
   LocalIndex,
@@ -155,6 +156,14 @@ export class TrieLocalIndex implements LocalIndex {
       }
       return true
     })
+  }
+
+  adoptList(subscriber: LocalDelivery, list: string, interest: Pick<InterestListener, 'added'>): number {
+    const before = this.#packed.size
+    const slot = this.#packed.adopt(subscriber, list, this.#ordinary, interest)
+    this.#subscriptionCount += this.#packed.size - before
+    this.#cache.clear()
+    return slot
   }
 
   readPacked(slot: number): readonly LocalSubscription[] {

@@ -4,20 +4,27 @@
  * The string begins with the common prefix of the filters flagged `HASHED`, such as `devices/7/`, which their entries omit. Each entry is
  * NUL, the filter, NUL, `#`, one character of flags, and the decimal subscription identifier, if any. Filters and topics cannot contain
  * NUL [MQTT-4.7.3-2] or continue after a `#` [MQTT-4.7.1-1], so a search for NUL, filter, NUL finds only entries.
+ *
+ * A stored subscription list (src/core/subscription-list.ts) for which `isPlainList` holds is such a record, with every entry hashed.
  */
 import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
 import type { QoS } from '../../src/core/qos.ts'
+import {
+  FLAGS_BASE,
+  NO_LOCAL,
+  OMITS_PREFIX,
+  QOS,
+  RETAIN_AS_PUBLISHED,
+} from '../../src/core/subscription-list.ts'
 
-const QOS = 3
-const NO_LOCAL = 4
-const RETAIN_AS_PUBLISHED = 8
 /** Flag: the filter is indexed in the hash table of `PackedSubscriptions`, not in the local index's `FilterTable`. */
-const HASHED = 16
-/** Keeps the flags character from being NUL. */
-const BASE = 64
+const HASHED = OMITS_PREFIX
 
 const NO_IDENTIFIERS: readonly number[] = []
-const OPTIONS = Array.from({ length: 2 * HASHED }, (_, flags) => `#${String.fromCharCode(BASE | flags)}`)
+const OPTIONS = Array.from(
+  { length: 2 * HASHED },
+  (_, flags) => `#${String.fromCharCode(FLAGS_BASE | flags)}`,
+)
 
 /** Keeps temporary allocations small, because a starting node may pack the subscriptions of millions of stored sessions. */
 export function packRecord(subscriptions: readonly LocalSubscription[], hashed: readonly boolean[]): string {

@@ -9,7 +9,8 @@
 import { filterOfShape, shapeOf } from '../../src/core/filter-shape.ts'
 import { TopicHasher } from '../../src/core/interest-hash.ts'
 import { limits } from '../../src/core/limits.ts'
-import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
+import type { InterestListener, LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
+import { splitFilters } from '../../src/core/subscription-list.ts'
 import { hasWildcard } from '../../src/core/topic.ts'
 import { HashSlots } from './hash-slots.ts'
 import {
@@ -62,22 +63,52 @@ export class PackedSubscriptions {
     const slot = this.#freeSlots.pop() ?? this.#records.length
     this.#records[slot] = ''
     this.#subscribers[slot] = subscriber
-    const hashes = subscriptions.map(({ filter }) => this.#hashOf(filter))
-    // A separate loop lets the CPU overlap its cache misses, which dominate an insertion into a large table.
-    const mayExist = hashes.map(hash => this.#table.mayHave(hash))
-    const hashed = subscriptions.map((subscription, i) => {
+    const hashed = subscriptions.map(subscription => {
       const { filter } = subscription
       const shape = hasWildcard(filter) ? shapeOf(filter) : undefined
-      const hash = hashes[i] as number
-      const isNew = mayExist[i] === false || this.#table.find(hash, filter, this.#holds) === -1
+      const hash = this.#hashOf(filter)
       const hasRoom =
         shape === undefined || this.#shapes.has(shape) || this.#shapes.size < limits.wildcardShapesMax
-      if (!place(subscription, hasRoom && isNew)) return false
+      if (!place(subscription, hasRoom && this.#table.find(hash, filter, this.#holds) === -1)) return false
       this.#table.add(hash, slot)
       if (shape !== undefined) this.#countShape(shape, 1)
       return true
     })
     this.#records[slot] = packRecord(subscriptions, hashed)
+    return slot
+  }
+
+  /** See `LocalIndex.adoptList`. `others` holds the filters that are indexed elsewhere. */
+  adopt(
+    subscriber: LocalDelivery,
+    list: string,
+    others: { get(filter: string): unknown },
+    interest: Pick<InterestListener, 'added'>,
+  ): number {
+    const { prefix, suffixes } = splitFilters(list)
+    const isPrefixExact = !hasWildcard(prefix)
+    const entries = suffixes.map(suffix => {
+      // V8 joins the two strings only when the result is read, which an exact filter usually is not.
+      const filter = prefix + suffix
+      const shape = isPrefixExact && !hasWildcard(suffix) ? undefined : shapeOf(filter)
+      return { filter, prefix, suffix, shape, hash: 0 }
+    })
+    for (const entry of entries) {
+      const { filter, suffix, shape } = entry
+      if (others.get(filter) !== undefined || (shape !== undefined && !this.#shapes.has(shape))) return -1
+      this.#hasher.hashParts(prefix, suffix)
+      entry.hash = this.#hasher.high
+    }
+    // A short loop of its own lets the CPU overlap the cache misses in a large table.
+    for (const { hash, filter } of entries) if (this.#table.find(hash, filter, this.#holds) !== -1) return -1
+    const slot = this.#freeSlots.pop() ?? this.#records.length
+    this.#records[slot] = list
+    this.#subscribers[slot] = subscriber
+    for (const entry of entries) {
+      this.#table.add(entry.hash, slot)
+      if (entry.shape !== undefined) this.#countShape(entry.shape, 1)
+      interest.added(entry.filter, entry.shape === undefined ? entry : undefined)
+    }
     return slot
   }
 

@@ -39,6 +39,10 @@ export class TopicHasher {
   /** The low half of the last hash. Like `high`, a signed 32-bit integer. */
   low = 0
   high = 0
+  /** The last prefix passed to `hashParts`, and the lanes after its complete pairs of code units. */
+  #prefix: string | undefined
+  #prefixLow = 0
+  #prefixHigh = 0
 
   constructor(cluster: string) {
     this.#seedLow = 0x243f6a88
@@ -50,18 +54,43 @@ export class TopicHasher {
 
   /** Hashes `text` into `low` and `high`. */
   hash(text: string): void {
-    const { length } = text
-    let a = this.#seedLow | 0
-    let b = this.#seedHigh | 0
-    let i = 0
-    for (; i + 1 < length; i += 2) {
-      const two = text.charCodeAt(i) | (text.charCodeAt(i + 1) << 16)
-      a = Math.imul(a ^ two, 0x9e3779b1)
-      a = (a << 13) | (a >>> 19)
-      b = Math.imul(b ^ two, 0x85ebca77)
-      b = (b << 17) | (b >>> 15)
+    this.#hashRest(text, 0, this.#seedLow, this.#seedHigh, text.length)
+  }
+
+  /** Like `hash(prefix + suffix)`, but reads the prefix only once for consecutive calls that share it. */
+  hashParts(prefix: string, suffix: string): void {
+    if (suffix === '') return this.hash(prefix)
+    if (prefix !== this.#prefix) this.#setPrefix(prefix)
+    const length = prefix.length + suffix.length
+    if (prefix.length % 2 === 0) return this.#hashRest(suffix, 0, this.#prefixLow, this.#prefixHigh, length)
+    const two = prefix.charCodeAt(prefix.length - 1) | (suffix.charCodeAt(0) << 16)
+    this.#hashRest(suffix, 1, stepLow(this.#prefixLow, two), stepHigh(this.#prefixHigh, two), length)
+  }
+
+  #setPrefix(prefix: string): void {
+    let a = this.#seedLow
+    let b = this.#seedHigh
+    for (let i = 0; i + 1 < prefix.length; i += 2) {
+      const two = prefix.charCodeAt(i) | (prefix.charCodeAt(i + 1) << 16)
+      a = stepLow(a, two)
+      b = stepHigh(b, two)
     }
-    if (i < length) {
+    this.#prefix = prefix
+    this.#prefixLow = a
+    this.#prefixHigh = b
+  }
+
+  /** Continues the two lanes with `text` from index `from` on, and completes the hash of a string of `length` code units. */
+  #hashRest(text: string, from: number, low: number, high: number, length: number): void {
+    let a = low
+    let b = high
+    let i = from
+    for (; i + 1 < text.length; i += 2) {
+      const two = text.charCodeAt(i) | (text.charCodeAt(i + 1) << 16)
+      a = stepLow(a, two)
+      b = stepHigh(b, two)
+    }
+    if (i < text.length) {
       const one = text.charCodeAt(i)
       a = Math.imul(a ^ one, 0x9e3779b1)
       b = Math.imul(b ^ one, 0x85ebca77)
@@ -74,6 +103,16 @@ export class TopicHasher {
     this.low = a
     this.high = b
   }
+}
+
+function stepLow(lane: number, two: number): number {
+  const mixed = Math.imul(lane ^ two, 0x9e3779b1)
+  return (mixed << 13) | (mixed >>> 19)
+}
+
+function stepHigh(lane: number, two: number): number {
+  const mixed = Math.imul(lane ^ two, 0x85ebca77)
+  return (mixed << 17) | (mixed >>> 15)
 }
 
 /** All Bloom filter positions of a topic filter fall in one block of this size, for memory locality. */

@@ -179,7 +179,7 @@ export class MqttBroker {
     await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
     const { queueWindow, inflightMax } = this.#options
-    for await (const stored of this.#ports.journal.load(Math.max(queueWindow, inflightMax))) {
+    for await (const stored of this.#ports.journal.load(Math.max(queueWindow, inflightMax), true)) {
       this.#assertFits()
       this.presence?.restored(stored)
       this.sessions.restore(stored)

@@ -23,11 +23,12 @@ import {
   decodeWill,
 } from './session-record-codec.ts'
 import { SessionRows } from './session-rows.ts'
-import { parseList } from './subscription-list.ts'
+import { isPlainList, listSize, parseList } from '../core/subscription-list.ts'
 import { SubscriptionRows } from './subscription-rows.ts'
 
 interface PartialSession extends StoredSession {
   subscriptions: SubscriptionRecord[]
+  subscriptionList?: string
   readonly queue: StoredQueueEntry[]
   rest?: { readonly positions: PositionSet; bytes: number; readonly ids: MessageId[]; last?: Publication }
   readonly received: ReceivedRecord[]
@@ -44,11 +45,13 @@ export interface LoadedSession {
 
 export class SessionLoader {
   readonly #queuedMax: number
+  readonly #keepsLists: boolean
   /** The session that the last row belongs to. */
   #last: LoadedSession | undefined
 
-  /** `queuedMax`: queued messages per session to load into memory; see `SessionJournal.load` for the exceptions. */
-  constructor(queuedMax: number) {
+  /** See `SessionJournal.load` for the arguments. */
+  constructor(queuedMax: number, keepsLists: boolean) {
+    this.#keepsLists = keepsLists
     this.#queuedMax = queuedMax
   }
 
@@ -61,7 +64,7 @@ export class SessionLoader {
       // Fast path that avoids `parseKey` for subscriptions, which are often most of the rows.
       const filter = last && filterOfKey(last.rows.prefix, key)
       if (last !== undefined && filter !== undefined) {
-        addSubscriptions(last, key, filter, value)
+        this.#addSubscriptions(last, key, filter, value)
         continue
       }
       const parsed = parseKey(key)
@@ -77,6 +80,19 @@ export class SessionLoader {
   /** Returns the final session, if any. Call after the last page. */
   finish(): LoadedSession | undefined {
     return this.#last && completed(this.#last)
+  }
+
+  #addSubscriptions({ stored, rows }: LoadedSession, key: string, filter: string, value: Uint8Array): void {
+    if (filter === LIST_FILTER ? stored.subscriptions.length > 0 : rows.subscriptions.isList)
+      throw corrupt(key, 'the subscriptions of its session are stored twice')
+    if (filter !== LIST_FILTER) {
+      stored.subscriptions.push(decodeSubscription(key, filter, value))
+      return
+    }
+    const list = decodeSubscriptionList(key, value)
+    rows.subscriptions = new SubscriptionRows(list, listSize(list), true)
+    if (this.#keepsLists && stored.staged === undefined && isPlainList(list)) stored.subscriptionList = list
+    else stored.subscriptions = parseList(list)
   }
 
   #addRow({ stored, rows, isOver }: LoadedSession, parsed: SessionKey, key: string, value: Uint8Array): void {
@@ -119,21 +135,6 @@ function beginSession({ clientId, slot }: SessionKey, key: string, value: Uint8A
   }
   const rows = new SessionRows(clientId, slot)
   return { stored: staged === undefined || isOver ? stored : { ...stored, staged }, rows, isOver }
-}
-
-function addSubscriptions(
-  { stored, rows }: LoadedSession,
-  key: string,
-  filter: string,
-  value: Uint8Array,
-): void {
-  if (filter === LIST_FILTER ? stored.subscriptions.length > 0 : rows.subscriptions.isList)
-    throw corrupt(key, 'the subscriptions of its session are stored twice')
-  if (filter === LIST_FILTER) {
-    const list = decodeSubscriptionList(key, value)
-    stored.subscriptions = parseList(list)
-    rows.subscriptions = new SubscriptionRows(list, stored.subscriptions.length, true)
-  } else stored.subscriptions.push(decodeSubscription(key, filter, value))
 }
 
 function completed(loaded: LoadedSession): LoadedSession {

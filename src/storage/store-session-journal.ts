@@ -378,8 +378,8 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.write(replaced === undefined ? [put] : [...replaced.deletes(), put])
   }
 
-  async *load(queuedMax = Infinity): AsyncIterable<StoredSession> {
-    const loader = new SessionLoader(queuedMax)
+  async *load(queuedMax = Infinity, keepsLists = false): AsyncIterable<StoredSession> {
+    const loader = new SessionLoader(queuedMax, keepsLists)
     for await (const page of pagesOf(this.#writer, SESSIONS_PREFIX))
       for (const loaded of loader.take(page)) yield this.#register(loaded)
     const last = loader.finish()

@@ -6,7 +6,7 @@ import type {
 import type { StoreOperation } from '../core/ports/storage/store.ts'
 import { subscriptionKey, subscriptionListKey } from './session-keys.ts'
 import { encodeSubscription, encodeSubscriptionList } from './session-record-codec.ts'
-import { formatList, LIST_ENTRIES_MAX, parseList } from './subscription-list.ts'
+import { formatList, LIST_ENTRIES_MAX, parseList } from '../core/subscription-list.ts'
 
 /**
  * The stored subscriptions of one session: either one list row (subscription-list.ts) or one row for each subscription, never both.

@@ -4,7 +4,7 @@ import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import type { SubscriptionRecord } from '../../src/core/ports/storage/session-journal.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { encodeSubscription } from '../../src/storage/session-record-codec.ts'
-import { LIST_ENTRIES_MAX } from '../../src/storage/subscription-list.ts'
+import { LIST_ENTRIES_MAX } from '../../src/core/subscription-list.ts'
 import { loaded, session, subscription } from '../contract/session-journal-contract.ts'
 import { sessionJournal } from './harnesses.ts'
 
@@ -14,6 +14,7 @@ const filters = fc.constantFrom(
   '#',
   '!',
   'ü/😀',
+  'ü/😁',
   '$share/g/a',
   'x'.repeat(1200),
   'y'.repeat(1200),

@@ -114,6 +114,11 @@ export interface LocalIndex {
     subscriptions: readonly LocalSubscription[],
     onAdded: (filter: string) => void,
   ): number
+  /**
+   * A faster `pack` for a new subscriber's stored list, for which `isPlainList` must hold. Returns -1, having added nothing, if a filter
+   * already has a subscriber or is the first wildcard filter of its shape.
+   */
+  adoptList(subscriber: LocalDelivery, list: string, interest: Pick<InterestListener, 'added'>): number
   /** Returns copies of the packed subscriptions, in their original order. */
   readPacked(slot: number): readonly LocalSubscription[]
   /** Reverses `pack`, frees the slot, and returns the subscriptions. */
@@ -150,7 +155,7 @@ export interface LocalIndex {
 /** Notified of every change in this node's interest that peers must learn about. */
 export interface InterestListener {
   /** Called for the first ordinary subscription to this filter on this node (0 → 1). */
-  added(filter: string): void
+  added(filter: string, parts?: ExactFilterParts): void
   /** Called when the last ordinary subscription to this filter is removed (1 → 0). */
   removed(filter: string): void
   /**
@@ -407,4 +412,10 @@ export interface RemoteInterestStatus {
   readonly sequence: number
   readonly filters: number
   readonly known: boolean
+}
+
+/** A filter without wildcards, split after a prefix that the next filters share. It makes hashing cheaper while sessions load. */
+export interface ExactFilterParts {
+  readonly prefix: string
+  readonly suffix: string
 }

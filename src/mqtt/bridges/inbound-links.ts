@@ -30,8 +30,8 @@ export class InboundLinks {
   /** Returns a listener that passes subscription changes to `next` and to this node's summary. */
   tap(next: InterestListener): InterestListener {
     return {
-      added: filter => {
-        next.added(filter)
+      added: (filter, parts) => {
+        next.added(filter, parts)
         this.#running?.interest.own?.added(filter)
       },
       removed: filter => {

@@ -10,6 +10,7 @@ import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.
 import type { QueuedRecord, SubscriptionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
 import { isQueueFilter } from '../../core/queue-names.ts'
 import { ShortMap } from '../../core/collections/short-map.ts'
+import { listSize, parseList } from '../../core/subscription-list.ts'
 import { isSharedFilter, topicMatches } from '../../core/topic.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -153,6 +154,15 @@ export class SessionSubscriptions {
       if (record.isLeft === true) this.#services.router.memberLeaves(this.#localOf(record))
       else this.#index(record)
     }
+  }
+
+  /** Like `restore`, for `StoredSession.subscriptionList`. */
+  restoreList(list: string): void {
+    const { index, interest, clock } = this.#services
+    if (this.#session.isClient) this.#slot = index.adoptList(this.#session, list, interest)
+    if (this.#slot === -1) return this.restore(parseList(list))
+    this.#packedCount = listSize(list)
+    this.#addedAtMs = Math.ceil(clock.now())
   }
 
   /** Adds or replaces a subscription. For a journaled session, the caller must await the commit before SUBACK. */

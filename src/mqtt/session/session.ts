@@ -232,7 +232,10 @@ export class Session implements LocalDelivery {
     this.departure = departure
     if (tails ?? floors ?? gaps ?? hadWills) this.history.restore(stored.session)
     this.will = stored.will
-    if (departure?.isWithdrawn !== true) this.subscriptions.restore(stored.subscriptions)
+    if (departure?.isWithdrawn !== true) {
+      if (stored.subscriptionList === undefined) this.subscriptions.restore(stored.subscriptions)
+      else this.subscriptions.restoreList(stored.subscriptionList)
+    }
     const { inflightMax } = this.#services.options
     const held = stored.queue.length === 0 ? Infinity : heldFrom(this.tails)
     // The journal has no sent flags. Without `sent`, assume that the first `inflightMax` messages were sent, except those held for a tail.

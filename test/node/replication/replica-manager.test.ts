@@ -33,6 +33,7 @@ class FakeReplication implements StoreReplication {
   }
 
   restore = (): Promise<void> => Promise.resolve()
+  withholdFrom = (): void => undefined
   lacksReplication = (): boolean => false
   honorsRestartNotice = (): boolean => true
   held = (): [] => []

@@ -191,6 +191,8 @@ export interface StoredSession {
   readonly staged?: StagedOrigin
   readonly session: SessionRecord
   readonly subscriptions: readonly SubscriptionRecord[]
+  /** If set, `subscriptions` is empty and this list has them, unparsed (subscription-list.ts). `isPlainList` holds for it. */
+  readonly subscriptionList?: string
   /** The queued messages that were loaded, in order of position. */
   readonly queue: readonly StoredQueueEntry[]
   /** Summary of the queued messages that were not loaded, if any; see `readQueue`. */
@@ -333,7 +335,7 @@ export interface SessionJournal {
   /**
    * Yields every stored session, staged session and set of orphaned messages, in no particular order. Unless a session is migrating, its
    * messages beyond the first `queuedMax` are only summarized in `rest`, except released and shared-subscription ones. Throws
-   * `GrapevineError` STORE_CORRUPT naming the key.
+   * `GrapevineError` STORE_CORRUPT naming the key. With `keepsLists`, a session that is not staged may have a `subscriptionList`.
    */
-  load(queuedMax?: number): AsyncIterable<StoredSession>
+  load(queuedMax?: number, keepsLists?: boolean): AsyncIterable<StoredSession>
 }
