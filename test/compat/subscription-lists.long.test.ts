@@ -19,7 +19,7 @@ describe('subscriptions that release 114a1152 stored', function () {
       console.warn(`      ${missing}`)
       this.skip()
     }
-    const software = await releasedSoftware((await readRelease('114a1152')).commit)
+    const software = await releasedSoftware((await readRelease('114a115')).commit)
     lab = await ClusterLab.start(2, { sessions: { copies: 2, drainTimeoutMs: 0 } }, { software })
   })
   after(() => lab?.close())
