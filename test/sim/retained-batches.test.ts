@@ -208,7 +208,11 @@ describe('batches of retained messages', function () {
   for (const isRestarted of [false, true]) {
     it(`are not taken for deleted because a ${isRestarted ? 'restarted' : 'surviving'} member never got them`, async () => {
       await startWithPending({ retained: { retainedTombstoneTtlMs: 20_000 } })
+      const { coverage } = stage.broker(2).mqtt.retained
+      coverage.save()
       await stage.publish(0, 'pending', 'value')
+      await stage.pass(10)
+      coverage.save()
       await stage.publish(2, 'later', 'value')
       await stage.pass(200)
       crash(0, 1)
