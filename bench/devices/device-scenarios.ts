@@ -4,7 +4,7 @@ import type { Measurement, Metric, Scenario } from '../scenarios/scenario.ts'
 
 const devices = 5000
 /** On one core, V8 needs several seconds of traffic to optimize the Node brokers' code. */
-const warmupMs = 4000
+export const deviceWarmupMs = 4000
 const base: DeviceSpec = { shape: 'pairs', devices, qos: 0, topicsPerDevice: 1, ratePerSecond: 10_000 }
 
 export const deviceMetrics: readonly [Metric, ...Metric[]] = [
@@ -53,7 +53,7 @@ function deviceScenario(
     needs: { ...(spec.qos === 1 && { qos: 1 }), ...(spec.shape === 'fan-in' && { shared: true }) },
     openFiles: 2 * spec.devices + 2000,
     async measure({ load, target, timing: { measureMs } }) {
-      const timing = { warmupMs, measureMs }
+      const timing = { warmupMs: deviceWarmupMs, measureMs }
       return deviceMeasurement(spec, await load.request({ kind: 'devices', spec, target, timing }))
     },
   }

@@ -1,9 +1,6 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { FlowResult } from '../load/flow-spec.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
-import { nats, startNatsCluster } from '../peers/nats.ts'
+import { nats, withNatsCluster } from '../peers/nats.ts'
 import { flowFault, pairs } from '../scenarios/flow-scenario.ts'
 import type { RunContext, Scenario } from '../scenarios/scenario.ts'
 import { withTwoNodes } from './linked-nodes.ts'
@@ -62,18 +59,10 @@ async function throughNodes(context: RunContext): Promise<FlowResult> {
 
 async function throughNats(context: RunContext): Promise<FlowResult> {
   const { cores, signal } = context
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-nats-'))
   const [own, shared] = [cores?.broker ?? null, cores?.load ?? null]
-  try {
-    const servers = await startNatsCluster([own, shared, shared], { directory, signal })
-    try {
-      return await flow(context, ...(servers as [RunningBroker, RunningBroker]))
-    } finally {
-      await Promise.all(servers.map(server => server.stop()))
-    }
-  } finally {
-    await rm(directory, { recursive: true, force: true })
-  }
+  return await withNatsCluster([own, shared, shared], signal, servers =>
+    flow(context, ...(servers as [RunningBroker, RunningBroker])),
+  )
 }
 
 async function flow(

@@ -1,5 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { acceptsClients } from './capabilities.ts'
@@ -46,8 +48,25 @@ async function startServer(
   return await launch({ name, command: 'nats-server', args: ['-c', file], core, port, signal, isReady })
 }
 
+/** Runs `use` with a temporary cluster; see `startNatsCluster`. */
+export async function withNatsCluster<T>(
+  cores: readonly (number | null)[],
+  signal: AbortSignal,
+  use: (servers: readonly RunningBroker[]) => Promise<T>,
+): Promise<T> {
+  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-nats-'))
+  let servers: readonly RunningBroker[] = []
+  try {
+    servers = await startNatsCluster(cores, { directory, signal })
+    return await use(servers)
+  } finally {
+    await Promise.all(servers.map(server => server.stop()))
+    await rm(directory, { recursive: true, force: true })
+  }
+}
+
 /** Starts a cluster with one server per entry of `cores` and waits until all accept clients. Throws `BrokerStartError`. */
-export async function startNatsCluster(
+async function startNatsCluster(
   cores: readonly (number | null)[],
   options: Omit<ServerOptions, 'core'>,
 ): Promise<RunningBroker[]> {

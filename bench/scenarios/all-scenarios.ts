@@ -5,6 +5,7 @@ import { takeoverScenarios } from '../coordination/takeover-scenarios.ts'
 import { replicationScenario, queueReplicationScenario } from '../mesh/replication-scenarios.ts'
 import { forwardScenarios } from '../mesh/forward-scenarios.ts'
 import { natsScenario } from '../mesh/nats-scenario.ts'
+import { clusterScenarios } from '../devices/cluster-scenarios.ts'
 import { productionScenario } from '../devices/production-scenario.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
 import { transportScenarios } from '../mesh/transport-scenarios.ts'
@@ -23,6 +24,7 @@ import { workerScenarios } from './worker-scenarios.ts'
 export const allScenarios: readonly Scenario[] = [
   ...deviceScenarios,
   productionScenario,
+  ...clusterScenarios,
   ...flowScenarios,
   ...idleMemoryScenarios,
   ...backlogScenarios,
