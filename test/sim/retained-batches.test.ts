@@ -143,6 +143,34 @@ describe('batches of retained messages', function () {
     assert.deepEqual(stage.received(client, 't'), ['stored old', 'live newest'])
   })
 
+  it('do not deliver a repaired message after a newer live one whose topic was not recorded', async () => {
+    await startWithPending()
+    await stage.publish(0, 'fresh', 'first')
+    const [withoutStored, withManyTopics] = [await stage.connect(2, 'a'), await stage.connect(2, 'b')]
+    crash(0)
+    withoutStored.subscribe({ filter: 'fresh', qos: 1, barrier: 'local' })
+    withManyTopics.subscribe({ filter: '+', qos: 1, barrier: 'local' })
+    await stage.pass(50)
+    for (const topic of ['x'.repeat(5000), 'fresh'])
+      await stage.publish(2, topic, 'newest', { retain: false })
+    await stage.pass(10_000)
+    assert.equal(await stage.valueOn(2, 'fresh'), 'first')
+    for (const client of [withoutStored, withManyTopics])
+      assert.deepEqual(stage.received(client, 'fresh'), ['live newest'])
+  })
+
+  it('deliver a repaired message to a subscription that is newer than the live one', async () => {
+    await startWithPending()
+    const client = await stage.connect(2, 'c')
+    crash(0)
+    client.subscribe({ filter: 't', qos: 1, barrier: 'local' })
+    await stage.pass(50)
+    await stage.publish(2, 't', 'newest', { retain: false })
+    client.subscribe({ filter: '+', qos: 1, barrier: 'local' })
+    await stage.pass(10_000)
+    assert.equal(stage.received(client, 't').at(-1), 'stored new')
+  })
+
   it('do not repeat a forwarded message that anti-entropy brings first', async () => {
     stage = await new RetainedStage().boot()
     const client = await stage.connect(2, 'c')

@@ -26,7 +26,6 @@ import { PublishThrottle } from './publish-throttle.ts'
 import { PublishSender, type PacketOutput, type SendingTerms } from './publish-sender.ts'
 import { needsReadAhead, readAhead } from './read-ahead.ts'
 import { endCauseOf, reason } from '../reason-codes.ts'
-import type { LiveTopics } from '../retained/live-topics.ts'
 import { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { Session } from '../session/session.ts'
 import type { Will } from '../session/will.ts'
@@ -108,7 +107,6 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   backlog: InputBacklog | undefined
   #sender: PublishSender | undefined
   pendingRetained: RetainedDelivery | undefined
-  liveTopics: LiveTopics | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
   #framer: PacketFramer | undefined
   /** Exists only while output is pending or the stream may still be using its buffers. */

@@ -52,6 +52,7 @@ export interface PacketOutput {
 }
 
 export class PublishSender implements SessionClient {
+  liveTopics: SessionClient['liveTopics']
   readonly #output: PacketOutput
   readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>
   readonly inflightMax: number

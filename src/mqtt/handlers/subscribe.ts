@@ -93,7 +93,7 @@ export function handleSubscribe(
   })
   const slot = connection.openSlot(0, packetId, encodeSuback(connection.version, packetId, codes))
   if (session.isJournaled) slot.requireCommitted(services.journal.appended)
-  for (const { subscription } of retained) connection.liveTopics?.forget(subscription.filter)
+  for (const { subscription } of retained) session.client?.liveTopics?.forget(subscription.filter)
   const subscribedAtMs = services.clock.now()
   const begin =
     retained.length === 0

@@ -26,7 +26,7 @@ export interface SessionClient {
         unsubscribed(filter: string): void
       }
     | undefined
-  /** Created with the first stored retained message that the client gets, so that other clients do not pay for it. */
+  /** Records topics only if the client's first message is a stored retained one, so that other clients do not pay for it. */
   liveTopics?: LiveTopics | undefined
   /** Whether QoS ≥ 1 may be sent now. For a connection, that requires that the output is not congested and the node not suspended. */
   canSendAcknowledged(): boolean

@@ -308,8 +308,8 @@ export class Session implements LocalDelivery {
     }
     const retained = this.#client?.pendingRetained
     retained?.beforeLive(publication)
-    const liveTopics = this.#client?.liveTopics
-    if (liveTopics !== undefined && publication.stamp === undefined) liveTopics.add(publication.topic)
+    if (this.#client !== undefined && publication.stamp === undefined)
+      (this.#client.liveTopics ??= LiveTopics.unknown).add(publication.topic)
     if (this.#deliver(publication, match, match.retainAsPublished && publication.retain))
       retained?.afterLive(publication)
   }
