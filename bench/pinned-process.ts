@@ -23,6 +23,7 @@ export function nodeHeapFlags(core: number | null, nodes = 1): string[] {
     `--max-semi-space-size=${Math.min(32, 8 * Math.ceil(nodes / 5))}`,
     '--heap-growing-percent=50',
     '--no-allocation-site-pretenuring',
+    '--no-memory-reducer',
     ...helpers,
   ]
 }

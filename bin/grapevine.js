@@ -26,6 +26,9 @@ const growth = '--heap-growing-percent=50'
 // frees them.
 const pretenuring = '--no-allocation-site-pretenuring'
 
+// Whenever allocation slows down, V8 would run two or three full collections to shrink the heap. `growth` leaves them little to free.
+const reducer = '--no-memory-reducer'
+
 // V8 marks a large heap with four helper threads, however few cores there are. On a single core they left the broker a fifth of the CPU
 // for about 80 ms at a time, and even one helper gains nothing over incremental marking on the main thread.
 const cores = os.availableParallelism === undefined ? os.cpus().length : os.availableParallelism()
@@ -72,7 +75,7 @@ function fail(message) {
 
 // Runs the command under another Node.js binary. The IPC channel tells that child when this process has ended, even by kill -9.
 function runWith(node) {
-  const argv = [nursery, growth, pretenuring].concat(
+  const argv = [nursery, growth, pretenuring, reducer].concat(
     helpers,
     heap,
     process.execArgv.filter(flag => /^--max[-_].*size=/.test(flag)),
@@ -156,7 +159,7 @@ if (process.platform === 'win32' && isServing && !isAskedForHelp) {
   !process.connected
 ) {
   // Most of the V8 flags and glibc variables defined above are read only at start-up, so the process replaces itself.
-  const argv = [process.execPath, nursery, growth, pretenuring].concat(
+  const argv = [process.execPath, nursery, growth, pretenuring, reducer].concat(
     helpers,
     heap,
     process.execArgv,

@@ -7,7 +7,7 @@ describe('heapFlags', () => {
     const others = ['--max-semi-space-size=8', '--v8-pool-size=2']
     assert.deepEqual(heapFlags(1, given), [...others, '--max-old-space-size=12000'])
     assert.deepEqual(heapFlags(4, given), [...others, '--max-old-space-size=3000'])
-    const switches = ['--no-concurrent-marking', '--no-allocation-site-pretenuring']
+    const switches = ['--no-concurrent-marking', '--no-allocation-site-pretenuring', '--no-memory-reducer']
     assert.deepEqual(heapFlags(4, switches), switches)
   })
 })
