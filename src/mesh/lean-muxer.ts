@@ -40,13 +40,21 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
     super(maConn, { protocol: MUXER_PROTOCOL, name: 'lean' })
     this.#socket = socket
     this.#nextId = isCaller ? 1 : 2
-    socket.on('data', (chunk: Uint8Array) => {
+    const onData = (chunk: Uint8Array): void => {
       try {
         this.#read(chunk)
       } catch (error) {
         maConn.abort(error instanceof Error ? error : new Error(String(error)))
       }
-    })
+    }
+    // Bypassing an empty, flowing stream saves a `process.nextTick` per chunk.
+    const push = socket.push.bind(socket)
+    socket.push = (chunk: Uint8Array | null) => {
+      if (chunk === null || socket.readableFlowing !== true || socket.readableLength > 0) return push(chunk)
+      onData(chunk)
+      return true
+    }
+    socket.on('data', onData)
     socket.on('drain', () => {
       for (const stream of this.streams) stream.onMuxerDrain()
     })

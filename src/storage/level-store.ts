@@ -159,6 +159,8 @@ export class LevelStore extends SequencedStore implements Store {
   }
 
   async #write(operations: StoreOperation[], sync: boolean): Promise<void> {
+    const [first] = operations
+    if (operations.length === 1 && first?.type === 'put') return this.#database.put(first.key, first.value, { sync })
     // A chained batch costs less per row, but keeps a native copy of its rows until a major garbage collection.
     if (valueBytesOf(operations) > operations.length * CHAINED_ROW_BYTES_MAX)
       return this.#database.batch(operations, { sync })

@@ -13,6 +13,7 @@ export class WriteCoalescer {
 
   /** Returns `operations`, or a new list that has the same effect on the store. */
   coalesce(operations: StoreOperation[]): StoreOperation[] {
+    if (operations.length === 1) return operations
     if (operations.length < LARGE_GROUP_OPERATIONS) return lastOnEachKey(operations)
     if (this.#groupsToSkip > 0) {
       this.#groupsToSkip--
