@@ -8,7 +8,7 @@
 import { GrapevineError } from '../../src/core/errors.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Random } from '../../src/core/ports/random.ts'
-import type { Store, StoreOpenings, StoreOperation, StorePage } from '../../src/core/ports/storage/store.ts'
+import type { Store, StoreOpenings, StoreOperation, StorePage, WriteTrailer } from '../../src/core/ports/storage/store.ts'
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 
@@ -107,7 +107,7 @@ export class CrashDiskStore implements Store {
   /** For each recently committed batch, the operations that revert it. Oldest first. */
   readonly #unsynced: { readonly atMs: number; readonly undo: readonly StoreOperation[] }[] = []
   #writing: Timer | undefined
-  readonly #trailers: ((upTo: number) => readonly StoreOperation[])[] = []
+  readonly #trailers: WriteTrailer[] = []
 
   constructor(clock: Clock, disk: CrashDisk) {
     this.openings = { previous: disk.lastOpening, current: disk.nextOpening() }
@@ -133,13 +133,13 @@ export class CrashDiskStore implements Store {
   }
 
   /** Appends `trailer`'s operations to every batch, not once per write, because a simulated crash may keep any prefix of the batches. */
-  addWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
+  addWriteTrailer(trailer: WriteTrailer): void {
     this.#trailers.push(trailer)
   }
 
   append(batch: readonly StoreOperation[]): number {
     const sequence = this.#progress.append(batch.length)
-    this.#pending.push([...batch, ...this.#trailers.flatMap(trailer => trailer(sequence))])
+    this.#pending.push([...batch, ...this.#trailers.flatMap(trailer => trailer(sequence, batch))])
     this.#write()
     return sequence
   }

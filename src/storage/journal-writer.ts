@@ -49,8 +49,8 @@ export class JournalWriter {
     return this.#store.page(from, to, max)
   }
 
-  put(key: string, value: Uint8Array): number {
-    return this.#append({ type: 'put', key, value })
+  put(key: string, value: Uint8Array, tag?: number): number {
+    return this.#append({ type: 'put', key, value, tag })
   }
 
   /** Like `put`, for a key that is known not to exist. */
@@ -81,8 +81,8 @@ export class JournalWriter {
     return this.#gatheredBytes
   }
 
-  delete(key: string): number {
-    return this.#append({ type: 'del', key })
+  delete(key: string, tag?: number): number {
+    return this.#append({ type: 'del', key, tag })
   }
 
   /** See `Store.deleteLazily`. */

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import { errorMessage, GrapevineError } from '../core/errors.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Store, StoreOpenings, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
+import type { Store, StoreOpenings, StoreOperation, StorePage, WriteTrailer } from '../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
 import { lastOpening, levelReadError, openLevel, readPage, type LevelDatabase } from './level-database.ts'
 import { LevelPageThread } from './level-page-thread.ts'
@@ -77,7 +77,7 @@ export class LevelStore extends SequencedStore implements Store {
   readonly #clock: Clock
   readonly #coalescer = new WriteCoalescer()
   #gathering: Group | undefined
-  readonly #trailers: ((upTo: number) => readonly StoreOperation[])[] = []
+  readonly #trailers: WriteTrailer[] = []
   #isWriting = false
   /** The write in progress, or else the last one. */
   #lastWrite: Promise<unknown> | undefined
@@ -111,7 +111,7 @@ export class LevelStore extends SequencedStore implements Store {
     return new LevelStore(database, { previous, current: (await lastOpening(dir)) ?? randomUUID() }, options)
   }
 
-  addWriteTrailer(trailer: (upTo: number) => readonly StoreOperation[]): void {
+  addWriteTrailer(trailer: WriteTrailer): void {
     this.#trailers.push(trailer)
   }
 
@@ -141,7 +141,7 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isWriting = true
     for (let group = this.#take(); group !== undefined; group = this.#take()) {
       const operations = this.#coalescer.coalesce(group.operations)
-      if (operations.length > 0) for (const trailer of this.#trailers) operations.push(...trailer(group.upTo))
+      if (operations.length > 0) for (const trailer of this.#trailers) operations.push(...trailer(group.upTo, operations))
       if (operations.length > 0 || this.#isSyncDue) {
         const sync = this.#mode === 'always' || this.#isSyncDue
         if (sync) this.#cancelSync()

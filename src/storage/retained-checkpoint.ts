@@ -24,7 +24,7 @@ import {
   type RetainedChange,
 } from './retained-checkpoint-codec.ts'
 
-/** The innermost store, which groups batches into writes. Its sequences are those of its wrappers. */
+/** The innermost store, which groups batches into writes. */
 export type CheckpointDisk = Required<Pick<Store, 'openings' | 'addWriteTrailer'>>
 
 const HEAD_KEY = 'retained-index'
@@ -44,9 +44,8 @@ export class RetainedCheckpoint {
   readonly #logger: Logger
   readonly #entriesMin: number
   #state: RetainedState | undefined
-  /** Changes that wait for their write, and the sequence of each. */
+  /** Changes that wait for their write. The last one has the tag `#notedCount`. */
   readonly #changes: RetainedChange[] = []
-  readonly #sequences: number[] = []
   /** Segments `#oldest` to `#end` (exclusive) are stored. Those from `#first` on are the checkpoint, if there is one. */
   #oldest = 0
   #first: number | undefined
@@ -93,17 +92,16 @@ export class RetainedCheckpoint {
   /** Implements `RetainedJournal.maintainCheckpoint`. */
   maintain(state: RetainedState): void {
     this.#state = state
-    this.#disk.addWriteTrailer(upTo => this.#rowsUpTo(upTo))
+    this.#disk.addWriteTrailer((_, group) => this.#rowsFor(group))
     this.#compactIfDue()
   }
 
-  /** Call right before the change is appended to the store. */
-  note(change: RetainedChange): void {
+  /** Call right before the change is appended to the store. Returns the `tag` that its operation must carry. */
+  note(change: RetainedChange): number | undefined {
     this.#compactIfDue()
-    if (this.#first === undefined && !this.#isCompacting) return
-    this.#notedCount++
+    if (this.#first === undefined && !this.#isCompacting) return undefined
     this.#changes.push(change)
-    this.#sequences.push(this.#store.appended + 1)
+    return ++this.#notedCount
   }
 
   /** Checks every segment before any is applied, because a partial load could not be undone. */
@@ -136,11 +134,11 @@ export class RetainedCheckpoint {
     )
   }
 
-  #rowsUpTo(sequence: number): StoreOperation[] {
-    let count = 0
-    while (count < this.#sequences.length && (this.#sequences[count] as number) <= sequence) count++
-    if (count === 0) return []
-    this.#sequences.splice(0, count)
+  /** Writes keep their order, so a group includes or supersedes every change up to its highest tag. */
+  #rowsFor(group: readonly StoreOperation[]): StoreOperation[] {
+    const lastTag = group.reduce((highest, { tag = 0 }) => Math.max(highest, tag), 0)
+    if (lastTag === 0) return []
+    const count = this.#changes.length - (this.#notedCount - lastTag)
     this.#cost += SEGMENT_COST + count
     const key = keyOf(this.#end++)
     return [
@@ -203,8 +201,8 @@ export class RetainedCheckpoint {
   /** Writes the noted changes and the head, and deletes the `obsolete` keys. */
   #write(obsolete: readonly string[] = []): Promise<void> {
     // A write needs an operation, and a segment a change. Neither this key nor the empty topic exists.
-    this.note('')
-    this.#store.append([SEGMENT_PREFIX, ...obsolete].map(key => ({ type: 'del', key })))
+    const tag = this.note('')
+    this.#store.append([SEGMENT_PREFIX, ...obsolete].map(key => ({ type: 'del', key, tag })))
     return this.#store.flush()
   }
 }

@@ -49,13 +49,11 @@ export class StoreRetainedJournal implements RetainedJournal {
     bytes.writeDoubleBE(stamp.origin, 10)
     if (absentBytes !== undefined) bytes.writeUInt32BE(absentBytes, 2 + STAMP_BYTES)
     writePublication(bytes, 2 + headBytes, entry)
-    this.#checkpoint?.note(entry)
-    return this.#writer.put(key, seal(key, bytes))
+    return this.#writer.put(key, seal(key, bytes), this.#checkpoint?.note(entry))
   }
 
   delete(topic: string): number {
-    this.#checkpoint?.note(topic)
-    return this.#writer.delete(RETAINED_PREFIX + topic)
+    return this.#writer.delete(RETAINED_PREFIX + topic, this.#checkpoint?.note(topic))
   }
 
   async read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]> {

@@ -8,6 +8,7 @@ import type { Publication } from '../../../src/core/publication.ts'
 import { Timeline } from '../../../src/core/timeline.ts'
 import { RetainedMessages } from '../../../src/mqtt/retained/retained-messages.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
+import { LingeringStore } from '../../../src/storage/lingering-store.ts'
 import { PacedStore, type WriteBudget } from '../../../src/storage/paced-store.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from '../../../src/storage/retained-checkpoint.ts'
 import { StoreRetainedJournal } from '../../../src/storage/store-retained-journal.ts'
@@ -53,7 +54,7 @@ export class RetainedStore {
       ...silentLogger,
       warn: (_: string, fields?: LogFields) => void this.warnings.push(fields?.['event']),
     }
-    this.store = new PacedStore(disk, budget)
+    this.store = new PacedStore(new LingeringStore(disk, clock), budget)
     const writer = new JournalWriter(this.store)
     this.journal = new ObservedJournal(writer, new RetainedCheckpoint(this.store, disk, logger, entriesMin))
     this.messages = new RetainedMessages(new TopicTreeRetainedIndex(), this.journal, payloadsHere, {

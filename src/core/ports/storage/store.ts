@@ -1,5 +1,5 @@
 /** One write to a store. Keys are compared by their UTF-8 bytes. */
-export type StoreOperation =
+export type StoreOperation = (
   | {
       readonly type: 'put'
       readonly key: string
@@ -8,7 +8,13 @@ export type StoreOperation =
       /** The caller guarantees that the key does not exist yet, so a delete soon afterwards can cancel both writes. */
       readonly isNew?: boolean
     }
-  | { readonly type: 'del'; readonly key: string }
+  | { readonly type: 'del'; readonly key: string }) & {
+  /** Not stored. It lets a `WriteTrailer` recognize the operation, because wrappers of a store may renumber its batches. */
+  readonly tag?: number | undefined
+}
+
+/** Returns operations to add to a group commit. `upTo` is the group's last sequence. */
+export type WriteTrailer = (upTo: number, group: readonly StoreOperation[]) => readonly StoreOperation[]
 
 export type StorePage = readonly (readonly [key: string, value: Uint8Array])[]
 
@@ -62,8 +68,8 @@ export interface Store {
   flush(): Promise<void>
   /** Absent if the store does not track its openings. */
   readonly openings?: StoreOpenings
-  /** Adds the operations that `trailer` returns to the end of every non-empty group commit; `upTo` is the group's last sequence. */
-  addWriteTrailer?(trailer: (upTo: number) => readonly StoreOperation[]): void
+  /** Adds the operations that `trailer` returns to the end of every non-empty group commit. */
+  addWriteTrailer?(trailer: WriteTrailer): void
   /** Writes pending batches locally without waiting for replicas, then releases files and locks. Idempotent. */
   close(): Promise<void>
 }
