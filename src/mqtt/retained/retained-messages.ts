@@ -212,7 +212,7 @@ export class RetainedMessages implements RetainedReplica {
   applyUnrouted(entry: RetainedEntry): boolean {
     const { checksum } = this
     const isVisible = !isTombstone(entry) || this.get(entry.topic) !== undefined
-    if (!this.apply(entry)) return false
+    if (!this.apply(entry, false)) return false
     // The checksum is unchanged if the entry only supplied a missing payload.
     if (isVisible && checksum !== this.checksum)
       for (const listener of this.unroutedListeners) listener(entry)
@@ -229,7 +229,8 @@ export class RetainedMessages implements RetainedReplica {
     }
   }
 
-  apply(received: RetainedEntry): boolean {
+  /** `mayCache` is false for a message that is unlikely to be read here soon. */
+  apply(received: RetainedEntry, mayCache = true): boolean {
     const { topic, stamp } = received
     const known = this.#stampOf(topic)
     const difference = known === undefined ? 1 : compareStamps(stamp, known)
@@ -257,7 +258,7 @@ export class RetainedMessages implements RetainedReplica {
     }
     const kept = entryOf(entry, stamp)
     if (isKeptHere || isAbsent(kept)) {
-      this.#store(kept)
+      this.#store(kept, mayCache)
     } else {
       this.#store(withoutPayload(kept))
       this.#payloads.passing(withOwnPayload(kept))
@@ -423,12 +424,13 @@ export class RetainedMessages implements RetainedReplica {
     yield* this.#tombstones.values()
   }
 
-  #store(given: RetainedEntry): void {
+  #store(given: RetainedEntry, mayCache = true): void {
     const whole = isTombstone(given) ? this.#withTombstoneExpiry(given) : given
     this.coverage.changing()
     const isLargeStore = this.count >= limits.retainedLargeStoreEntries
-    const entry = this.#stored.keep(whole, this.#journal.put(whole), isLargeStore)
+    const entry = this.#stored.keep(whole, this.#journal.put(whole), isLargeStore || !mayCache)
     this.#set(entry)
+    if (isLargeStore) this.#stored.evictOldestWrite()
     if (!isTombstone(entry)) this.#payloads.changed(entry)
     if (this.#tombstones.size <= limits.retainedDeletionsMax) return
     // Evict the oldest tombstones in a batch, down to 99.9 % of the limit, because finding a Map's oldest entry is slow after deletions.

@@ -82,6 +82,14 @@ export class StoredPayloads {
     return kept
   }
 
+  /** Evicts the oldest payload if a write cached it. In a large store, it would only slow down every garbage collection. */
+  evictOldestWrite(): void {
+    const oldest = this.#cached[this.#first]
+    if (oldest === undefined || oldest.sequence === 0 || oldest.sequence > this.#components.journal.committed) return
+    this.#first++
+    this.forget(oldest.entry)
+  }
+
   /** Evicts the entry's payload from the cache. */
   forget(entry: RetainedEntry): void {
     if (entry.whole === undefined) return
