@@ -10,6 +10,7 @@ import type {
   RetainedCursor,
   RetainedEntry,
   RetainedIndex,
+  TopicSet,
 } from '../../src/core/ports/retained.ts'
 import type { Publication } from '../../src/core/publication.ts'
 import type { QoS } from '../../src/core/qos.ts'
@@ -17,6 +18,7 @@ import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../src/core/r
 import { isAbsent, payloadBytesOf, withoutPayload } from '../../src/core/retained-entry.ts'
 import { BytesColumn, grown } from './columns.ts'
 import { TopicCursor } from './topic-cursor.ts'
+import { CompactTopicSet } from './topic-set.ts'
 import { NONE, TopicTable } from './topic-table.ts'
 
 const LENGTH_MIN = 16
@@ -143,6 +145,10 @@ export class TopicTreeRetainedIndex implements RetainedIndex {
 
   cursor(filter: string): RetainedCursor {
     return new TopicCursor(this.#topics, filter, node => this.#at(node))
+  }
+
+  newTopicSet(): TopicSet {
+    return new CompactTopicSet(this.#topics)
   }
 
   #clear(node: number): void {

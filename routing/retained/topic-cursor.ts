@@ -1,9 +1,9 @@
+import { NodeBits } from './node-bits.ts'
 import type { FilterLevels } from './topic-names.ts'
 import { NONE, ROOT, type TopicTable } from './topic-table.ts'
 
 /** Tree nodes that one call of `next` visits at most. */
 const STEPS_MAX = 16
-const PAGE_NODES = 8192
 
 /**
  * Walks the topics that match a filter, depth first and in insertion order. The table may change between calls: a topic that exists
@@ -21,8 +21,7 @@ export class TopicCursor<Value> {
   #depth = 0
   /** True if topics below `#node` may match and have not been visited. */
   #descends = true
-  /** A sparse bit set of the nodes to skip, by page. */
-  #skipped: Map<number, Uint8Array> | undefined
+  #skipped: NodeBits | undefined
 
   constructor(table: TopicTable, filter: string, valueAt: (node: number) => Value) {
     const levels = filter.split('/')
@@ -51,16 +50,12 @@ export class TopicCursor<Value> {
     const node = this.#table.find(topic)
     if (node === undefined || this.isDone) return
     this.#table.removalListeners.add(this)
-    this.#skipped ??= new Map()
-    const page = this.#pageOf(node) ?? new Uint8Array(PAGE_NODES / 8)
-    this.#skipped.set(Math.floor(node / PAGE_NODES), page)
-    page[byteOf(node)] = (page[byteOf(node)] as number) | bitOf(node)
+    ;(this.#skipped ??= new NodeBits()).add(node)
   }
 
   /** Stops skipping the node, because another topic may get its number. */
   onRemoved(node: number): void {
-    const page = this.#pageOf(node)
-    if (page !== undefined) page[byteOf(node)] = (page[byteOf(node)] as number) & ~bitOf(node)
+    this.#skipped?.delete(node)
   }
 
   close(): void {
@@ -98,18 +93,6 @@ export class TopicCursor<Value> {
     this.#depth += names.levelCountOf(node)
     this.#descends = matches && (isOpen || this.#depth < levels.length)
     if (!matches || this.#depth < levels.length || !this.#table.isUsed(node)) return false
-    return ((this.#pageOf(node)?.[byteOf(node)] ?? 0) & bitOf(node)) === 0
+    return this.#skipped?.has(node) !== true
   }
-
-  #pageOf(node: number): Uint8Array | undefined {
-    return this.#skipped?.get(Math.floor(node / PAGE_NODES))
-  }
-}
-
-function byteOf(node: number): number {
-  return (node % PAGE_NODES) >> 3
-}
-
-function bitOf(node: number): number {
-  return 1 << (node & 7)
 }

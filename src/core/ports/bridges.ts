@@ -3,7 +3,7 @@ import type { Publication } from '../publication.ts'
 import type { Timeline } from '../timeline.ts'
 import type { ByteStream } from './byte-stream.ts'
 import type { ConnectorDefinition, DriverContext } from './connectors.ts'
-import type { RetainedEntry, RetainedReplica } from './retained.ts'
+import type { RetainedEntry, RetainedReplica, TopicSet } from './retained.ts'
 
 export interface RemoteDefinition extends ConnectorDefinition {
   /** Addresses of the remote broker, as `mqtt://` or `mqtts://` URLs. */
@@ -90,6 +90,7 @@ export interface LocalBroker {
     readonly unroutedListeners: Set<(entry: RetainedEntry) => void>
     /** Calls `done` once, possibly synchronously, with the topic's message; undefined if there is none or it cannot be read. */
     complete(topic: string, done: (whole: Publication | undefined) => void, isBulk: boolean): void
+    newTopicSet(): TopicSet
   }
 }
 

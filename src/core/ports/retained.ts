@@ -80,6 +80,15 @@ export interface RetainedCursor {
   close(): void
 }
 
+/** A set of topics that takes about one bit for each that has a retained message. Nothing may be added while it is iterated. */
+export interface TopicSet extends Iterable<string> {
+  add(topic: string): void
+  has(topic: string): boolean
+  delete(topic: string): boolean
+  /** Must be called on a set that is no longer needed. */
+  clear(): void
+}
+
 /** Checksums as they would be without the changes stamped in a recent second (since the Unix epoch) or later. */
 export interface SettledChecksums {
   /** Records the changes stamped in these seconds from now on. All others count as settled. */
@@ -110,6 +119,7 @@ export interface RetainedIndex {
   /** Returns the topics in one anti-entropy bucket (retained-buckets.ts) whose messages have a `stamp`. */
   topicsOf(bucket: number, selection?: EntrySelection): readonly string[]
   cursor(filter: string): RetainedCursor
+  newTopicSet(): TopicSet
   /**
    * Yields the messages that have a `stamp`. The index may change meanwhile; a topic present throughout is yielded exactly once. Each step
    * does a bounded amount of work, and yields undefined if that found nothing.
@@ -158,7 +168,7 @@ export interface RetainedReplica {
    */
   apply(entry: RetainedEntry): boolean
   /** Like `apply`, for an entry from a batch or from anti-entropy. New subscriptions that missed the entry get it now. */
-  applyUnrouted(entry: RetainedEntry): boolean
+  applyUnrouted(entry: RetainedEntry, isFromBatch?: boolean): boolean
   /** Like `RetainedJournal.readPage`, but logs a failure and returns no entries. */
   readPage(after: string): Promise<readonly RetainedEntry[]>
   /** Removes the topic's entry, which a peer has shown to be deleted or replaced. */

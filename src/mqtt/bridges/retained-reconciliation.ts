@@ -12,7 +12,7 @@ import { wallMsOf } from '../../core/hybrid-clock.ts'
 import type { BridgeDefinition } from '../../core/ports/bridges.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { ConnectorMessage, DriverContext, SendVerdict } from '../../core/ports/connectors.ts'
-import type { RetainedEntry } from '../../core/ports/retained.ts'
+import type { RetainedEntry, TopicSet } from '../../core/ports/retained.ts'
 import type { Publication } from '../../core/publication.ts'
 import { isTombstone, wholeOf } from '../../core/retained-entry.ts'
 import { reason } from '../reason-codes.ts'
@@ -54,7 +54,7 @@ export class RetainedReconciliation {
   /** Wall time of the latest subscription; undefined before the first. */
   #readWallMs: number | undefined
   /** Local topics for which a retained message has arrived since the latest subscription. */
-  readonly #seen = new Set<string>()
+  readonly #seen: TopicSet
   /** Messages that were skipped as replays of an unchanged value. */
   readonly #skipped = new Map<string, Publication>()
   /** Topics whose value the remote broker has confirmed on this connection, with the wall time of that. */
@@ -65,9 +65,9 @@ export class RetainedReconciliation {
   /** True from a subscription until the remote queue is first empty. After that, an unchanged value is more likely a live message. */
   #isReplayInTransit = false
   /** Topics whose local value replaces the remote one although the replay had it. */
-  readonly #outdated = new Set<string>()
-  /** Imported values that the replay did not have. */
-  readonly #missing: RetainedEntry[] = []
+  readonly #outdated: TopicSet
+  /** Topics of imported values that the replay did not have. */
+  readonly #missing: TopicSet
   /** Topics on which messages crossed in transit, with the timer that settles each once the outbound message is confirmed. */
   readonly #crossed = new Map<string, Timer | undefined>()
   #url: string | undefined
@@ -83,6 +83,9 @@ export class RetainedReconciliation {
     const { definition, context, ledger } = parts
     this.#parts = parts
     this.#startWallMs = context.clock.wallNow()
+    this.#seen = context.broker.retained.newTopicSet()
+    this.#outdated = context.broker.retained.newTopicSet()
+    this.#missing = context.broker.retained.newTopicSet()
     this.#scan = new RetainedScan(definition, context, {
       withTombstones: true,
       examine: entry => this.#examine(entry),
@@ -111,6 +114,7 @@ export class RetainedReconciliation {
   stop(): void {
     if (this.#url !== undefined) this.#parts.ledger.disconnected(this.#url)
     this.#scan.stop()
+    for (const topics of [this.#seen, this.#outdated, this.#missing]) topics.clear()
     for (const timer of this.#crossed.values()) timer?.cancel()
   }
 
@@ -196,7 +200,8 @@ export class RetainedReconciliation {
       if (whole !== undefined && Buffer.compare(whole.payload, message.payload) !== 0)
         ledger.isRemoteStateLost = true
       this.#outdated.add(topic)
-      this.#skipped.set(topic, message)
+      // The bridge's own message cannot be a live one, and there may be one for every topic.
+      if (!ledger.isOwn(message)) this.#skipped.set(topic, message)
       return 'skip'
     }
     if (mayBeReplay && (this.#sent.get(topic) ?? 0) >= (this.#readWallMs ?? 0)) this.#isReadDue = true
@@ -245,11 +250,15 @@ export class RetainedReconciliation {
     await this.#until(client, () => context.backlog().messages === 0 || context.clock.now() > endMs)
     await this.#roundTrip(client)
     ledger.isRemoteStateLost = false
-    while (importer !== undefined && this.#missing.length > 0)
-      await this.#deleteIfAbsent(client, importer, this.#missing.splice(-PROBES_MAX))
+    for (
+      let entries = this.#takeMissing();
+      importer !== undefined && entries.length > 0;
+      entries = this.#takeMissing()
+    )
+      await this.#deleteIfAbsent(client, importer, entries)
     ledger.interruptedResends = 0
     this.#phase = 'done'
-    for (const record of [this.#seen, this.#sent, this.#contested]) record.clear()
+    for (const record of [this.#seen, this.#missing, this.#sent, this.#contested]) record.clear()
   }
 
   async #flush(client: RemoteClient): Promise<void> {
@@ -326,8 +335,22 @@ export class RetainedReconciliation {
       return ledger.mayExport(entry, definition.relay === true) && !(isTwoWay && this.#seen.has(topic))
     if (this.#seen.has(topic)) ledger.lostRemotely.delete(entry)
     else if (ledger.isRemoteStateLost) ledger.lostRemotely.add(entry)
-    else if (!ledger.lostRemotely.has(entry)) this.#missing.push(entry)
+    else if (!ledger.lostRemotely.has(entry)) this.#missing.add(topic)
     return isTwoWay && ledger.lostRemotely.has(entry)
+  }
+
+  /** Removes and returns the next missing values that have not changed since the scan. */
+  #takeMissing(): RetainedEntry[] {
+    const { ledger } = this.#parts
+    const entries: RetainedEntry[] = []
+    for (const topic of this.#missing) {
+      this.#missing.delete(topic)
+      const entry = ledger.entryOf(topic)
+      if (entry !== undefined && ledger.isOwn(entry) && wallMsOf(entry.stamp.time) <= this.#startWallMs)
+        entries.push(entry)
+      if (entries.length === PROBES_MAX) break
+    }
+    return entries
   }
 
   /**
@@ -356,6 +379,8 @@ export class RetainedReconciliation {
     const quietAtMs = context.clock.now() + QUIET_MS
     await this.#until(client, () => context.clock.now() >= quietAtMs)
     for (const topic of probed) await client.unsubscribe(topic)
+    // `stop` has cleared `#seen` if the connection has ended.
+    if (client.isClosed) return
     for (const { topic, stamp } of verified)
       if (!this.#seen.has(topic) && ledger.entryOf(topic)?.stamp.time === stamp.time) importer.delete(topic)
   }

@@ -19,6 +19,7 @@ import type {
   RetainedPayloads,
   RetainedReplica,
   RetainedState,
+  TopicSet,
 } from '../../core/ports/retained.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
@@ -209,10 +210,10 @@ export class RetainedMessages implements RetainedReplica {
     return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry)
   }
 
-  applyUnrouted(entry: RetainedEntry): boolean {
+  applyUnrouted(entry: RetainedEntry, isFromBatch = false): boolean {
     const { checksum } = this
     const isVisible = !isTombstone(entry) || this.get(entry.topic) !== undefined
-    if (!this.apply(entry, false)) return false
+    if (!this.apply(entry, !isFromBatch)) return false
     // The checksum is unchanged if the entry only supplied a missing payload.
     if (isVisible && checksum !== this.checksum)
       for (const listener of this.unroutedListeners) listener(entry)
@@ -326,6 +327,10 @@ export class RetainedMessages implements RetainedReplica {
   /** The cursor also returns expired messages that `sweep` has not removed yet. */
   cursor(filter: string): RetainedCursor {
     return this.#index.cursor(filter)
+  }
+
+  newTopicSet(): TopicSet {
+    return this.#index.newTopicSet()
   }
 
   /** Yields the unexpired messages that match a filter, and undefined for each step that finds none. Payloads may be missing. */

@@ -85,7 +85,8 @@ export class StoredPayloads {
   /** Evicts the oldest payload if a write cached it. In a large store, it would only slow down every garbage collection. */
   evictOldestWrite(): void {
     const oldest = this.#cached[this.#first]
-    if (oldest === undefined || oldest.sequence === 0 || oldest.sequence > this.#components.journal.committed) return
+    if (oldest === undefined || oldest.sequence === 0 || oldest.sequence > this.#components.journal.committed)
+      return
     this.#first++
     this.forget(oldest.entry)
   }

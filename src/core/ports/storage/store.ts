@@ -8,7 +8,8 @@ export type StoreOperation = (
       /** The caller guarantees that the key does not exist yet, so a delete soon afterwards can cancel both writes. */
       readonly isNew?: boolean
     }
-  | { readonly type: 'del'; readonly key: string }) & {
+  | { readonly type: 'del'; readonly key: string }
+) & {
   /** Not stored. It lets a `WriteTrailer` recognize the operation, because wrappers of a store may renumber its batches. */
   readonly tag?: number | undefined
 }
