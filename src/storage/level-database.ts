@@ -34,6 +34,8 @@ export async function openLevel(dir: string): Promise<LevelDatabase> {
     keyEncoding: 'utf8',
     valueEncoding: 'view',
     multithreading: isSharedWithThreads,
+    // Twice LevelDB's default. Each flush spans most of the key range, so compaction work is proportional to the number of flushes.
+    writeBufferSize: 8 * 1024 * 1024,
   })
   opened.set(dir, database)
   database.once('closed', () => opened.delete(dir))

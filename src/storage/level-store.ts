@@ -2,7 +2,13 @@ import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import { errorMessage, GrapevineError } from '../core/errors.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Store, StoreOpenings, StoreOperation, StorePage, WriteTrailer } from '../core/ports/storage/store.ts'
+import type {
+  Store,
+  StoreOpenings,
+  StoreOperation,
+  StorePage,
+  WriteTrailer,
+} from '../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
 import { lastOpening, levelReadError, openLevel, readPage, type LevelDatabase } from './level-database.ts'
 import { LevelPageThread } from './level-page-thread.ts'
@@ -141,7 +147,8 @@ export class LevelStore extends SequencedStore implements Store {
     this.#isWriting = true
     for (let group = this.#take(); group !== undefined; group = this.#take()) {
       const operations = this.#coalescer.coalesce(group.operations)
-      if (operations.length > 0) for (const trailer of this.#trailers) operations.push(...trailer(group.upTo, operations))
+      if (operations.length > 0)
+        for (const trailer of this.#trailers) operations.push(...trailer(group.upTo, operations))
       if (operations.length > 0 || this.#isSyncDue) {
         const sync = this.#mode === 'always' || this.#isSyncDue
         if (sync) this.#cancelSync()
@@ -160,7 +167,8 @@ export class LevelStore extends SequencedStore implements Store {
 
   async #write(operations: StoreOperation[], sync: boolean): Promise<void> {
     const [first] = operations
-    if (operations.length === 1 && first?.type === 'put') return this.#database.put(first.key, first.value, { sync })
+    if (operations.length === 1 && first?.type === 'put')
+      return this.#database.put(first.key, first.value, { sync })
     // A chained batch costs less per row, but keeps a native copy of its rows until a major garbage collection.
     if (valueBytesOf(operations) > operations.length * CHAINED_ROW_BYTES_MAX)
       return this.#database.batch(operations, { sync })
