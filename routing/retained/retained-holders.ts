@@ -7,7 +7,7 @@
  */
 import type { NodeId } from '../../src/core/ids.ts'
 import { mix32, TopicHasher } from '../../src/core/interest-hash.ts'
-import { machineOf, workerNumberOf, type Member } from '../../src/core/ports/membership.ts'
+import { machineOf, type Member } from '../../src/core/ports/membership.ts'
 
 interface Candidate {
   readonly nodeId: NodeId
@@ -85,9 +85,12 @@ export class RetainedHolders {
   }
 }
 
+/** Members that share a backup. Their messages then share its commits, without overloading it. */
+const BACKUP_GROUP_SIZE = 10
+
 /**
  * Returns the members that can hold the second copy of a message published on `nodeId`, in order of preference. They are in another zone
- * or else on another machine, if the cluster has one. Each worker prefers its counterpart on the next machine, which balances the load.
+ * or else on another machine, if the cluster has one. Members form groups in id order, and prefer the first of their group.
  */
 export function backupCandidates(nodeId: NodeId, members: readonly Member[]): readonly NodeId[] {
   const self = members.find(member => member.nodeId === nodeId)
@@ -95,8 +98,10 @@ export function backupCandidates(nodeId: NodeId, members: readonly Member[]): re
   const peers = members.filter(member => member !== self && member.standIn === undefined)
   const elsewhere = peers.filter(member => machineOf(member) !== machineOf(self))
   const otherZones = elsewhere.filter(({ zone }) => zone !== self.zone)
-  const rankOf = (member: Member): number =>
-    2 * Number(workerNumberOf(member) !== workerNumberOf(self)) + Number(member.nodeId < nodeId)
+  const nodeIds = members.map(member => member.nodeId).sort()
+  const position = nodeIds.indexOf(nodeId)
+  const firstOfGroup = nodeIds[position - (position % BACKUP_GROUP_SIZE)] as NodeId
+  const rankOf = (member: Member): number => Number(member.nodeId < firstOfGroup)
   return ([otherZones, elsewhere].find(({ length }) => length > 0) ?? peers)
     .filter(({ state, health }) => state === 'ready' && health === undefined)
     .sort((a, b) => rankOf(a) - rankOf(b) || (a.nodeId < b.nodeId ? -1 : 1))

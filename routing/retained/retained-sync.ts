@@ -60,7 +60,7 @@ interface Peer extends PassPeer {
 }
 
 /** Messages stamped at least this long ago have reached every member: the batch interval, plus clock skew and time in transit. */
-const SETTLED_MS = 2000
+const SETTLED_MS = 3000
 /** With more entries than this, a node runs one pass at a time, because several would transfer the same entries. */
 const CONCURRENT_ENTRIES_MAX = 10_000
 /** A pass without progress for this long no longer keeps others from starting. */
@@ -396,7 +396,7 @@ export class RetainedSync {
     if (entries === undefined) return false
     const { hybridClock } = this.#replica
     hybridClock.follow(batch.time)
-    for (const entry of entries) this.#replica.applyUnrouted(entry)
+    for (const entry of entries) this.#replica.applyUnrouted(entry, true)
     this.#watermarks.received(nodeId, wallMsOf(batch.time), batch.isLast)
     const link = this.#links.get(nodeId)
     this.#context.whenWritable(() => {

@@ -8,7 +8,13 @@
 import { GrapevineError } from '../../src/core/errors.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Random } from '../../src/core/ports/random.ts'
-import type { Store, StoreOpenings, StoreOperation, StorePage, WriteTrailer } from '../../src/core/ports/storage/store.ts'
+import type {
+  Store,
+  StoreOpenings,
+  StoreOperation,
+  StorePage,
+  WriteTrailer,
+} from '../../src/core/ports/storage/store.ts'
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 

@@ -10,7 +10,9 @@ export function heapFlags(processes: number, given: readonly string[] = process.
   return given.flatMap(flag => {
     const limit = LIMIT.exec(flag)?.[1]
     if (limit !== undefined) return [`--max-old-space-size=${Math.floor(Number(limit) / processes)}`]
-    return /semi.space|heap.growing|v8.pool|concurrent.marking|pretenuring|memory.reducer/.test(flag) ? [flag] : []
+    return /semi.space|heap.growing|v8.pool|concurrent.marking|pretenuring|memory.reducer/.test(flag)
+      ? [flag]
+      : []
   })
 }
 

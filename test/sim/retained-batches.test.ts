@@ -31,11 +31,11 @@ describe('batches of retained messages', function () {
     }
   }
 
-  it('reach a second machine before the acknowledgement, and the others within a second with only the latest value', async () => {
+  it('reach a second machine before the acknowledgement, and the others within two seconds with only the latest value', async () => {
     await startWithPending()
     for (let count = 1; count <= 20; count++) await stage.publish(0, 't', `${count}`)
     assert.deepEqual([await stage.valueOn(1, 't'), await stage.valueOn(2, 't')], ['20', 'old'])
-    await stage.pass(1000)
+    await stage.pass(2000)
     assert.equal(await stage.valueOn(2, 't'), '20')
     const { stats } = stage.broker(0).retainedBatches
     assert(stats.messages <= 3)
@@ -57,7 +57,7 @@ describe('batches of retained messages', function () {
       const entry = broker?.mqtt.retained.entryOf('large')
       assert.equal(entry !== undefined && payloadBytesOf(entry) === 5001, holders.includes(nodeId))
     }
-    await stage.pass(1000)
+    await stage.pass(2000)
     for (const node of [1, 2, 3, 4]) {
       assert.equal(stage.broker(node).retainedPlacement.cache.byteCount, 0)
       assert.equal(await stage.valueOn(node, 'large'), `${large}!`)

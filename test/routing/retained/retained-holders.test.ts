@@ -77,8 +77,17 @@ describe('the member that gets a retained message before its acknowledgement', (
       return { nodeId, machine, state: 'ready', ...changes[machine] } as Member
     })
 
-  it('is preferably the same worker of the next machine, and never on the same machine', () => {
-    assert.deepEqual(backupCandidates('b.w1', membersWith()), ['c.w1', 'a.w1', 'c', 'a'])
+  it('is never on the same machine', () => {
+    assert.deepEqual(backupCandidates('b.w1', membersWith()), ['a', 'a.w1', 'c', 'c.w1'])
+  })
+
+  it('is shared by a group of at most ten members', () => {
+    const members = Array.from(
+      { length: 30 },
+      (_, index) => ({ nodeId: `n${10 + index}`, state: 'ready' }) as Member,
+    )
+    const backups = members.map(({ nodeId }) => backupCandidates(nodeId, members)[0])
+    assert.deepEqual([...new Set(backups)], ['n11', 'n10', 'n21', 'n20', 'n31', 'n30'])
   })
 
   it('is in another zone if there is one', () => {

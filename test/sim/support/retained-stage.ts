@@ -51,7 +51,7 @@ export class RetainedStage {
     return this.world.clock.now() - beganMs
   }
 
-  /** Publishes often enough for the node to begin batching. The next batch is due in almost a second. */
+  /** Publishes often enough for the node to begin batching. The next batch is due in almost two seconds. */
   async beginBatching(node = 0): Promise<void> {
     for (let count = 0; count < 3; count++) await this.publish(node, 'frequent', 'x')
     await this.pass(10)
