@@ -64,7 +64,7 @@ describe('retained message synchronization', () => {
     b.room.isFull = true
     a.publish('known', '2')
     a.publish('new', '1')
-    await advance(3 * DIGEST_MS)
+    await advance(4 * DIGEST_MS)
     assert.deepEqual(b.contents, { known: '2' })
     const asked = a.sync.stats.passes + b.sync.stats.passes
     await advance(20 * DIGEST_MS)
