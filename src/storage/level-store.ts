@@ -167,7 +167,9 @@ export class LevelStore extends SequencedStore implements Store {
 
   async #write(operations: StoreOperation[], sync: boolean): Promise<void> {
     const [first] = operations
-    if (operations.length === 1 && first?.type === 'put')
+    // LevelDB fsyncs only as part of a write, and `level` skips an empty batch, so an empty group needs a dummy operation.
+    if (first === undefined) return this.#database.del(SYNC_KEY, { sync })
+    if (operations.length === 1 && first.type === 'put')
       return this.#database.put(first.key, first.value, { sync })
     // A chained batch costs less per row, but keeps a native copy of its rows until a major garbage collection.
     if (valueBytesOf(operations) > operations.length * CHAINED_ROW_BYTES_MAX)
@@ -177,8 +179,6 @@ export class LevelStore extends SequencedStore implements Store {
       if (operation.type === 'put') batch.put(operation.key, operation.value)
       else batch.del(operation.key)
     }
-    // LevelDB fsyncs only as part of a write, and `level` skips an empty batch, so an empty group needs a dummy operation.
-    if (operations.length === 0) batch.del(SYNC_KEY)
     await batch.write({ sync })
   }
 
