@@ -26,6 +26,10 @@ import {
 import { nanosecondsPerCall, probesOf } from './match-timing.ts'
 
 const PROGRESS_STEPS = 1 << 18
+/** Per node, only this many filters are generated as text. The rest enter its Bloom filter as random hashes, which is far faster. */
+const NAMED_MAX = { exact: 20_000, device: 8_000 }
+/** Beyond this total, consecutive nodes share their random hashes. The expected number of false positives is the same. */
+const RANDOM_HASHES_MAX = 15_000_000
 
 export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgress): RemoteResult {
   const cluster = clusterName(task.seed)
@@ -33,6 +37,10 @@ export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgre
   const index = new HashedRemoteIndex(cluster)
   const others = task.nodes - 1
   const total = others * task.exactFilters
+  const namedCount = Math.min(task.exactFilters, NAMED_MAX.exact)
+  const unnamed = task.exactFilters - namedCount + Math.max(0, task.deviceWildcards - NAMED_MAX.device)
+  const nodesPerFill = Math.max(1, Math.ceil((others * unnamed) / RANDOM_HASHES_MAX))
+  let bloom: CountingBloom | undefined
   const startMs = meter.now()
   let digestsEqual = 0
   let bits = 0
@@ -40,14 +48,21 @@ export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgre
   for (let node = 1; node <= others; node++) {
     const base = node * task.exactFilters
     const { hashed, patterns } = wildcardsOf(node, task, random)
-    const bloom = countedFilters(cluster, base, task.exactFilters, task.wildcardFilters, hashed, done =>
-      onProgress(base - task.exactFilters + done, total),
-    )
+    const exact = Array.from({ length: namedCount }, (_, i) => exactFilter(base + i, task.wildcardFilters))
+    const filters = [...hashed, ...exact]
+    const size = bloomBitsFor(unnamed + filters.length)
+    onProgress(base - task.exactFilters, total)
+    if (bloom?.bits !== size || (node - 1) % nodesPerFill === 0)
+      bloom = randomlyFilled(size, unnamed, random, done =>
+        onProgress(base - task.exactFilters + Math.min(done, task.exactFilters), total),
+      )
+    change(bloom, 'add', filters, cluster)
     bits = Math.max(bits, bloom.bits)
     announced.set(nodeId(node), [...patterns, ...groupsOf(task, random)])
     const interest = index.node(nodeId(node))
     writeAll(interest, bloom)
     if (interest.checksum === bloom.checksum) digestsEqual++
+    change(bloom, 'remove', filters, cluster)
   }
   const emptyHeap = meter.heapBytes()
   let patternsOfNodes = 0
@@ -60,7 +75,7 @@ export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgre
   const probes = probesOf(task.exactFilters)
   const hits = Array.from({ length: Math.min(probes, task.exactFilters) }, () => {
     const node = 1 + Math.floor(random.fraction() * others)
-    const number = node * task.exactFilters + Math.floor(random.fraction() * task.exactFilters)
+    const number = node * task.exactFilters + Math.floor(random.fraction() * namedCount)
     return { node: nodeId(node), topic: exactFilter(number, task.wildcardFilters) }
   })
   const strays = Array.from({ length: probes }, () => unsubscribedTopic(random.uint32(), task.deviceShapes))
@@ -108,12 +123,12 @@ export function buildRemote(task: RemoteTask, meter: Meter, onProgress: OnProgre
 export function buildFilter(task: FilterTask, meter: Meter, onProgress: OnProgress): FilterResult {
   const cluster = clusterName(task.seed)
   const startMs = meter.now()
-  const bloom = countedFilters(cluster, 0, task.exactFilters, 0, [], done =>
+  const random = new SeededRandom(task.seed)
+  const bloom = randomlyFilled(bloomBitsFor(task.exactFilters), task.exactFilters, random, done =>
     onProgress(done, task.exactFilters),
   )
   const index = new HashedRemoteIndex(cluster)
   writeAll(index.node(nodeId(1)), bloom)
-  const random = new SeededRandom(task.seed)
   const strays = probesOf(task.exactFilters)
   let wasted = 0
   for (let i = 0; i < strays; i++) wasted += index.match(unsubscribedTopic(random.uint32())).length
@@ -137,24 +152,28 @@ function nodeId(node: number): NodeId {
   return `node-${node}`
 }
 
-/** Builds a node's counting Bloom filter from `count` exact filters numbered from `base`, plus `wildcards`. */
-function countedFilters(
+function change(
+  bloom: CountingBloom,
+  how: 'add' | 'remove',
+  filters: readonly string[],
   cluster: string,
-  base: number,
+): void {
+  const hasher = new TopicHasher(cluster)
+  for (const filter of filters) {
+    hasher.hash(filter)
+    bloom[how](hasher.low, hasher.high)
+  }
+}
+
+function randomlyFilled(
+  bits: number,
   count: number,
-  sites: number,
-  wildcards: readonly string[],
+  random: SeededRandom,
   onProgress: (done: number) => void,
 ): CountingBloom {
-  const hasher = new TopicHasher(cluster)
-  const bloom = new CountingBloom(bloomBitsFor(count + wildcards.length))
-  for (const filter of wildcards) {
-    hasher.hash(filter)
-    bloom.add(hasher.low, hasher.high)
-  }
+  const bloom = new CountingBloom(bits)
   for (let i = 0; i < count; i++) {
-    hasher.hash(exactFilter(base + i, sites))
-    bloom.add(hasher.low, hasher.high)
+    bloom.add(random.uint32() | 0, random.uint32() | 0)
     if (i % PROGRESS_STEPS === 0) onProgress(i)
   }
   return bloom
@@ -188,7 +207,7 @@ function wildcardsOf(
   for (let i = 0; i < task.wildcardSubscriptions; i++)
     common.add(Math.floor(random.fraction() * task.wildcardFilters))
   for (const number of common) add(wildcardFilter(number))
-  for (let i = 0; i < task.deviceWildcards; i++)
+  for (let i = 0; i < Math.min(task.deviceWildcards, NAMED_MAX.device); i++)
     add(deviceFilter(node * task.deviceWildcards + Math.floor(i / task.deviceShapes), i % task.deviceShapes))
   return { hashed, patterns }
 }

@@ -53,7 +53,7 @@ export function structureSection(
     prose:
       rows.length === 0
         ? 'Nothing was built before the interruption.'
-        : 'Production code, populated as a joining node populates it.',
+        : 'Production code, populated as a joining node populates it. Most filters of other nodes are random hashes.',
     tables,
   }
 }
