@@ -16,6 +16,8 @@ export interface DeviceSpec {
   ratePerSecond: number
   /** If set, subscriber sessions persist, and this many per second move to the next node in the fixed-rate phase. */
   reconnectsPerSecond?: number
+  /** Delay of each subscriber's PUBACK, which stands for the round trip to a real device. */
+  ackDelayMs?: number
 }
 
 export interface DeviceTarget extends LoadTarget {

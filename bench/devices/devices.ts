@@ -71,6 +71,7 @@ export class Devices {
     await this.#drain()
     const saturated = await this.#measure(() => this.#saturate(Math.min(measureMs, saturationMsMax)))
     await this.#drain()
+    await sleep(this.#spec.ackDelayMs ?? 0)
     await Promise.all([...this.#senders, ...this.#subscribers].map(client => client.close(disconnectPacket)))
     const { lost, duplicated } = this.#ledger.totals(this.#sent * this.#copies)
     const latency = this.#latency.summary()
@@ -124,7 +125,14 @@ export class Devices {
     }
     // Attach the subscriber before CONNACK, because a resumed session's messages may arrive in the same read.
     return LoadConnection.open(this.#optionsOf('sub', index, node), connection => {
-      new Subscriber({ index, connection, ledger, latency: this.#latency, wake: this.#fillWindow })
+      new Subscriber({
+        index,
+        connection,
+        ledger,
+        latency: this.#latency,
+        wake: this.#fillWindow,
+        ackDelayMs: this.#spec.ackDelayMs,
+      })
     })
   }
 

@@ -76,8 +76,9 @@ export function stampedPublish(
     version,
     topic,
     qos,
+    retain,
     payloadBytes,
-  }: Pick<PublishBatchOptions, 'version' | 'topic' | 'qos' | 'payloadBytes'>,
+  }: Pick<PublishBatchOptions, 'version' | 'topic' | 'qos' | 'retain' | 'payloadBytes'>,
   sent: number,
   sequence: number,
   sentAt: number,
@@ -85,7 +86,7 @@ export function stampedPublish(
   const body = 2 + topic.length + (qos > 0 ? 2 : 0) + (version === 5 ? 1 : 0) + payloadBytes
   const remaining = encodeRemainingLength(body)
   const bytes = Buffer.allocUnsafe(1 + remaining.length + body).fill(0)
-  bytes[0] = 0x30 | (qos << 1)
+  bytes[0] = 0x30 | (qos << 1) | (retain === true ? 1 : 0)
   bytes.set(remaining, 1)
   const topicAt = bytes.writeUInt16BE(topic.length, 1 + remaining.length)
   bytes.write(topic, topicAt, 'latin1')

@@ -10,6 +10,7 @@ export interface SubscriberInit {
   latency: LatencyRecorder
   /** Called when something was received and a publisher's window may have room. */
   wake: () => void
+  ackDelayMs?: number | undefined
 }
 
 /** Maximum acknowledgements per write. They are normally written together after each socket read. */
@@ -57,6 +58,8 @@ export class Subscriber implements LoadReceiver {
       at = writeAcknowledgement(bytes, at, this.#pendingAcks[i] ?? 0, this.#pendingAcks[i + 1] ?? 0)
     }
     this.#pendingAcks.length = 0
-    this.#init.connection.write(bytes)
+    const { connection, ackDelayMs } = this.#init
+    if (ackDelayMs === undefined) connection.write(bytes)
+    else setTimeout(() => connection.write(bytes), ackDelayMs)
   }
 }

@@ -5,7 +5,7 @@ import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import { RunFailure } from '../load-generator.ts'
 import type { Certificate } from '../peers/certificate.ts'
 import { startNode, type StartedNode } from '../peers/grapevine.ts'
-import type { Measurement, RunContext } from '../scenarios/scenario.ts'
+import type { RunContext } from '../scenarios/scenario.ts'
 
 const linkedWithinMs = 20_000
 const pollMs = 50
@@ -18,16 +18,16 @@ export type NodePair = readonly [StartedNode, StartedNode]
  * stops them afterwards. The first is pinned to the broker core, and the second to the core named by `secondOn`.
  * `configuration` overrides the defaults. `hasThird` adds a third node on the load generator's core.
  */
-export async function withTwoNodes(
-  { broker, cores, signal }: RunContext,
+export async function withTwoNodes<Result>(
+  { broker, cores, signal }: Pick<RunContext, 'broker' | 'cores' | 'signal'>,
   {
     configuration,
     secondOn,
     hasThird = false,
     certificate,
   }: { configuration: object; secondOn: 'broker' | 'load'; hasThird?: boolean; certificate?: Certificate },
-  use: (nodes: NodePair, all: readonly StartedNode[]) => Promise<Measurement>,
-): Promise<Measurement> {
+  use: (nodes: NodePair, all: readonly StartedNode[]) => Promise<Result>,
+): Promise<Result> {
   const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-mesh-'))
   const started: StartedNode[] = []
   const start = async (id: string, core: number | null = null): Promise<StartedNode> => {

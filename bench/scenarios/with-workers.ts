@@ -8,7 +8,7 @@ type RunningNode = Awaited<ReturnType<typeof startNode>>
 
 /** Runs `use` with a fresh node that has `workers` workers, all on the broker core. */
 export async function withWorkers<Result>(
-  { cores, signal }: RunContext,
+  { cores, signal }: Pick<RunContext, 'cores' | 'signal'>,
   workers: number,
   use: (node: RunningNode) => Promise<Result>,
 ): Promise<Result> {

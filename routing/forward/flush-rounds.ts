@@ -14,13 +14,18 @@ import { encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 
 /** FLUSH broadcasts are spaced by this time multiplied by the number of peers, since thousands of migrations may request one. */
-export const FLUSH_MS_PER_PEER = 4
+const FLUSH_MS_PER_PEER = 4
 /**
  * A broadcast that covers several requests delays the next by this much per further request, up to `BUSY_MS_MAX`. Migrations that share a
  * broadcast also share the commits, frames and route withdrawals that end them.
  */
 const BUSY_MS_PER_REQUEST = 20
 const BUSY_MS_MAX = 100
+
+/** Returns the time from a broadcast that covered this many requests to the next. */
+export function flushIntervalMs(peers: number, requests: number): number {
+  return Math.max(Math.min(BUSY_MS_MAX, (requests - 1) * BUSY_MS_PER_REQUEST), peers * FLUSH_MS_PER_PEER)
+}
 
 interface Wait {
   readonly round: number
@@ -67,10 +72,10 @@ export class FlushRounds {
   }
 
   #begin(): void {
-    const busyMs = Math.min(BUSY_MS_MAX, (this.#round - this.#begun - 1) * BUSY_MS_PER_REQUEST)
+    const intervalMs = flushIntervalMs(this.#peers.size, this.#round - this.#begun)
     this.#begun = this.#round
     for (const peer of this.#peers.values()) this.ask(peer)
-    this.#pause = this.#clock.schedule(Math.max(busyMs, this.#peers.size * FLUSH_MS_PER_PEER), () => {
+    this.#pause = this.#clock.schedule(intervalMs, () => {
       this.#pause = undefined
       if (this.#begun < this.#round) this.#begin()
     })

@@ -53,7 +53,7 @@ interface Stream {
   usedAtMs: number
 }
 
-const BATCH_INTERVAL_MS = 2000
+export const BATCH_INTERVAL_MS = 2000
 /** A batch of this size is sent without waiting for the interval. */
 const BATCH_BYTES = 64 * 1024
 /** A stream without messages for this long is closed. */

@@ -13,6 +13,9 @@ import { compareClaims } from './compare-claims.ts'
 import { compareGossip, readChanges, readPauses, realGossip } from './compare-gossip.ts'
 import { compareForwards } from './compare-forwards.ts'
 import type { Comparison } from './comparison.ts'
+import { readConnections } from './connection-readings.ts'
+import { compareDevices, deviceRuns, readDevices } from './device-readings.ts'
+import { readRetained } from './retained-readings.ts'
 import { readReplication } from './replication-readings.ts'
 import { compareMemory, idleClients, readIdleClients } from './idle-clients.ts'
 import type { Lab } from './lab.ts'
@@ -38,6 +41,8 @@ export const calibrationParts = [
   'traffic',
   'copies',
   'clients',
+  'connections',
+  'retained',
 ] as const
 
 export type CalibrationPart = (typeof calibrationParts)[number]
@@ -65,13 +70,16 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     parts.includes(part) ? await measure() : []
   const gossip = await inPart('gossip', () => realGossip(lab))
   const idle = await inPart('clients', () => idleClients(lab))
+  const devices = await inPart('copies', () => deviceRuns(lab))
   const readings = [
     ...(await inPart('gossip', async () => [readPauses(gossip), ...(await readLinks(lab))])),
     ...(await inPart('structures', () => readStructures(lab))),
     ...(await inPart('queues', () => readQueues(lab))),
     ...(await inPart('etcd', () => readStore(lab))),
     ...(await inPart('traffic', () => readTraffic(lab))),
-    ...(await inPart('copies', () => readReplication(lab))),
+    ...(await inPart('copies', async () => [...readDevices(devices), ...(await readReplication(lab))])),
+    ...(await inPart('connections', () => readConnections(lab))),
+    ...(await inPart('retained', () => readRetained(lab))),
     ...(await inPart('clients', async () => [...readIdleClients(idle), ...(await readSessions(lab))])),
   ]
   const named = { measuredOn: today, machine: machineLine() }
@@ -82,6 +90,7 @@ export async function calibrate(lab: Lab, { parts, today }: CalibrationPlan): Pr
     ...(await inPart('gossip', () => compareGossip(lab, constants, gossip))),
     ...(await inPart('etcd', () => compareClaims(lab, constants))),
     ...(await inPart('traffic', () => compareForwards(lab, constants))),
+    ...(await inPart('copies', async () => compareDevices(constants, devices))),
     ...(await inPart('clients', async () => compareMemory(constants, idle))),
   ]
   return { constants, comparisons }

@@ -40,11 +40,9 @@ export async function withPair<T>(
   return await withEtcd(lab, async etcd => {
     const load = new LoadGenerator(cores?.load ?? null, signal)
     const timing = { warmupMs: windowMs / 3, measureMs: windowMs }
-    const target = { port: etcd.port, version: 4, pid: etcd.pid } as const
-    const results: T[] = []
     try {
-      const context = { broker: etcd, load, target, timing, cores, signal }
-      await withTwoNodes(context, { configuration, secondOn: 'load' }, async nodes => {
+      const context = { broker: etcd, cores, signal }
+      return await withTwoNodes(context, { configuration, secondOn: 'load' }, async nodes => {
         const [first, second] = nodes
         await waitForCensus(
           lab,
@@ -60,13 +58,11 @@ export async function withPair<T>(
           const moved = spawnSync('taskset', ['-a', '-c', '-p', String(cores.broker), String(second.pid)])
           if (moved.status !== 0) throw new Error(`taskset failed to move the node: ${String(moved.stderr)}`)
         }
-        results.push(await use({ nodes, flow, leaveLoad }))
-        return { metrics: {} }
+        return await use({ nodes, flow, leaveLoad })
       })
     } finally {
       await load.stop()
     }
-    return results[0] as T
   })
 }
 

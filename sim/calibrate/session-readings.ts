@@ -26,7 +26,8 @@ const WARM_UP_MIGRATIONS = 8
 const REST_MS = 2000
 /** A long batch interval for subscription changes, so that their propagation barely affects the measurement. */
 const BATCH_INTERVAL_MS = 200
-const QUEUES = 100
+/** Enough to outgrow the free pages that the process keeps. */
+const QUEUES = 1000
 const QUEUED_EACH = 300
 const QUEUED_BYTES = 256
 /** Maximum unacknowledged PUBLISH packets while the offline sessions' queues are filled. */

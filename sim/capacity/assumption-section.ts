@@ -3,7 +3,7 @@ import { constantMeanings, type ConstantName, type Constants } from '../constant
 import { flagOf } from '../parameters.ts'
 import type { Section } from '../report/report.ts'
 import type { CapacityResult } from './capacity-command.ts'
-import { RETAINED_INLINE_BYTES_MAX } from './node-load.ts'
+import { RETAINED_INLINE_BYTES_MAX } from './retained-load.ts'
 
 /** Lists the costs and parameters that the calculation assumes. */
 export function assumptionSection(
@@ -71,6 +71,12 @@ const USED: ReadonlySet<ConstantName> = new Set<ConstantName>([
   'node.cpuUsPerKeptAlone',
   'copy.cpuUsPerMessageAlone',
   'copy.cpuUsPerMessage',
+  'node.cpuUsPerWake',
+  'retained.cpuUsPerStored',
+  'tls.cpuUsPerPacket',
+  'tls.cpuUsPerHandshake',
+  'tls.bytesPerClient',
+  'workers.cpuUsPerHandover',
   'queue.cpuUsPerAppended',
   'queue.cpuUsPerDone',
   'queue.bytesPerHadId',

@@ -12,7 +12,15 @@ import type { BuildResult, FilterResult, LocalResult, RemoteResult } from './bui
 import { nodeSubscriptions, type CapacityPlan } from './capacity-plan.ts'
 import { storeFigures, type StoreFigures } from './coordination-load.ts'
 import { expectedStructures, probesPerMessage, type Structures } from './node-load.ts'
-import { claimsLimit, clientsWhenFull, loadOf, type Load, type Resource } from './resources.ts'
+import { requiredSettings, type RequiredSetting } from './required-settings.ts'
+import {
+  claimsLimit,
+  clientsWhenFull,
+  loadOf,
+  retainedRateMax,
+  type Load,
+  type Resource,
+} from './resources.ts'
 
 export interface CapacityResult {
   readonly plan: CapacityPlan
@@ -28,6 +36,9 @@ export interface CapacityResult {
   readonly walls: readonly { readonly clients: number; readonly beyond: readonly string[] }[]
   /** The client count at which each resource is exhausted, other parameters unchanged; null if that is beyond about 10^12. */
   readonly fullAt: readonly { readonly resource: string; readonly clients: number | null }[]
+  /** The most retained updates per second in the cluster: beside the workload's other messages, and without them. */
+  readonly retainedRateMax: { readonly loaded: number; readonly alone: number }
+  readonly settings: readonly RequiredSetting[]
 }
 
 /** Measurements specific to this run and machine. */
@@ -102,6 +113,14 @@ export function assemble(
         .map(({ name }) => name),
     })),
     fullAt: fullAt(plan, constants, loads[0]?.resources ?? []),
+    retainedRateMax: {
+      loaded: retainedRateMax(plan, constants),
+      alone: retainedRateMax(
+        { ...plan, workload: { ...plan.workload, publishesPerMinute: 0, durablePerSecond: 0 } },
+        constants,
+      ),
+    },
+    settings: requiredSettings(plan),
   }
   const measured = {
     remote: remote?.measured,

@@ -1,8 +1,9 @@
 /**
  * The input of a capacity calculation: the cluster, its workload and the resource limits.
  *
- * The defaults describe ten million clients on 20 nodes. Their assumptions include one wildcard filter per device, one 1 KB message
- * per client per minute, 30 % of messages forwarded, one retained message per client, and ten queued messages in 10 % of sessions.
+ * The defaults describe ten million clients on 20 nodes. Their assumptions include TLS, one wildcard filter per device, one 1 KB QoS 1
+ * message per client per minute, 30 % of messages forwarded, one retained message per client, and ten queued messages in 10 % of
+ * sessions.
  */
 import { limits } from '../../src/core/limits.ts'
 import { readParameters, real, refuse, whole, type ValuesOf } from '../parameters.ts'
@@ -40,15 +41,30 @@ export const workloadParameters = {
   publishesPerMinute: real(1, 0, 1_000_000, 'messages published per client per minute'),
   messageBytes: whole(1_000, 1, 16_777_216, 'bytes of a message on the wire, headers included'),
   acknowledgedShare: real(
-    0,
+    1,
     0,
     1,
     'share of messages at QoS 1, which are stored and replicated; the rest are QoS 0',
+  ),
+  storedShare: real(
+    1,
+    0,
+    1,
+    'share of QoS 1 deliveries whose PUBACK takes over 3 ms; the others need no disk write',
+  ),
+  tlsShare: real(1, 0, 1, 'share of clients that connect over TLS'),
+  tlsOffloadShare: real(0, 0, 1, 'share of TLS connections that end at a load balancer'),
+  workerMissShare: real(
+    0.1,
+    0,
+    1,
+    'share of TLS clients that return to their node but reach another worker, as with a new address and no ticket',
   ),
   deliveriesPerPublish: real(1, 0, 1_000_000, 'subscribers per message'),
   crossNodeShare: real(0.3, 0, 1, 'share of messages with subscribers on other nodes'),
   nodesPerForward: real(1, 1, limits.clusterNodesMax - 1, 'nodes to which each such message is forwarded'),
   retainedPerClient: real(1, 0, 1_000, 'retained messages per client'),
+  retainedUpdatesPerHour: real(1, 0, 1_000_000, 'updates of each retained message per hour'),
   retainedLargeShare: real(0.3, 0, 1, 'share of retained messages that are large'),
   retainedSmallBytes: whole(500, 0, 16_777_216, 'bytes of a small retained message'),
   retainedLargeBytes: whole(10_000, 0, 16_777_216, 'bytes of a large retained message'),
@@ -91,6 +107,12 @@ export const memoryParameters = {
     'share of clients that are offline with a persistent session; affects memory only',
   ),
   processMb: real(200, 0, 100_000, 'resident memory of a cluster member without sessions, MB'),
+  balancerBytesPerClient: whole(
+    32_768,
+    0,
+    16_777_216,
+    'memory of a load balancer per TLS connection that it terminates, bytes',
+  ),
   offlineSessionBytes: whole(
     1_600,
     0,

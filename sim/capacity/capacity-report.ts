@@ -7,6 +7,8 @@ import { assumptionSection } from './assumption-section.ts'
 import { replicationSection } from './replication-section.ts'
 import { sumOf } from './node-load.ts'
 import { structureSection } from './structure-section.ts'
+import { retainedTraffic } from './retained-load.ts'
+import { tlsSection } from './tls-section.ts'
 import {
   cpuUseTitle,
   resourceTitle,
@@ -26,6 +28,7 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
       (result.isComplete ? '' : ' (interrupted: not everything was built)'),
     sections: [
       verdictSection(result),
+      tlsSection(result, constants),
       bottleneckSection(result),
       memorySection(result),
       profileSection(result),
@@ -37,16 +40,23 @@ export function capacityReport({ result, measured }: CapacityRun, constants: Con
   }
 }
 
-function verdictSection({ plan, loads, walls }: CapacityResult): Section {
+function verdictSection({ plan, loads, walls, retainedRateMax, settings }: CapacityResult): Section {
   const [load] = loads
   const beyond = walls[0]?.beyond.map(resourceTitle) ?? []
   const { nodes } = plan.asked
   return {
     heading: `Verdict at ${millionsText(plan.workload.clients)} clients`,
-    prose:
+    prose: [
       beyond.length === 0
-        ? 'All resources are within their limits. ✓ below 70 % of the limit, ! below the limit, ✗ over the limit.'
-        : `Over the limit: ${beyond.join(', ')}. ✓ below 70 % of the limit, ! below the limit, ✗ over the limit.`,
+        ? 'All resources are within their limits.'
+        : `Over the limit: ${beyond.join(', ')}.`,
+      `Retained updates: ${countText(retainedTraffic(plan.workload).stored)}/s. The cluster sustains ` +
+        `${countText(retainedRateMax.loaded)}/s beside the other messages, and ${countText(retainedRateMax.alone)}/s without them.`,
+      ...settings.map(
+        setting => `Raise ${setting.key} from ${setting.default} to at least ${setting.required}.`,
+      ),
+      '✓ below 70 % of the limit, ! below the limit, ✗ over the limit.',
+    ].join('\n'),
     tables: [
       {
         columns: [
@@ -163,6 +173,7 @@ const memoryNames = {
   process: 'the process without sessions',
   offline: 'offline sessions',
   clients: 'connected clients, with one subscription',
+  tls: 'their TLS connections',
   kernel: 'kernel socket buffers',
   subscriptions: 'additional subscriptions: sessions and local index',
   remoteTable: 'bloom filters of the other nodes',
@@ -226,8 +237,7 @@ function profileSection({ loads, plan }: CapacityResult): Section {
       'any node.' +
       (plan.asked.workers === 1
         ? ''
-        : '\nWithin a node, clients are assumed to reach the worker that owns their session, as over plain TCP. ' +
-          'TLS and WebSocket clients reach any worker.'),
+        : '\nWithin a node, clients reach the worker that owns their session, except for --worker-miss-share.'),
     tables: [
       {
         columns: [

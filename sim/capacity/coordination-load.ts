@@ -9,6 +9,7 @@ import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import { clientName } from './filter-names.ts'
+import { nativeTlsShare } from './tls-load.ts'
 
 /**
  * Reconnect profiles. `sticky`: to the session's owner, every `reconnectMinutes`; a persistent session then needs no claim.
@@ -22,7 +23,7 @@ const COMPACTED_PER_SECOND = 100_000
 
 export interface CoordinationLoad {
   readonly connectsPerSecond: number
-  /** Connects that reach a different machine than before, and so migrate the session if it is persistent. */
+  /** Connects that reach a different machine or worker than before, and so migrate the session if it is persistent. */
   readonly movesPerSecond: number
   readonly claimsPerSecond: number
   /** Ownership records deleted for sessions that end with their connection. */
@@ -55,8 +56,10 @@ export function coordinationLoad(
   const { clients, nodes, workers, persistentShare } = workload
   const minutes = profile === 'storm' ? workload.stormMinutes : workload.reconnectMinutes
   const connectsPerSecond = clients / (minutes * 60)
-  // Assumes plain TCP, where workers are chosen by client id: a client that returns to the same machine needs no migration.
-  const movesPerSecond = profile === 'sticky' ? 0 : (connectsPerSecond * (nodes - workers)) / nodes
+  const returningShare = profile === 'sticky' ? 1 : workers / nodes
+  // Over plain TCP, the client id selects the worker. Over TLS, the address or the session ticket does.
+  const missShare = workers > 1 ? nativeTlsShare(workload) * workload.workerMissShare : 0
+  const movesPerSecond = connectsPerSecond * (1 - returningShare * (1 - missShare))
   const clean = connectsPerSecond * (1 - persistentShare)
   const claimsPerSecond = movesPerSecond * persistentShare + clean
   const releasesPerSecond = clean

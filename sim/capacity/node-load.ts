@@ -1,9 +1,8 @@
 /**
- * Calculates one node's memory, CPU, network and disk needs. Routing structure sizes are taken from a build or
+ * Calculates one node's memory, network and disk needs. Routing structure sizes are taken from a build or
  * estimated from the workload.
  */
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
-import { FLUSH_MS_PER_PEER } from '../../routing/forward/flush-rounds.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
@@ -14,11 +13,9 @@ import {
   type CapacityPlan,
   type Workload,
 } from './capacity-plan.ts'
-import type { CoordinationLoad } from './coordination-load.ts'
-import { replicationCores, storedPerSecond } from './replication-load.ts'
-import { settledChunks } from './forward-chunks.ts'
-import { durableBytes, durableCores, durableDisk, durableMemory } from './durable-load.ts'
-import type { GossipLoad } from './gossip-load.ts'
+import { durableBytes, durableDisk, durableMemory } from './durable-load.ts'
+import { bytesPerRetained, RETAINED_HOLDERS } from './retained-load.ts'
+import { nativeTlsShare } from './tls-load.ts'
 
 /** Sizes of a node's routing structures. */
 export interface Structures {
@@ -73,6 +70,7 @@ export interface NodeMemory {
   readonly process: number
   readonly offline: number
   readonly clients: number
+  readonly tls: number
   readonly kernel: number
   readonly subscriptions: number
   readonly remoteTable: number
@@ -100,6 +98,11 @@ export function nodeMemory(
   const sessions = {
     offline: clients * memory.offlineShare * offlineSessionBytes,
     clients: clients * connectedShare * values['node.bytesPerIdleClient'].value,
+    tls:
+      clients *
+      connectedShare *
+      nativeTlsShare(workload) *
+      Math.max(0, values['tls.bytesPerClient'].value - values['node.bytesPerIdleClient'].value),
     kernel: clients * connectedShare * kernelBytesPerConnection,
     // The per-client constant already includes one subscription.
     subscriptions:
@@ -155,24 +158,8 @@ export function nodeDisk(workload: Workload, constants: Constants): Readonly<Rec
     ...own,
     /** Each node also hosts a replica of another node's data. */
     copies: sumOf(own),
-    retained:
-      workload.clients * workload.retainedPerClient * (keptRetainedBytes(workload) + RETAINED_KEY_BYTES),
+    retained: workload.clients * workload.retainedPerClient * bytesPerRetained(workload),
   }
-}
-
-/** Approximate journal overhead per retained message: topic, timestamp and publisher. */
-const RETAINED_KEY_BYTES = 120
-
-/** Default of `retained.inlineBytesMax`. Larger payloads are stored on only two nodes. */
-export const RETAINED_INLINE_BYTES_MAX = 1024
-const RETAINED_HOLDERS = 2
-
-/** Returns the mean payload bytes that one node stores per retained message in the cluster. */
-function keptRetainedBytes(workload: Workload): number {
-  const { nodes, retainedLargeShare, retainedSmallBytes, retainedLargeBytes } = workload
-  const kept = (bytes: number): number =>
-    bytes > RETAINED_INLINE_BYTES_MAX ? bytes * Math.min(1, RETAINED_HOLDERS / nodes) : bytes
-  return (1 - retainedLargeShare) * kept(retainedSmallBytes) + retainedLargeShare * kept(retainedLargeBytes)
 }
 
 function holdsAllRetained({ nodes }: Workload): boolean {
@@ -191,7 +178,7 @@ export interface NodeTraffic {
   readonly bytesOut: number
 }
 
-/** Returns one node's message and byte rates. `otherBytes` is its gossip and replication bytes per second, in each direction. */
+/** Returns one node's message and byte rates. `otherBytes` is its gossip, replication and retained bytes per second, each way. */
 export function nodeTraffic(workload: Workload, structures: Structures, otherBytes = 0): NodeTraffic {
   const { messageBytes, publishesPerMinute, deliveriesPerPublish } = workload
   const publishes = (workload.clients / workload.nodes) * (publishesPerMinute / 60)
@@ -206,79 +193,5 @@ export function nodeTraffic(workload: Workload, structures: Structures, otherByt
     wasted,
     bytesIn: publishes * messageBytes + between,
     bytesOut: deliveries * messageBytes + between,
-  }
-}
-
-/** Cores of one node, by use. */
-export interface NodeCpu {
-  readonly publishes: number
-  readonly deliveries: number
-  readonly forwards: number
-  /** Extra cost of QoS 1 over QoS 0 for persistent sessions, without replication. */
-  readonly kept: number
-  /** Replication of stored session messages and of durable queue messages. */
-  readonly copies: number
-  /** Durable queues, including their publishers and consumers. */
-  readonly durable: number
-  /** Reconnects to the session's current owner. */
-  readonly connects: number
-  /** Session migrations, including their connects and the frames with which the old owner asks every peer to flush its forwards. */
-  readonly moves: number
-  readonly gossip: number
-  /** Background work of a node without clients. */
-  readonly idle: number
-}
-
-export function nodeCpu(
-  workload: Workload,
-  traffic: NodeTraffic,
-  coordination: CoordinationLoad,
-  gossip: GossipLoad,
-  constants: Constants,
-): NodeCpu {
-  const { nodes } = workload
-  const { values } = constants
-  const { out, into } = forwardCosts(constants)
-  const cores = (perSecond: number, microseconds: number): number => (perSecond * microseconds) / 1e6
-  const between = traffic.forwards + traffic.wasted
-  const staying = coordination.connectsPerSecond - coordination.movesPerSecond
-  const others = {
-    publishes: cores(traffic.publishes, values['node.cpuUsPerPublishAlone'].value),
-    deliveries: cores(traffic.deliveries, values['node.cpuUsPerDeliveryAlone'].value),
-    kept: cores(storedPerSecond(workload), values['node.cpuUsPerKeptAlone'].value),
-    copies: replicationCores(workload, constants),
-    durable: durableCores(workload, constants, out.each + into.each),
-    connects: cores(staying / nodes, values['node.cpuUsPerConnect'].value),
-    moves:
-      cores(coordination.movesPerSecond / nodes, values['node.cpuUsPerMove'].value) +
-      cores(flushFrames(nodes, coordination.movesPerSecond / nodes), values['stream.cpuUsPerFrame'].value),
-    gossip: gossip.coresPerNode,
-    idle: cores(1, values['node.cpuUsIdlePerSecond'].value),
-  }
-  const bulk = cores(between, out.each + into.each)
-  const chunks = settledChunks(
-    { perSecond: between, peers: nodes - 1, arrivals: traffic.publishes + between },
-    out.chunk + into.chunk,
-    bulk + sumOf(others),
-  )
-  return { ...others, forwards: bulk + cores(chunks, out.chunk + into.chunk) }
-}
-
-/**
- * Returns a node's FLUSH and FLUSHED frames per second, sent plus received. With these, a session's old owner waits for the
- * forwards that its peers still have queued (routing/WIRE.md). Sessions that migrate together share one FLUSH to each peer.
- */
-function flushFrames(nodes: number, leavingPerSecond: number): number {
-  const peers = nodes - 1
-  const rounds = Math.min(leavingPerSecond, 1000 / (peers * FLUSH_MS_PER_PEER))
-  return 4 * rounds * peers
-}
-
-/** Returns the CPU µs per forward and the extra CPU µs per encrypted write (chunk), at the sending and at the receiving node. */
-export function forwardCosts({ values }: Constants) {
-  const costs = (each: number, alone: number) => ({ each, chunk: Math.max(0, alone - each) })
-  return {
-    out: costs(values['node.cpuUsPerForwardOut'].value, values['node.cpuUsPerForwardOutAlone'].value),
-    into: costs(values['node.cpuUsPerForwardIn'].value, values['node.cpuUsPerForwardInAlone'].value),
   }
 }

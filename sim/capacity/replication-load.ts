@@ -1,4 +1,5 @@
 /** Calculates a node's replication cost. Each node hosts an identical node's replica, so it receives as much as it sends. */
+import { LINGER_MS } from '../../src/storage/lingering-store.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'
@@ -12,14 +13,28 @@ export function storedPerSecond(workload: Workload): number {
   const { clients, nodes, publishesPerMinute, deliveriesPerPublish, acknowledgedShare, persistentShare } =
     workload
   return (
-    (clients / nodes) * (publishesPerMinute / 60) * deliveriesPerPublish * acknowledgedShare * persistentShare
+    (clients / nodes) *
+    (publishesPerMinute / 60) *
+    deliveriesPerPublish *
+    acknowledgedShare *
+    persistentShare *
+    workload.storedShare
   )
+}
+
+/** Returns the commits for this many writes. Each takes the writes that arrive while its first one lingers. */
+export function commitsPerSecond(writesPerSecond: number): number {
+  return writesPerSecond / (1 + (writesPerSecond * LINGER_MS) / 1000)
 }
 
 /** Returns the cores used to replicate messages. The measured cost of a migration already includes its replication. */
 export function replicationCores(workload: Workload, { values }: Constants): number {
-  const sessions = storedPerSecond(workload) * values['copy.cpuUsPerMessageAlone'].value
-  return (sessions + durablePerSecondHere(workload) * values['copy.cpuUsPerMessage'].value) / 1e6
+  const commits = commitsPerSecond(storedPerSecond(workload))
+  const batched = storedPerSecond(workload) - commits + durablePerSecondHere(workload)
+  return (
+    (commits * values['copy.cpuUsPerMessageAlone'].value + batched * values['copy.cpuUsPerMessage'].value) /
+    1e6
+  )
 }
 
 /** Returns replication bytes per second in each direction, for messages, reconnects, migrations and subscription changes. */

@@ -26,7 +26,7 @@ export function replicationSection({ plan, loads }: CapacityResult, constants: C
           ),
         ],
         [
-          'cores for message replication',
+          'cores to store and replicate messages',
           ...profiles.map(({ processor }) => countText(workers * processor.copies)),
         ],
         ['cores in total', ...profiles.map(({ processor }) => countText(workers * sumOf(processor)))],
@@ -35,10 +35,7 @@ export function replicationSection({ plan, loads }: CapacityResult, constants: C
   })
   return {
     heading: 'Cost of replication',
-    prose:
-      'Messages are QoS 0 and not stored, except for --acknowledged-share. The CPU time of a session migration ' +
-      'includes its replication.\nCore counts are the minimum needed to keep up: nodes with spare CPU commit ' +
-      'smaller batches sooner and use more.',
+    prose: 'QoS 0 messages are not stored. The CPU time of a session migration includes its replication.',
     tables,
   }
 }

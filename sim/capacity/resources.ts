@@ -14,14 +14,15 @@ import {
   expectedStructures,
   nodeDisk,
   nodeMemory,
-  nodeCpu,
   nodeTraffic,
   sumOf,
   type NodeMemory,
-  type NodeCpu,
   type NodeTraffic,
   type Structures,
 } from './node-load.ts'
+import { nodeCpu, type NodeCpu } from './node-cpu.ts'
+import { retainedTraffic } from './retained-load.ts'
+import { balancerLoad, type BalancerLoad } from './tls-load.ts'
 
 /** V8's maximum Map size. The local index keeps non-shared exact filters in a single Map, except those in `PackedSubscriptions`. */
 export const MAP_ENTRIES_MAX = 2 ** 24
@@ -49,6 +50,7 @@ export interface ProfileLoad {
   readonly gossip: GossipLoad
   readonly traffic: NodeTraffic
   readonly processor: NodeCpu
+  readonly balancer: BalancerLoad
 }
 
 /** The estimated resource use of the cluster at one client count. */
@@ -69,10 +71,14 @@ export function loadOf(plan: CapacityPlan, constants: Constants, built?: Structu
   const profiles = reconnectProfiles.map((profile): ProfileLoad => {
     const coordination = coordinationLoad(workload, profile, constants)
     const gossip = gossipLoad(workload, coordination, constants)
-    const otherBytes = gossip.bytesPerSecond + replicationBytes(workload, coordination, constants)
+    const otherBytes =
+      gossip.bytesPerSecond +
+      replicationBytes(workload, coordination, constants) +
+      retainedTraffic(workload).bytes
     const traffic = nodeTraffic(workload, structures, otherBytes)
     const processor = nodeCpu(workload, traffic, coordination, gossip, constants)
-    return { profile, coordination, gossip, traffic, processor }
+    const balancer = balancerLoad(plan, coordination.connectsPerSecond, constants)
+    return { profile, coordination, gossip, traffic, processor, balancer }
   })
   const load = { clients: workload.clients, structures, memory, disk, profiles }
   return { ...load, resources: resourcesOf(plan, constants, load) }
@@ -84,7 +90,7 @@ export function claimsLimit({ limits }: CapacityPlan, { values }: Constants): nu
 }
 
 /**
- * Returns, by resource name, the approximate client count at which use first exceeds the limit, or Infinity. It scans
+ * Returns, by resource name, the approximate client count from which use stays above the limit, or Infinity. It scans
  * upwards before bisecting, because use is not monotonic: false positives drop whenever the Bloom filters double in size.
  */
 export function clientsWhenFull(plan: CapacityPlan, constants: Constants): ReadonlyMap<string, number> {
@@ -94,6 +100,7 @@ export function clientsWhenFull(plan: CapacityPlan, constants: Constants): Reado
   let before = plan.workload.nodes
   for (let clients = before; clients <= CLIENTS_MAX; clients *= STEP) {
     for (const [index, { name, use, limit }] of usesAt(clients).entries()) {
+      if (use <= limit) found.delete(name)
       if (use <= limit || found.has(name)) continue
       const isBeyond = (candidate: number): boolean => {
         const resource = usesAt(candidate)[index]
@@ -105,6 +112,18 @@ export function clientsWhenFull(plan: CapacityPlan, constants: Constants): Reado
   }
   for (const { name } of usesAt(before)) if (!found.has(name)) found.set(name, Infinity)
   return found
+}
+
+/** Returns the most retained updates per second that the CPU and the network sustain beside the rest of the sticky workload. */
+export function retainedRateMax(plan: CapacityPlan, constants: Constants): number {
+  const isBeyond = (perSecond: number): boolean => {
+    const retainedUpdatesPerHour = (3600 * perSecond) / plan.workload.clients
+    const workload = { ...plan.workload, retainedPerClient: 1, retainedUpdatesPerHour }
+    return loadOf({ ...plan, workload }, constants).resources.some(
+      ({ name, use, limit }) => use > limit && (name === 'processor (sticky)' || name.startsWith('network')),
+    )
+  }
+  return isBeyond(1) ? 0 : bisected(1, 1e9, isBeyond)
 }
 
 const CLIENTS_MAX = 1e12
@@ -227,8 +246,9 @@ export function resourceTitle(name: string): string {
 }
 
 const CPU_USE_TITLES: Readonly<Record<string, string>> = {
-  kept: 'stored messages',
-  copies: 'replicas',
+  kept: 'QoS 1',
+  copies: 'storage and replication',
+  tls: 'TLS',
   moves: 'migrations',
 }
 

@@ -52,11 +52,19 @@ export const constantMeanings = {
   'node.cpuUsPerAppliedChange': 'µs of CPU to apply one remote change of subscription, decoding included',
   'node.cpuUsPerKeptAlone':
     'µs of extra CPU, both nodes together, for QoS 1 over QoS 0: one unbatched message to a persistent session, ' +
-    'on busy nodes without replication',
+    'acknowledged before it is written',
   'copy.cpuUsPerMessageAlone':
-    'µs of extra CPU, owner and replica host together, to replicate one unbatched message',
+    'µs of extra CPU, owner and replica host together, to write and replicate one unbatched message',
   'copy.cpuUsPerMessage':
     'µs of extra CPU, owner and replica host together, to replicate one batched message',
+  'retained.cpuUsPerStored':
+    'µs of CPU, all threads together, for a member to store one retained update from a batch',
+  'tls.cpuUsPerPacket': 'µs of extra CPU to read or write one small MQTT packet over TLS',
+  'tls.cpuUsPerHandshake': 'µs of extra CPU for a connect with a full TLS handshake',
+  'tls.bytesPerClient':
+    'bytes of resident memory per client that is connected over TLS, with one subscription',
+  'workers.cpuUsPerHandover':
+    'µs of CPU in the primary process to accept a connection and pass it to a worker',
   'queue.cpuUsPerAppended':
     'µs of CPU, all threads together, to append a published message of 256 B to a durable queue, batched',
   'queue.cpuUsPerDone':

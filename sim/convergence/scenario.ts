@@ -72,7 +72,7 @@ export const scenarioFields = {
     .describe(
       'nodes that receive an advertisement of recent messages per heartbeat (gossipsub’s Dlazy; brokers use 0)',
     ),
-  heartbeatMs: several(z.int().min(50).max(60_000), 1000).describe('gossip heartbeat'),
+  heartbeatMs: several(z.int().min(50).max(60_000), 1000).describe('gossip heartbeat (brokers use 3000)'),
   loss: several(z.number().min(0).max(0.5), 0).describe('share of packets lost, 0 to 0.5'),
   arrivals: z
     .enum(['random', 'even'])

@@ -4,7 +4,7 @@ import { SequencedStore } from './commit-progress.ts'
 import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'
 
-const LINGER_MS = 3
+export const LINGER_MS = 3
 const LAZY_DELETE_MS = 50
 /** A write of this size has amortized its fixed cost, and does not wait. */
 const OPERATIONS_MAX = 256

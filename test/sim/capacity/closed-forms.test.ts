@@ -3,18 +3,15 @@ import { capacityPlan, type CapacityPlan } from '../../../sim/capacity/capacity-
 import { coordinationLoad, storeFigures } from '../../../sim/capacity/coordination-load.ts'
 import { gossipLoad } from '../../../sim/capacity/gossip-load.ts'
 import { durableCores, durableDisk, durableHops, durableMemory } from '../../../sim/capacity/durable-load.ts'
-import {
-  expectedStructures,
-  nodeDisk,
-  nodeMemory,
-  nodeCpu,
-  nodeTraffic,
-} from '../../../sim/capacity/node-load.ts'
+import { expectedStructures, nodeDisk, nodeMemory, nodeTraffic } from '../../../sim/capacity/node-load.ts'
+import { nodeCpu } from '../../../sim/capacity/node-cpu.ts'
 import { loadOf } from '../../../sim/capacity/resources.ts'
 import { shippedConstants, type ConstantName, type Constants } from '../../../sim/constants/constants.ts'
 
+const PLAIN = { 'acknowledged-share': '0', 'tls-share': '0', 'retained-updates-per-hour': '0' }
+
 const plan = (flags: Readonly<Record<string, string>> = {}): CapacityPlan =>
-  capacityPlan(new Map(Object.entries(flags)))
+  capacityPlan(new Map(Object.entries({ ...PLAIN, ...flags })))
 
 /** Returns the shipped constants with some values overridden. */
 function constantsWith(values: Partial<Record<ConstantName, number>>): Constants {
@@ -49,7 +46,8 @@ describe('capacity arithmetic', () => {
     // 10,000 messages of 1,000 B per second per node.
     const [none, half] = [usual({}), usual({ 'acknowledged-share': '0.5' })]
     assert.equal(none.processor.copies, 0)
-    near(half.processor.copies, 0.15)
+    // Each commit takes 16 messages.
+    near(half.processor.copies, (5000 / 16) * (30e-6 + 15 * 10e-6))
     near(half.traffic.bytesOut - none.traffic.bytesOut, 5000 * 1150)
     assert.equal(usual({ 'acknowledged-share': '1', 'persistent-share': '0' }).processor.copies, 0)
     near(usual({ 'durable-per-second': '50000' }).processor.copies, 0.5)

@@ -35,7 +35,7 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
       .option('only', {
         ...TEXT,
         describe:
-          'comma-separated parts to measure: gossip, structures, queues, etcd, traffic, copies, clients; the others keep their built-in values',
+          'comma-separated parts to measure: gossip, structures, queues, etcd, traffic, copies, clients, connections, retained; the others keep their built-in values',
       })
       .conflicts('only', 'skip')
       .option('json', JSON_OPTION),

@@ -1,0 +1,72 @@
+/** Measures what TLS and workers add to a connection. */
+import { connectMany } from '../../bench/load/connect-many.ts'
+import { cpuSecondsOf, nanosecondsOf } from '../../bench/load/cpu-meter.ts'
+import type { LoadConnection, LoadConnectionOptions } from '../../bench/load/load-connection.ts'
+import { disconnectPacket } from '../../bench/load/mqtt-packets.ts'
+import type { StartedNode } from '../../bench/peers/grapevine.ts'
+import { withWorkers } from '../../bench/scenarios/with-workers.ts'
+import { withDeviceCluster, type DeviceCluster } from './device-cluster.ts'
+import { repeated, sized, type Lab } from './lab.ts'
+import type { Reading } from './reading.ts'
+import { clientsOf, subscribeOnce } from './session-readings.ts'
+import { settledRss } from './settled-rss.ts'
+
+const CLIENTS = 3000
+
+export async function readConnections(lab: Lab): Promise<Reading[]> {
+  const count = sized(lab, CLIENTS)
+  const runs = await repeated(lab, async round => {
+    lab.progress(`TLS connections and their handover to workers, run ${round + 1} of ${lab.repetitions}`)
+    return {
+      ...(await withDeviceCluster(lab, cluster => tlsCosts(cluster, count))),
+      handoverUs: await withWorkers(lab, 2, node => handoverCost(node, count)),
+    }
+  })
+  const how = `${count} clients after as many others`
+  return [
+    {
+      name: 'tls.cpuUsPerHandshake',
+      runs: runs.map(run => run.handshakeUs),
+      how: `${how}, P-256 certificate, TLS minus TCP`,
+    },
+    { name: 'tls.bytesPerClient', runs: runs.map(run => run.bytes), how: `${how}, growth of the process` },
+    {
+      name: 'workers.cpuUsPerHandover',
+      runs: runs.map(run => run.handoverUs),
+      how: `${how}, in the primary of two workers`,
+    },
+  ]
+}
+
+async function tlsCosts({ nodes, certFile }: DeviceCluster, count: number) {
+  const node = nodes[0] as StartedNode
+  const tls = { port: node.tlsPort ?? 0, certFile }
+  const connections: LoadConnection[] = []
+  const connect = async (group: string, more: Partial<LoadConnectionOptions> = {}): Promise<number> => {
+    const optionsOf = clientsOf(node, { cleanSession: true })(group)
+    const before = cpuSecondsOf(node.pid)
+    connections.push(
+      ...(await connectMany(count, index => ({ ...optionsOf(index), ...more }), subscribeOnce(group))),
+    )
+    return (1e6 * (cpuSecondsOf(node.pid) - before)) / count
+  }
+  await connect('warm-up', tls)
+  const plainUs = await connect('plain')
+  const [before = NaN] = await settledRss([node])
+  const tlsUs = await connect('tls', tls)
+  const [after = NaN] = await settledRss([node])
+  await Promise.all(connections.map(connection => connection.close(disconnectPacket)))
+  return { handshakeUs: tlsUs - plainUs, bytes: (after - before) / count }
+}
+
+async function handoverCost(node: StartedNode, count: number): Promise<number> {
+  const visit = async (): Promise<number> => {
+    const before = nanosecondsOf(node.pid)
+    const connections = await connectMany(count, clientsOf(node, { cleanSession: false })('handed'))
+    await Promise.all(connections.map(connection => connection.close(disconnectPacket)))
+    return (nanosecondsOf(node.pid) - before) / 1000 / count
+  }
+  // The first visit also claims the sessions, in the primary's coordination store.
+  await visit()
+  return visit()
+}

@@ -1,0 +1,90 @@
+/** Measures what QoS 1, storage and TLS add to a device's message, and compares the capacity model with whole workloads. */
+import { median } from '../../bench/report/statistics.ts'
+import { capacityPlan } from '../capacity/capacity-plan.ts'
+import { sumOf } from '../capacity/node-load.ts'
+import { commitsPerSecond } from '../capacity/replication-load.ts'
+import { loadOf } from '../capacity/resources.ts'
+import type { Constants } from '../constants/constants.ts'
+import type { Comparison } from './comparison.ts'
+import { DEVICE_NODES, DEVICE_RATE, withDeviceCluster, type MessageCost } from './device-cluster.ts'
+import { repeated, type Lab } from './lab.ts'
+import type { Reading } from './reading.ts'
+
+/** On loopback, a PUBACK arrives in time to cancel the write of its message (PROTOCOL 16.13). A real device's does not. */
+const ACK_DELAY_MS = 50
+const LOW_RATE = 450
+const prompt = { qos: 1, reconnectsPerSecond: 0 } as const
+const stored = { ...prompt, ackDelayMs: ACK_DELAY_MS }
+
+type Variant = 'qos0' | 'prompt' | 'quiet' | 'stored' | 'storedTls'
+export type DeviceRuns = readonly Readonly<Record<Variant, MessageCost>>[]
+
+export function deviceRuns(lab: Lab): Promise<DeviceRuns> {
+  return repeated(lab, round => {
+    lab.progress(`device messages with QoS 1, storage and TLS, run ${round + 1} of ${lab.repetitions}`)
+    return withDeviceCluster(lab, async ({ costOf }) => {
+      await costOf(stored, 'tls') // warm-up
+      return {
+        storedTls: await costOf(stored, 'tls'),
+        stored: await costOf(stored),
+        prompt: await costOf(prompt),
+        quiet: await costOf({ ...prompt, ratePerSecond: LOW_RATE }),
+        qos0: await costOf({}),
+      }
+    })
+  })
+}
+
+export function readDevices(runs: DeviceRuns): Reading[] {
+  // At a fixed rate, a busier node batches more, which can hide a small cost. Saturation gives its lower bound.
+  const extra = (variant: Variant, base: Variant, factor: number): number[] =>
+    runs.map(
+      ({ [variant]: more, [base]: less }) =>
+        factor * Math.max(more.fixedRate - less.fixedRate, more.saturated - less.saturated),
+    )
+  const perNode = DEVICE_RATE / DEVICE_NODES
+  const workload = `256 B to persistent sessions across ${DEVICE_NODES} nodes, ${DEVICE_RATE} messages/s`
+  return [
+    {
+      name: 'node.cpuUsPerKeptAlone',
+      runs: extra('prompt', 'qos0', 1),
+      how: `${workload}, QoS 1 minus QoS 0`,
+    },
+    {
+      name: 'copy.cpuUsPerMessageAlone',
+      runs: extra('stored', 'prompt', perNode / commitsPerSecond(perNode)),
+      how: `${workload}, acknowledged after ${ACK_DELAY_MS} ms minus at once, per commit`,
+    },
+    {
+      name: 'tls.cpuUsPerPacket',
+      runs: extra('storedTls', 'stored', 1 / 4),
+      how: `${workload}, TLS minus TCP`,
+    },
+  ]
+}
+
+export function compareDevices(constants: Constants, runs: DeviceRuns): Comparison[] {
+  const compare = (
+    variant: Variant,
+    title: string,
+    rate: number,
+    flags: Record<string, number>,
+  ): Comparison => {
+    const given = {
+      ...{ nodes: DEVICE_NODES, clients: rate, 'publishes-per-minute': 60, 'cross-node-share': 1 },
+      ...{ 'reconnect-minutes': 1_000_000, 'churn-per-hour': 0, 'retained-per-client': 0, ...flags },
+    }
+    const plan = capacityPlan(new Map(Object.entries(given).map(([flag, value]) => [flag, String(value)])))
+    return {
+      ...{ subject: 'forwarding', unit: 'cores', tolerance: { better: 0.25, worse: 0.25 } },
+      what: `devices across ${DEVICE_NODES} nodes, ${rate}/s, ${title}`,
+      model: DEVICE_NODES * sumOf(loadOf(plan, constants).profiles[0]?.processor ?? {}),
+      real: (rate * median(runs.map(run => run[variant].fixedRate))) / 1e6,
+    }
+  }
+  return [
+    compare('qos0', 'QoS 0', DEVICE_RATE, { 'tls-share': 0, 'acknowledged-share': 0 }),
+    compare('quiet', 'QoS 1', LOW_RATE, { 'tls-share': 0, 'stored-share': 0 }),
+    compare('storedTls', 'QoS 1, stored, TLS', DEVICE_RATE, {}),
+  ]
+}
