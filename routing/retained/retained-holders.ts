@@ -85,6 +85,17 @@ export class RetainedHolders {
   }
 }
 
+type Holder = Pick<Member, 'nodeId' | 'state' | 'machine' | 'standIn'>
+
+/** Returns the members that are not draining, or all if all are. If only one machine remains, a draining member provides the second. */
+export function eligibleHolders(members: readonly Holder[]): readonly Holder[] {
+  const staying = members.filter(({ state }) => state !== 'draining')
+  const machines = new Set(staying.map(machineOf))
+  if (machines.size !== 1) return machines.size === 0 ? members : staying
+  const elsewhere = members.filter(member => member.standIn === undefined && !machines.has(machineOf(member)))
+  return [...staying, ...elsewhere.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1)).slice(0, 1)]
+}
+
 /** Members that share a backup. Their messages then share its commits, without overloading it. */
 const BACKUP_GROUP_SIZE = 10
 

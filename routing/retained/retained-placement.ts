@@ -10,7 +10,6 @@ import type { NodeId } from '../../src/core/ids.ts'
 import { limits } from '../../src/core/limits.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
 import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import type { RetainedEntry, RetainedPayloads, RetainedReplica } from '../../src/core/ports/retained.ts'
 import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
@@ -22,7 +21,7 @@ import {
   type RetainedFrame,
   type RetainedVersion,
 } from '../wire/retained-frame-codec.ts'
-import { RetainedHolders } from './retained-holders.ts'
+import { eligibleHolders, RetainedHolders } from './retained-holders.ts'
 
 export interface PlacementComponents {
   readonly transport: PeerTransport
@@ -102,11 +101,9 @@ export class RetainedPlacement implements RetainedPayloads {
     return this.#misplaced.size
   }
 
-  /** Replaces the members, including this node. Draining nodes are not holders unless all are draining. */
-  setMembers(members: readonly Pick<Member, 'nodeId' | 'state' | 'machine'>[]): void {
-    const staying = members.filter(({ state }) => state !== 'draining')
-    const chosen = staying.length > 0 ? staying : members
-    if (!this.#holders.setNodes(chosen)) return
+  /** Replaces the members, including this node. */
+  setMembers(members: Parameters<typeof eligibleHolders>[0]): void {
+    if (!this.#holders.setNodes(eligibleHolders(members))) return
     this.#confirmedBy.clear()
     this.#membersChangedMs = this.#components.clock.now()
     this.#nextRoundMs = 0
