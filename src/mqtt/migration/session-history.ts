@@ -9,7 +9,7 @@ import type { ClientId, NodeId } from '../../core/ids.ts'
 import { limits } from '../../core/limits.ts'
 import type { LocalMatch } from '../../core/ports/routing.ts'
 import type { DepartureMark, SessionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
-import type { MessageId, Publication } from '../../core/publication.ts'
+import { isReserved, type MessageId, type Publication } from '../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import { IngressGaps } from './ingress-gaps.ts'
@@ -77,6 +77,8 @@ export class SessionHistory {
    * `mayLack`, the watermarks do not count as proof of receipt.
    */
   takes(publication: Publication, match: LocalMatch, from: NodeId | undefined, mayLack = false): boolean {
+    // Checked first, so that a republished will does not mark its original, which may still be in a tail, as received.
+    if (isReserved(publication.id) && match.group === undefined && this.#hasWill(publication.id)) return false
     if (this.#isDuplicate(publication, match, mayLack)) return false
     // Order across a migration is not guaranteed for shared subscriptions and QoS 0, so those messages start no wait.
     if (this.tails.length === 0 || match.group !== undefined || publication.qos === 0) return true
@@ -86,11 +88,16 @@ export class SessionHistory {
 
   /** Records a will. Returns false if the session has already received it. */
   recordWill(will: MessageId): boolean {
-    const { incarnation, number } = will
-    if (this.#hadWills.some(seen => seen.number === number && seen.incarnation === incarnation)) return false
+    if (this.#hasWill(will)) return false
+    // The will goes into the migration tail. If the snapshot listed its id, the new owner would drop it as a duplicate.
+    if (this.#session.departure !== undefined) return true
     this.#hadWills = [...this.#hadWills, will].slice(-limits.recentWillIdsMax)
     this.#session.saveRecord()
     return true
+  }
+
+  #hasWill({ incarnation, number }: MessageId): boolean {
+    return this.#hadWills.some(seen => seen.number === number && seen.incarnation === incarnation)
   }
 
   /** Removes a received message from the ranges that the session may have missed (`gaps`). */

@@ -51,7 +51,8 @@ export class TailMerger {
     if (publication.id !== undefined && wanted === 'ordinary') session.history.fillGap(publication.id)
     if (!isRepeated) {
       if (entry.target !== undefined && !session.mayRead(publication.topic)) this.left.push(entry)
-      else if (wanted === 'shared' || session.recordWill(publication)) session.addTail(entry, this.#gap)
+      // A will that was queued before the migration is already among the session's recorded wills.
+      else if (wanted !== 'ordinary' || session.recordWill(publication)) session.addTail(entry, this.#gap)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
       const key = idKey(publication.id)

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { limits } from '../../../src/core/limits.ts'
+import { RESERVED_FROM } from '../../../src/core/publication.ts'
 import type { QoS } from '../../../src/core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
@@ -59,6 +60,17 @@ describe('A migrating session with a long queue', function () {
     assert.deepEqual(texts.slice(0, COUNT), range(0, COUNT))
     assert.deepEqual(texts.slice(COUNT).sort(), range(COUNT, COUNT + 2)) // from two publishers, so unordered
     assert.deepEqual(holders(), ['b'])
+  })
+
+  it('receives a will at the end of its queue once, even if the will is republished meanwhile', async () => {
+    const id = { incarnation: 3, number: RESERVED_FROM + 1 }
+    await queued()
+    c.publish('t/will', 'gone', 2, { id })
+    await cluster.advance(100)
+    const client = await connectAndResume(b)
+    b.publish('t/will', 'gone', 2, { id })
+    await cluster.advance(3000)
+    assert.deepEqual(textsOf(client).slice(COUNT), ['gone'])
   })
 
   it('waits its turn for the rest of its queue when many sessions migrate at once', async () => {

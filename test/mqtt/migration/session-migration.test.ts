@@ -1685,6 +1685,30 @@ describe('Migration and node failure: a session', function () {
     /** Publishes the will on `node`, always under the same message id. */
     const fire = (node: MigrationNode): void => void node.publish('t/will', 'gone', 2, { id })
 
+    it('receives a will that reaches the old owner between the freeze and the snapshot', async () => {
+      const client = await subscriber(a, 2)
+      await subscriber(c, 2, 'other', 'other')
+      c.gate.hold('a')
+      // The snapshot waits until this message is accepted.
+      client.send({
+        cmd: 'publish',
+        topic: 'other',
+        payload: 'x',
+        qos: 2,
+        messageId: 1,
+        dup: false,
+        retain: false,
+      })
+      await cluster.advance(20)
+      const there = acknowledging(b.dial('x'))
+      await cluster.advance(100)
+      assert.notEqual(a.broker.sessions.sessions.get('x')?.departure, undefined)
+      fire(a)
+      c.gate.release('a')
+      await cluster.advance(5000)
+      assert.deepEqual(textsOf(there), ['gone'])
+    })
+
     it('does not receive the will again on later owners when the will is republished', async () => {
       const client = acknowledging(await subscriber(a, 2))
       fire(c)

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import type { Member } from '../../../src/core/ports/membership.ts'
-import { backupCandidates, eligibleHolders, RetainedHolders } from '../../../routing/retained/retained-holders.ts'
+import {
+  backupCandidates,
+  eligibleHolders,
+  RetainedHolders,
+} from '../../../routing/retained/retained-holders.ts'
 
 const nodeIds = Array.from({ length: 20 }, (_, i) => `node-${i}`)
 const topics = Array.from({ length: 4000 }, (_, i) => `site/${i % 7}/device/${i}/state`)
@@ -23,7 +27,9 @@ describe('the nodes that hold the payload of a large retained message', () => {
 
   it('include one draining member if the others are on a single machine', () => {
     const eligible = (...states: Member['state'][]): string[] =>
-      eligibleHolders(states.map((state, index) => ({ nodeId: `n${index}`, state }))).map(({ nodeId }) => nodeId)
+      eligibleHolders(states.map((state, index) => ({ nodeId: `n${index}`, state }))).map(
+        ({ nodeId }) => nodeId,
+      )
     assert.deepEqual(eligible('draining', 'ready', 'ready'), ['n1', 'n2'])
     assert.deepEqual(eligible('draining', 'draining', 'ready'), ['n2', 'n0'])
   })
