@@ -3,6 +3,7 @@ import { ClusterLab } from '../faults/cluster-lab.ts'
 import { LabClient } from '../faults/lab-client.ts'
 import { replicasInSync } from '../faults/replicas-in-sync.ts'
 import { NetworkLab } from '../support/network-lab.ts'
+import { eventually } from './eventually.ts'
 import { releasedSoftware } from './released-software.ts'
 import { readRelease } from './released.ts'
 
@@ -52,7 +53,9 @@ describe('subscriptions that release 114a1152 stored', function () {
     await replicasInSync(lab, [NEW, OLD])
     await lab.kill(NEW)
     await lab.destroyDisk(NEW)
-    const resumed = await connect(OLD, 'device')
+    // CONNECT is refused until the failover has begun.
+    let resumed!: LabClient
+    await eventually(async () => void (resumed = await connect(OLD, 'device')))
     const publisher = await connect(OLD, 'publisher')
     for (const topic of TOPICS) publisher.publish(topic, topic)
     await lab.until('all messages arrive', () => resumed.received.length >= TOPICS.length)
