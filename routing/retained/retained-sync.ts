@@ -90,8 +90,7 @@ export class RetainedSync {
     /** Links closed because a member exceeded a rate limit or did not read what it requested. */
     flooded: 0,
   }
-  /** Set once this node serves clients. */
-  isServing = false
+  #isServing = false
   readonly #transport: PeerTransport
   readonly #replica: RetainedReplica
   readonly #placement: Pick<RetainedPlacement, 'isLarge' | 'handle'>
@@ -162,6 +161,12 @@ export class RetainedSync {
       if (this.#replica.isShort) return
       for (const [nodeId, { isLinkUp }] of this.#peers) if (isLinkUp) this.#sendDigest(nodeId)
     })
+  }
+
+  /** Call when this node begins to serve. Its coverage must begin before the first message, or a later deletion could be undone. */
+  serve(): void {
+    this.#isServing = true
+    this.#replica.coverage.current()
   }
 
   stop(): void {
@@ -427,7 +432,7 @@ export class RetainedSync {
       this.#setCompared(peer, isEqual ? wallMs : second * 1000)
     } else if (!this.#replica.isShort || !peer.isCompared) {
       // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.
-      const isCatchingUp = this.isServing && peer.member.state === 'joining' && this.#isLarge(peer)
+      const isCatchingUp = this.#isServing && peer.member.state === 'joining' && this.#isLarge(peer)
       if (!isCatchingUp && !this.#isRunning(peer, PASS_TIMEOUT_MS)) peer.differing = digest
       this.#beginPasses()
     }

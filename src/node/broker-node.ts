@@ -448,7 +448,7 @@ export class BrokerNode implements NodeStatusSource {
     if (!this.retainedSync.isSynchronized || !this.queues.isReady()) return
     if (this.mqtt.sessions.departures.isVerifying) return
     this.#phase = 'serving'
-    this.retainedSync.isServing = true
+    this.retainedSync.serve()
     void this.#ports.restartNotice?.withdraw()
     if (this.#options.standIn === undefined) this.coordinator.presence.describe({ state: 'ready' })
     // A promoted replica must not change the subscriptions that the failed node reported to linked clusters.

@@ -1,10 +1,20 @@
 import assert from 'node:assert/strict'
+import { wallMsOf } from '../../src/core/hybrid-clock.ts'
+import { covers } from '../../src/core/retained-coverage.ts'
 import { renderStatus } from '../../src/cli/views/status-view.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { RetainedStage } from './support/retained-stage.ts'
 
 describe('anti-entropy of retained messages under constant updates', function () {
   this.timeout(120_000)
+
+  it('covers a message that a node receives before its first digest', async () => {
+    const early = await new RetainedStage().boot()
+    await early.publish(0, 't', 'x')
+    await early.pass(100)
+    const { retained } = early.broker(1).mqtt
+    assert(covers(retained.coverage.current().periods, wallMsOf(retained.entryOf('t')?.stamp.time ?? 0)))
+  })
 
   it('runs no comparison while the members agree, although all of them write the same topics', async () => {
     const stage = await new RetainedStage({ nodes: 4 }).boot()
