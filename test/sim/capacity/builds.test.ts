@@ -67,7 +67,8 @@ describe('buildRemote', () => {
 
 describe('buildFilter', () => {
   it('has a false positive rate within 20 % of the calculated one', () => {
-    for (const exactFilters of [150_000, 170_000]) {
+    // These filters are almost full, and yield about 200 false positives. Emptier ones yield too few to estimate a rate.
+    for (const exactFilters of [275_000, 550_000]) {
       const { wasted, strays } = buildFilter({ kind: 'filter', seed: 1, exactFilters }, meter, () => {})
       const expected = expectedFalsePositiveRate(exactFilters)
       assert.ok(Math.abs(wasted / strays / expected - 1) < 0.2, `${wasted / strays} is not about ${expected}`)
