@@ -11,7 +11,12 @@ import { limits } from '../../src/core/limits.ts'
 import type { Clock, Timer } from '../../src/core/ports/clock.ts'
 import type { Logger } from '../../src/core/ports/logger.ts'
 import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { RetainedEntry, RetainedPayloads, RetainedReplica } from '../../src/core/ports/retained.ts'
+import type {
+  RetainedEntry,
+  RetainedPayloads,
+  RetainedReplica,
+  TopicSet,
+} from '../../src/core/ports/retained.ts'
 import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
 import { isAbsent, isTombstone, payloadBytesOf } from '../../src/core/retained-entry.ts'
 import { isSame, PayloadCache } from './payload-cache.ts'
@@ -48,7 +53,7 @@ export class RetainedPlacement implements RetainedPayloads {
    * Topics whose large payload this node stores without being a holder (surplus), or lacks although it is one. Deletions and membership
    * changes are reflected only after a delay.
    */
-  readonly #misplaced = new Set<string>()
+  #misplaced!: TopicSet
   /** For each payload that this node wants to release: whichever of its two holders has already confirmed storing it. */
   readonly #confirmedBy = new Map<string, NodeId>()
   /** Unsent HELD frames, which confirm that this node stores payloads. Each is sent once the journal has committed `sequence`. */
@@ -59,7 +64,7 @@ export class RetainedPlacement implements RetainedPayloads {
   /** Time of the last membership change; undefined once the scan for misplaced payloads that follows it has begun. */
   #membersChangedMs: number | undefined
   #bucket: number | undefined
-  #round: Iterator<string, undefined> | undefined
+  #round: Iterator<string> | undefined
   #roundBegunMs = 0
   /** True if the current round over `#misplaced` has stored a missing payload. */
   #hasRepaired = false
@@ -84,6 +89,7 @@ export class RetainedPlacement implements RetainedPayloads {
   /** Sets the retained messages whose payloads are placed. Call before any other method. */
   serve(replica: RetainedReplica): void {
     this.#replica = replica
+    this.#misplaced = replica.newTopicSet()
   }
 
   start(): void {
@@ -207,6 +213,7 @@ export class RetainedPlacement implements RetainedPayloads {
   }
 
   #onHeld(from: NodeId, versions: readonly RetainedVersion[]): void {
+    if (this.#confirmedBy.size >= CONFIRMATIONS_MAX) this.#confirmedBy.clear()
     for (const { topic, stamp } of versions) {
       const entry = this.#entryAt(topic, stamp)
       if (entry === undefined || !this.#isSurplus(entry) || !this.#holders.of(topic).includes(from)) continue
@@ -236,7 +243,7 @@ export class RetainedPlacement implements RetainedPayloads {
       this.#scanBuckets()
     }
     if (this.#round !== undefined || clock.now() < this.#nextRoundMs) return
-    this.#round = this.#misplaced.values()
+    this.#round = this.#misplaced[Symbol.iterator]()
     this.#roundBegunMs = clock.now()
     this.#hasRepaired = false
     this.#continueRound()
@@ -287,6 +294,7 @@ export class RetainedPlacement implements RetainedPayloads {
   /** Backs off if the round stored no payload, so that payloads on offline nodes are not requested constantly. */
   #endRound(): void {
     this.#round = undefined
+    if (this.#misplaced.size === 0) this.#misplaced.clear()
     if (this.#hasRepaired) return
     const nowMs = this.#components.clock.now()
     this.#nextRoundMs = nowMs + Math.min(BACKOFF_FACTOR * (nowMs - this.#roundBegunMs), BACKOFF_MS_MAX)
@@ -342,4 +350,6 @@ const BACKOFF_FACTOR = 10
 const BACKOFF_MS_MAX = 300_000
 /** Maximum concurrent repair fetches. Fetches for subscribers are not counted. */
 const REPAIRS_MAX = 32
+/** Confirmations pile up while the other holder is catching up. Those that are forgotten are requested again in the next round. */
+const CONFIRMATIONS_MAX = 100_000
 const VERSIONS_PER_OFFER = 256

@@ -7,6 +7,7 @@ const NAMES_MIN = 1000
 
 /** A `TopicSet` that takes one bit for each topic in the table, and keeps the others by name. No topic is in both forms. */
 export class CompactTopicSet implements TopicSet {
+  size = 0
   readonly #table: TopicTable
   readonly #names = new Set<string>()
   #bits: NodeBits | undefined
@@ -18,6 +19,7 @@ export class CompactTopicSet implements TopicSet {
 
   add(topic: string): void {
     if (this.has(topic)) return
+    this.size++
     if (this.#names.add(topic).size >= this.#namesMax) this.#convertNames()
   }
 
@@ -28,7 +30,9 @@ export class CompactTopicSet implements TopicSet {
   delete(topic: string): boolean {
     const node = this.#bitOf(topic)
     if (node !== undefined) this.#bits?.delete(node)
-    return node !== undefined || this.#names.delete(topic)
+    else if (!this.#names.delete(topic)) return false
+    this.size--
+    return true
   }
 
   *[Symbol.iterator](): Generator<string> {
@@ -39,6 +43,7 @@ export class CompactTopicSet implements TopicSet {
   clear(): void {
     this.#table.removalListeners.delete(this)
     this.#names.clear()
+    this.size = 0
     this.#bits = undefined
     this.#namesMax = NAMES_MIN
   }

@@ -80,8 +80,9 @@ export interface RetainedCursor {
   close(): void
 }
 
-/** A set of topics that takes about one bit for each that has a retained message. Nothing may be added while it is iterated. */
+/** A set of topics that takes about one bit for each that has a retained message. An iteration may miss topics if one is added meanwhile. */
 export interface TopicSet extends Iterable<string> {
+  readonly size: number
   add(topic: string): void
   has(topic: string): boolean
   delete(topic: string): boolean
@@ -148,6 +149,7 @@ export interface RetainedReplica {
   readonly entryCount: number
   /** True if entries were rejected for lack of space and space is still short, so anti-entropy would not help. */
   readonly isShort: boolean
+  newTopicSet(): TopicSet
   /** Sum of all buckets' checksums, unsigned 32 bits. */
   readonly checksum: number
   checksumOf(bucket: number): number

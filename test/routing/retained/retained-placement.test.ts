@@ -102,6 +102,21 @@ describe('payloads of large retained messages', () => {
     assert(!ingress.holds(TOPIC))
   })
 
+  it('all move to their holders when thousands are misplaced', async () => {
+    const [ingress] = nodes as [RetainedNode]
+    const topics = Array.from({ length: 3000 }, (_, i) => `large/${i}`)
+    for (const topic of topics) publish(ingress, topic, LARGE)
+    const own = topics.filter(topic => holdersOf(topic).includes(ingress))
+    assert.equal(ingress.placement.misplacedCount, topics.length - own.length)
+    await advance(5 * DIGEST_MS)
+    assert.deepEqual(
+      topics.filter(topic => ingress.holds(topic)),
+      own,
+    )
+    assert(topics.every(topic => holdersOf(topic).every(node => node.holds(topic))))
+    assert(nodes.every(({ placement }) => placement.misplacedCount === 0))
+  })
+
   for (const order of ['before', 'after']) {
     it(`stay released and readable if a subscriber's disk read starts just ${order} the release`, async () => {
       const [ingress] = others as [RetainedNode]
