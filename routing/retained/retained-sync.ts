@@ -15,7 +15,6 @@ import type { RetainedEntry, RetainedReplica } from '../../src/core/ports/retain
 import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../src/core/hybrid-clock.ts'
 import { limits } from '../../src/core/limits.ts'
-import { RateLimit } from '../../src/core/rate-limit.ts'
 import { isTombstone } from '../../src/core/retained-entry.ts'
 import type { Timeline } from '../../src/core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
@@ -28,41 +27,14 @@ import {
 } from '../wire/retained-frame-codec.ts'
 import type { BatchSender } from './batch-sender.ts'
 import { BatchWatermarks } from './batch-watermarks.ts'
-import { decodeEntries, entryFrames } from './entry-frames.ts'
-import { assumedCoverage, PeerCoverage } from './peer-coverage.ts'
+import { decodeEntries } from './entry-frames.ts'
+import { assumedCoverage } from './peer-coverage.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
-import { isInDoubt, SyncPass, type PassContext, type PassPeer } from './sync-pass.ts'
-import { SyncResponder } from './sync-responder.ts'
-
-type Digest = Extract<RetainedFrame, { type: 'digest' }>
-type Request = Extract<RetainedFrame, { type: 'buckets' | 'compare' | 'list' | 'scan' | 'want' }>
-
-interface Peer extends PassPeer {
-  member: Member
-  entryCount: number
-  readonly responder: SyncResponder
-  /** Rate limit on the anti-entropy passes that the peer requests. */
-  readonly passes: RateLimit
-  /** Rate limit on the anti-entropy passes that this node requests: half of what the peer allows. */
-  readonly asked: RateLimit
-  /** True while this node is sending the peer its versions in the buckets that differ. */
-  isAnswering: boolean
-  isLinkUp: boolean
-  /** True if, on this link, both nodes' retained messages were found equal or an anti-entropy pass that this node requested completed. */
-  isCompared: boolean
-  /** The running pass that this node requested. */
-  pass: SyncPass | undefined
-  /** The peer's last digest, if it differed and no pass has begun since. */
-  differing: Digest | undefined
-  /** How far this node's clock is ahead of the peer's, as last reported by the peer; 0 if it never reported. */
-  clockAheadMs: number
-  complaintAtMs: number
-}
+import { SyncPass, type PassContext } from './sync-pass.ts'
+import { isServing, SyncPeer, type Digest } from './sync-peer.ts'
 
 /** Messages stamped at least this long ago have reached every member: the batch interval, plus clock skew and time in transit. */
 const SETTLED_MS = 3000
-/** With more entries than this, a node runs one pass at a time, because several would transfer the same entries. */
-const CONCURRENT_ENTRIES_MAX = 10_000
 /** A pass without progress for this long no longer keeps others from starting. */
 const PASS_STALLED_MS = 3000
 /** An anti-entropy pass without progress for this long is abandoned when a differing digest arrives, so that another can start. */
@@ -101,7 +73,7 @@ export class RetainedSync {
   readonly #timeline: Pick<Timeline, 'now' | 'downtimeMs'>
   readonly #logger: Logger
   readonly #digestIntervalMs: number
-  readonly #peers = new Map<NodeId, Peer>()
+  readonly #peers = new Map<NodeId, SyncPeer>()
   readonly #links = new Map<NodeId, { readonly incarnation: number; readonly features: number }>()
   readonly #listeners: (() => void)[] = []
   #timer: Timer | undefined
@@ -171,7 +143,7 @@ export class RetainedSync {
 
   stop(): void {
     this.#timer?.cancel()
-    for (const peer of this.#peers.values()) reset(peer)
+    for (const peer of this.#peers.values()) peer.reset()
   }
 
   /** Replaces the peers (excluding this node). */
@@ -183,7 +155,7 @@ export class RetainedSync {
         peer.member = member
         continue
       }
-      reset(peer)
+      peer.reset()
       this.#peers.delete(nodeId)
     }
     this.#watermarks.setMembers(members)
@@ -191,26 +163,10 @@ export class RetainedSync {
       const { nodeId, incarnation } = member
       if (this.#peers.has(nodeId)) continue
       const pump = new FramePump(this.#transport, nodeId, 'retained')
-      const isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
-      const { retainedPassesPerSecondMax: perSecond, retainedPassesBurstMax: burst } = limits
-      const passes = new RateLimit(this.#clock, perSecond, burst)
-      const asked = new RateLimit(this.#clock, perSecond / 2, burst / 2)
-      const fresh = {
-        passes,
-        asked,
-        isAnswering: false,
-        isCompared: false,
-        pass: undefined,
-        differing: undefined,
-      }
-      const responder = new SyncResponder(this.#context, () => pump.pump())
-      this.#peers.set(nodeId, {
-        ...{ member, pump, responder, isLinkUp, entryCount: 0 },
-        ...{ coverage: new PeerCoverage(this.#replica.coverage), discarded: 0 },
-        ...fresh,
-        ...{ clockAheadMs: 0, complaintAtMs: 0 },
-      })
-      if (isLinkUp) this.#sendDigest(nodeId)
+      const peer = new SyncPeer(this.#context, member, pump)
+      peer.isLinkUp = this.#links.get(nodeId)?.incarnation === incarnation
+      this.#peers.set(nodeId, peer)
+      if (peer.isLinkUp) this.#sendDigest(nodeId)
     }
     this.#keepRecentChanges()
     this.#beginPasses()
@@ -262,7 +218,7 @@ export class RetainedSync {
     this.#watermarks.linkDown(nodeId)
     const peer = this.#peers.get(nodeId)
     if (peer?.member.incarnation !== incarnation) return
-    reset(peer)
+    peer.reset()
     this.#beginPasses()
     this.#changed()
   }
@@ -320,7 +276,7 @@ export class RetainedSync {
   }
 
   /** Returns false if the frame is invalid. */
-  #handle(nodeId: NodeId, peer: Peer, frame: RetainedFrame, byteCount: number): boolean {
+  #handle(nodeId: NodeId, peer: SyncPeer, frame: RetainedFrame, byteCount: number): boolean {
     switch (frame.type) {
       case 'digest':
         this.#onDigest(nodeId, peer, frame)
@@ -363,40 +319,15 @@ export class RetainedSync {
       case 'held':
         return this.#placement.handle(nodeId, frame)
       default: {
-        const response = this.#responseTo(nodeId, peer, frame)
+        if (frame.type === 'buckets') this.#assumeCoverage(nodeId, peer)
+        const response = peer.responseTo(frame, this.#coverageFrames(nodeId))
         if (response !== undefined) peer.pump.add(response, byteCount)
         return response !== undefined
       }
     }
   }
 
-  /** Returns undefined if the request is invalid. */
-  #responseTo(nodeId: NodeId, peer: Peer, frame: Request): Iterable<Uint8Array | undefined> | undefined {
-    const replica = this.#replica
-    switch (frame.type) {
-      case 'buckets':
-        this.#assumeCoverage(nodeId, peer)
-        if (frame.checksums.length !== replica.bucketCount) return undefined
-        // Answer one request at a time. A later pass covers a request that is ignored here.
-        if (peer.isAnswering) return []
-        peer.isAnswering = true
-        return this.#answerBuckets(nodeId, peer, frame.checksums)
-      case 'compare':
-        return peer.responder.checksums(frame.pass, frame.second)
-      case 'list':
-        if (frame.bucket >= replica.bucketCount) return undefined
-        return peer.responder.list(frame.bucket, frame.sinceMs, frame.topics)
-      case 'scan':
-        return peer.responder.page(frame.pass, frame.after)
-      case 'want': {
-        // The peer may lack these because it deleted them. This node's own pass decides that, and sends those that remain.
-        const topics = frame.topics.filter(topic => !isInDoubt(peer.coverage, replica.entryOf(topic)))
-        return entryFrames(this.#context, topics, () => peer.pump.pump())
-      }
-    }
-  }
-
-  #onBatch(nodeId: NodeId, peer: Peer, batch: Extract<RetainedFrame, { type: 'batch' }>): boolean {
+  #onBatch(nodeId: NodeId, peer: SyncPeer, batch: Extract<RetainedFrame, { type: 'batch' }>): boolean {
     const entries = decodeEntries(batch.entries, this.#timeline.now())
     if (entries === undefined) return false
     const { hybridClock } = this.#replica
@@ -413,7 +344,7 @@ export class RetainedSync {
     return true
   }
 
-  #onDigest(nodeId: NodeId, peer: Peer, digest: Digest): void {
+  #onDigest(nodeId: NodeId, peer: SyncPeer, digest: Digest): void {
     const { checksum, wallMs, count } = digest
     // The digest spent time in transit, so the peer's clock is ahead by at least this much.
     const aheadMs = wallMs - this.#clock.wallNow()
@@ -432,15 +363,15 @@ export class RetainedSync {
       this.#setCompared(peer, isEqual ? wallMs : second * 1000)
     } else if (!this.#replica.isShort || !peer.isCompared) {
       // A joining peer fetches what it lacks from one member. Passes by the others would send it the same entries.
-      const isCatchingUp = this.#isServing && peer.member.state === 'joining' && this.#isLarge(peer)
-      if (!isCatchingUp && !this.#isRunning(peer, PASS_TIMEOUT_MS)) peer.differing = digest
+      const isCatchingUp = this.#isServing && peer.member.state === 'joining' && peer.isLarge
+      if (!isCatchingUp && !peer.hasRunningPass(PASS_TIMEOUT_MS)) peer.differing = digest
       this.#beginPasses()
     }
   }
 
   /** Returns the second as of which to compare with the peer, or 0 if this node may also have missed the latest changes. */
-  #settledSecond(peer: Peer, { settled }: Digest): number {
-    const isCurrent = peer.isCompared || (this.#isLarge(peer) && this.isSynchronized)
+  #settledSecond(peer: SyncPeer, { settled }: Digest): number {
+    const isCurrent = peer.isCompared || (peer.isLarge && this.isSynchronized)
     return isCurrent && settled !== undefined && this.#replica.checksums.hasChangesOf(settled.second)
       ? settled.second
       : 0
@@ -450,14 +381,6 @@ export class RetainedSync {
     return second > 0 && settled?.checksum === this.#replica.checksums.before(second)
   }
 
-  #isLarge(peer: Peer): boolean {
-    return Math.max(peer.entryCount, this.#replica.entryCount) > CONCURRENT_ENTRIES_MAX
-  }
-
-  #isRunning({ pass }: Peer, timeoutMs: number): boolean {
-    return pass !== undefined && this.#clock.now() - pass.respondedAtMs < timeoutMs
-  }
-
   /** Begins passes with the peers whose digests differed, oldest digest first, unless they have to wait. */
   #beginPasses(): void {
     const peers = [...this.#peers.values()]
@@ -465,7 +388,7 @@ export class RetainedSync {
       peer.differing === undefined ? [] : [{ peer, digest: peer.differing }],
     )
     for (const { peer, digest } of due.sort((a, b) => a.digest.wallMs - b.digest.wallMs)) {
-      if (this.#isLarge(peer) && this.#mustWait(peer, peers)) continue
+      if (peer.isLarge && this.#mustWait(peer, peers)) continue
       peer.differing = undefined
       const second = this.#settledSecond(peer, digest)
       // A pass with another peer may have removed the difference.
@@ -473,17 +396,17 @@ export class RetainedSync {
     }
   }
 
-  #mustWait(peer: Peer, peers: readonly Peer[]): boolean {
+  #mustWait(peer: SyncPeer, peers: readonly SyncPeer[]): boolean {
     if (peer.member.state === 'joining' && !peer.coverage.knowsBetter && peers.some(isServing)) return true
     // Under constant updates, a pass with a member of an older release may never end.
-    const canNarrow = ({ member }: Peer): boolean => this.#supports(member.nodeId, 'retainedBatches')
+    const canNarrow = ({ member }: SyncPeer): boolean => this.#supports(member.nodeId, 'retainedBatches')
     return peers.some(
-      other => this.#isRunning(other, PASS_STALLED_MS) && (canNarrow(other) || !canNarrow(peer)),
+      other => other.hasRunningPass(PASS_STALLED_MS) && (canNarrow(other) || !canNarrow(peer)),
     )
   }
 
   /** Substitutes for the COVERAGE frame of a peer that sends none. */
-  #assumeCoverage(nodeId: NodeId, { coverage, member: { startedAtMs } }: Peer): void {
+  #assumeCoverage(nodeId: NodeId, { coverage, member: { startedAtMs } }: SyncPeer): void {
     if (this.#supports(nodeId, 'retainedCoverage')) return
     const nowMs = this.#clock.wallNow()
     const forgottenMs = nowMs - this.#replica.tombstoneTtlMs
@@ -493,7 +416,7 @@ export class RetainedSync {
     )
   }
 
-  #beginPass(peer: Peer, second: number): void {
+  #beginPass(peer: SyncPeer, second: number): void {
     if (!peer.asked.take(1)) return // a later digest retries
     const { nodeId } = peer.member
     peer.pass?.cancel()
@@ -503,15 +426,8 @@ export class RetainedSync {
     peer.pass.begin(this.#supports(nodeId, 'retainedBatches'))
   }
 
-  *#answerBuckets(nodeId: NodeId, peer: Peer, theirs: Uint32Array): Iterable<Uint8Array | undefined> {
-    const isComplete = yield* peer.responder.differingBuckets(theirs)
-    peer.isAnswering = false
-    if (isComplete) yield* this.#coverageFrames(nodeId)
-    yield encodeRetainedFrame({ type: 'mark', step: isComplete ? markStep.listedAll : markStep.listedSome })
-  }
-
   /** Applies the entries of an ENTRY, LARGE or PAGE frame and returns them; undefined if one is invalid. */
-  #repair(peer: Peer, encoded: readonly EncodedEntry[]): readonly RetainedEntry[] | undefined {
+  #repair(peer: SyncPeer, encoded: readonly EncodedEntry[]): readonly RetainedEntry[] | undefined {
     const entries = decodeEntries(encoded, this.#timeline.now())
     for (const entry of entries ?? []) {
       const mayBeDeleted = !isTombstone(entry) && peer.coverage.isDeletedIfUnknownHere(entry.stamp)
@@ -525,7 +441,7 @@ export class RetainedSync {
   }
 
   /** Handles MARK, which ends a pass. The requester sends `areYouDone`, and the peer responds with `done` after its queued entries. */
-  #onMark(nodeId: NodeId, peer: Peer, step: number): void {
+  #onMark(nodeId: NodeId, peer: SyncPeer, step: number): void {
     const { pass, pump } = peer
     if (step === markStep.areYouDone) {
       pump.add(this.#coverageFrames(nodeId))
@@ -548,7 +464,7 @@ export class RetainedSync {
     }
   }
 
-  #logDiscarded(nodeId: NodeId, peer: Peer): void {
+  #logDiscarded(nodeId: NodeId, peer: SyncPeer): void {
     if (peer.discarded === 0) return
     this.#logger.info('discarded retained messages that were deleted while this node was offline', {
       event: 'retained.resyncing',
@@ -559,7 +475,7 @@ export class RetainedSync {
     peer.discarded = 0
   }
 
-  #setCompared(peer: Peer, untilMs: number): void {
+  #setCompared(peer: SyncPeer, untilMs: number): void {
     this.#watermarks.compared(peer.member.nodeId, untilMs)
     for (const { coverage } of this.#peers.values()) coverage.compare()
     if (peer.isCompared) return
@@ -570,16 +486,4 @@ export class RetainedSync {
   #changed(): void {
     for (const listener of this.#listeners) listener()
   }
-}
-
-function isServing({ isLinkUp, member }: Peer): boolean {
-  return isLinkUp && member.state !== 'joining' && member.standIn === undefined
-}
-
-/** Forgets the state that belongs to the peer's link. */
-function reset(peer: Peer): void {
-  peer.isLinkUp = peer.isCompared = peer.isAnswering = false
-  peer.pass?.cancel()
-  peer.pass = peer.differing = undefined
-  peer.pump.clear()
 }

@@ -1,0 +1,113 @@
+import { limits } from '../../src/core/limits.ts'
+import type { Member } from '../../src/core/ports/membership.ts'
+import { RateLimit } from '../../src/core/rate-limit.ts'
+import type { FramePump } from '../wire/frame-pump.ts'
+import { encodeRetainedFrame, markStep, type RetainedFrame } from '../wire/retained-frame-codec.ts'
+import { entryFrames } from './entry-frames.ts'
+import { PeerCoverage } from './peer-coverage.ts'
+import { isInDoubt, type PassContext, type PassPeer, type SyncPass } from './sync-pass.ts'
+import { SyncResponder } from './sync-responder.ts'
+
+export type Digest = Extract<RetainedFrame, { type: 'digest' }>
+type Request = Extract<RetainedFrame, { type: 'buckets' | 'compare' | 'list' | 'scan' | 'want' }>
+
+/** With more entries than this, a node runs one pass at a time, because several would transfer the same entries. */
+const CONCURRENT_ENTRIES_MAX = 10_000
+
+/** The state of anti-entropy with one incarnation of a member, and the responses to its requests. */
+export class SyncPeer implements PassPeer {
+  member: Member
+  readonly pump: FramePump
+  readonly coverage: PeerCoverage
+  entryCount = 0
+  discarded = 0
+  /** Rate limit on the anti-entropy passes that the peer requests. */
+  readonly passes: RateLimit
+  /** Rate limit on the anti-entropy passes that this node requests: half of what the peer allows. */
+  readonly asked: RateLimit
+  isLinkUp = false
+  /** True if, on this link, both nodes' retained messages were found equal or an anti-entropy pass that this node requested completed. */
+  isCompared = false
+  /** The running pass that this node requested. */
+  pass: SyncPass | undefined
+  /** The peer's last digest, if it differed and no pass has begun since. */
+  differing: Digest | undefined
+  /** How far this node's clock is ahead of the peer's, as last reported by the peer; 0 if it never reported. */
+  clockAheadMs = 0
+  complaintAtMs = 0
+  readonly #context: PassContext
+  readonly #responder: SyncResponder
+  /** True while this node is sending the peer its versions in the buckets that differ. */
+  #isAnswering = false
+
+  constructor(context: PassContext, member: Member, pump: FramePump) {
+    const { retainedPassesPerSecondMax: perSecond, retainedPassesBurstMax: burst } = limits
+    this.#context = context
+    this.member = member
+    this.pump = pump
+    this.coverage = new PeerCoverage(context.replica.coverage)
+    this.passes = new RateLimit(context.clock, perSecond, burst)
+    this.asked = new RateLimit(context.clock, perSecond / 2, burst / 2)
+    this.#responder = new SyncResponder(context, () => pump.pump())
+  }
+
+  /** True if either node has too many entries for concurrent passes. */
+  get isLarge(): boolean {
+    return Math.max(this.entryCount, this.#context.replica.entryCount) > CONCURRENT_ENTRIES_MAX
+  }
+
+  /** True if a pass has made progress within `timeoutMs`. */
+  hasRunningPass(timeoutMs: number): boolean {
+    return this.pass !== undefined && this.#context.clock.now() - this.pass.respondedAtMs < timeoutMs
+  }
+
+  /** Forgets the state that belongs to the peer's link. */
+  reset(): void {
+    this.isLinkUp = this.isCompared = this.#isAnswering = false
+    this.pass?.cancel()
+    this.pass = this.differing = undefined
+    this.pump.clear()
+  }
+
+  /** Returns undefined if the request is invalid. `coverageFrames` must be lazy, because it is read when the response ends. */
+  responseTo(
+    frame: Request,
+    coverageFrames: Iterable<Uint8Array>,
+  ): Iterable<Uint8Array | undefined> | undefined {
+    const { replica } = this.#context
+    switch (frame.type) {
+      case 'buckets':
+        if (frame.checksums.length !== replica.bucketCount) return undefined
+        // Answer one request at a time. A later pass covers a request that is ignored here.
+        if (this.#isAnswering) return []
+        this.#isAnswering = true
+        return this.#answerBuckets(frame.checksums, coverageFrames)
+      case 'compare':
+        return this.#responder.checksums(frame.pass, frame.second)
+      case 'list':
+        if (frame.bucket >= replica.bucketCount) return undefined
+        return this.#responder.list(frame.bucket, frame.sinceMs, frame.topics)
+      case 'scan':
+        return this.#responder.page(frame.pass, frame.after)
+      case 'want': {
+        // The peer may lack these because it deleted them. This node's own pass decides that, and sends those that remain.
+        const topics = frame.topics.filter(topic => !isInDoubt(this.coverage, replica.entryOf(topic)))
+        return entryFrames(this.#context, topics, () => this.pump.pump())
+      }
+    }
+  }
+
+  *#answerBuckets(
+    theirs: Uint32Array,
+    coverageFrames: Iterable<Uint8Array>,
+  ): Iterable<Uint8Array | undefined> {
+    const isComplete = yield* this.#responder.differingBuckets(theirs)
+    this.#isAnswering = false
+    if (isComplete) yield* coverageFrames
+    yield encodeRetainedFrame({ type: 'mark', step: isComplete ? markStep.listedAll : markStep.listedSome })
+  }
+}
+
+export function isServing({ isLinkUp, member }: SyncPeer): boolean {
+  return isLinkUp && member.state !== 'joining' && member.standIn === undefined
+}
