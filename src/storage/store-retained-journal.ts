@@ -16,7 +16,7 @@ import type { RetainedCheckpoint } from './retained-checkpoint.ts'
  * the publication (publication-codec.ts). A 'large retained entry', whose payload is on other nodes, has the stamp, the
  * payload length (4) and the publication without payload. A 'retained message', written by early builds, has no stamp.
  */
-const RETAINED_PREFIX = 'retained/'
+export const RETAINED_PREFIX = 'retained/'
 /** The first key after all that have the prefix. */
 const RETAINED_END = 'retained0'
 /** A few milliseconds of work for the node that stores the page. */

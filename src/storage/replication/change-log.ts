@@ -97,6 +97,11 @@ export class ChangeLog {
     this.#changed?.push(key)
   }
 
+  /** True if a key was noted since the last entry. */
+  get hasChanges(): boolean {
+    return this.#changedLength > 0
+  }
+
   /**
    * Adds an entry for the keys noted up to batch `sequence`, and returns the operations that write it and delete old entries. If too many
    * keys were noted, the log starts again with an entry that lists none.

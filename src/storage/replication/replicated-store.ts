@@ -1,6 +1,7 @@
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from '../commit-progress.ts'
+import { RETAINED_PREFIX } from '../store-retained-journal.ts'
 import { ChangeLog, type ChangeLogOptions } from './change-log.ts'
 import { isReplicated } from './replicated-keys.ts'
 
@@ -55,7 +56,11 @@ export class ReplicatedStore extends SequencedStore implements Store {
     const log = await ChangeLog.load(store, store.openings, options)
     if (this.appended > 0) throw new Error('a write preceded the change log')
     this.#changeLog = log
-    store.addWriteTrailer(upTo => log.nextEntry(upTo))
+    // Entries without keys for retained messages would double the cost of small writes, and push useful entries out of the log.
+    store.addWriteTrailer((upTo, group) => {
+      const isRetainedOnly = !log.hasChanges && group.every(({ key }) => key.startsWith(RETAINED_PREFIX))
+      return isRetainedOnly ? [] : log.nextEntry(upTo)
+    })
     // Records this opening even if the start fails before it writes anything.
     this.append(log.nextEntry(0))
   }

@@ -33,6 +33,16 @@ describe('The resync of a replica after its owner restarts', () => {
       assert.deepEqual(await resync(lab), ['session/1/0', 'session/new/0'])
     })
 
+    it('after more writes of retained messages than the change log has entries', async () => {
+      const lab = await filledLab()
+      for (let i = 0; i < 150; i++) {
+        lab.put(`retained/${i}`, 'x')
+        await lab.advance(20)
+      }
+      await lab.restartOwner()
+      assert.deepEqual(await resync(lab), [])
+    })
+
     it('if the replica has writes that the owner lost in its crash', async () => {
       const lab = await aheadLab()
       await lab.restartOwner()
