@@ -60,7 +60,7 @@ export class LocalInterest {
   #initial: InitialHashes | undefined = new InitialHashes()
   #self: { readonly nodeId: NodeId; readonly incarnation: Incarnation } | undefined
   /** Unannounced changes of the filters in the Bloom filter: true if added, false if removed. */
-  readonly #pendingExact = new Map<string, boolean>()
+  #pendingExact = new Map<string, boolean>()
   /** Unannounced patterns by `patternKey`. */
   readonly #pendingPatterns = new Map<string, Pattern>()
   #firstPendingMs = 0
@@ -251,7 +251,7 @@ export class LocalInterest {
     this.#isStopped = true
     this.#summaries.stop()
     this.#rebuild = undefined
-    this.#pendingExact.clear()
+    this.#pendingExact = new Map()
     this.#pendingPatterns.clear()
   }
 
@@ -297,7 +297,7 @@ export class LocalInterest {
       (a, b) => Number(a.members === 0) - Number(b.members === 0),
     )
     for (const pattern of patterns) this.#patterns.set(pattern)
-    this.#pendingExact.clear()
+    this.#pendingExact = new Map()
     this.#pendingPatterns.clear()
     return { exact, patterns }
   }

@@ -36,6 +36,9 @@ export interface OutgoingForward {
   readonly publisher: ClientId
 }
 
+/** Released entries are dropped from the list once there are this many. Kept longer, they would reach V8's old generation. */
+const RELEASED_MIN = 32
+
 export class OutgoingForwards {
   readonly #onAccepted: (entry: OutgoingForward) => void
   #entries: OutgoingForward[] = []
@@ -153,7 +156,7 @@ export class OutgoingForwards {
     if (this.#head === this.#entries.length) {
       this.#entries = []
       this.#head = this.#cursor = this.#unstored = 0
-    } else if (this.#head >= 1024 && this.#head * 2 > this.#entries.length) {
+    } else if (this.#head >= RELEASED_MIN && this.#head * 2 > this.#entries.length) {
       this.#entries = this.#entries.slice(this.#head)
       this.#cursor -= this.#head
       this.#unstored -= this.#head

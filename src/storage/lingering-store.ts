@@ -26,12 +26,12 @@ export class LingeringStore extends SequencedStore implements Store {
   readonly #clock: Clock
   readonly #policy = new LingerPolicy()
   /** The next write: the last operation on each key. */
-  readonly #pending = new Map<string, StoreOperation>()
+  #pending = new Map<string, StoreOperation>()
   #pendingBytes = 0
   /** The batches in `#pending`, oldest first. The key is the batch, or its operation if it has only one. */
-  readonly #held = new Map<object, HeldBatch>()
+  #held = new Map<object, HeldBatch>()
   /** The scopes of the lazy deletes in `#pending`. */
-  readonly #lazyScopes = new Set<string>()
+  #lazyScopes = new Set<string>()
   /** Uncommitted writes, oldest first: the sequence in the underlying store, and the last batch that does not depend on the write. */
   readonly #writes: { underlying: number; readonly after: number }[] = []
   /** True for the rest of an event loop turn with a write. Further batches join that write instead of waiting. */
@@ -92,6 +92,14 @@ export class LingeringStore extends SequencedStore implements Store {
     this.#lingerTimer = undefined
     // Timers run before the turn's input is read, and that input may cancel the held batches.
     if (this.#held.size > 0) this.#awaitTurnEnd()
+    else if (this.#pending.size === 0) this.#reset()
+  }
+
+  /** Replaces the collections instead of clearing them; see "Busy maps" in docs/DECISIONS.md. */
+  #reset(): void {
+    this.#pending = new Map()
+    this.#held = new Map()
+    this.#lazyScopes = new Set()
   }
 
   #awaitTurnEnd(): void {
@@ -126,9 +134,7 @@ export class LingeringStore extends SequencedStore implements Store {
     const after = (this.#oldestHeld?.sequence ?? upTo + 1) - 1
     if (this.#pending.size > 0 || this.#held.size > 0) {
       if (this.#pending.size > 0) this.#pass([...this.#pending.values()], after)
-      this.#pending.clear()
-      this.#held.clear()
-      this.#lazyScopes.clear()
+      this.#reset()
       this.#lazyTimer?.cancel()
       this.#lazyTimer = undefined
       this.#awaitTurnEnd()

@@ -16,7 +16,7 @@ export class OutputScheduler {
   readonly #clock: Clock
   #dirty: Flushable[] = []
   #scheduled = false
-  readonly #waitingForStore = new Set<Flushable>()
+  #waitingForStore = new Set<Flushable>()
   readonly #stopped = new Set<Flushable>()
 
   constructor(clock: Clock) {
@@ -38,8 +38,8 @@ export class OutputScheduler {
 
   onCommitted(): void {
     if (this.#waitingForStore.size === 0) return
-    const waiting = [...this.#waitingForStore]
-    this.#waitingForStore.clear()
+    const waiting = this.#waitingForStore
+    this.#waitingForStore = new Set()
     for (const connection of waiting) connection.flush()
   }
 
