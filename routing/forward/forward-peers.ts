@@ -18,7 +18,7 @@ import type { OutgoingForward } from './outgoing-forwards.ts'
 import { Outbox } from './outbox.ts'
 import { PeerQueue, type OutboxLimits, type PeerQueueComponents, type Undelivered } from './peer-queue.ts'
 
-interface PeersComponents extends Omit<PeerQueueComponents, 'limits'> {
+interface PeersComponents extends Omit<PeerQueueComponents, 'limits' | 'onSpooling'> {
   readonly outboxJournal: OutboxJournal
   readonly stats: ForwarderStats
 }
@@ -39,6 +39,8 @@ export class ForwardPeers {
   readonly #components: PeersComponents
   readonly #limits: OutboxLimits
   readonly #listener: ForwardPeersListener
+  /** The peers that a journal commit may concern, so that the work per commit does not grow with the cluster. */
+  readonly awaitingCommit = new Set<ForwardPeer>()
   readonly #byId = new Map<NodeId, ForwardPeer>()
   /** Offline nodes, in the order in which they went offline. */
   readonly #offline = new Set<NodeId>()
@@ -177,9 +179,11 @@ export class ForwardPeers {
 
   #add(nodeId: NodeId, incarnation: Incarnation, outbox = this.#newOutbox(nodeId)): ForwardPeer {
     const onRefilled = (): void => this.#listener.onRefilled(peer)
-    const queue = new PeerQueue({ ...this.#components, limits: this.#limits }, outbox, onRefilled)
+    const onSpooling = (): void => void this.awaitingCommit.add(peer)
+    const queue = new PeerQueue({ ...this.#components, limits: this.#limits, onSpooling }, outbox, onRefilled)
     const peer = new ForwardPeer(nodeId, incarnation, queue, onRefilled, () => this.#listener.onRoom())
     this.#byId.set(nodeId, peer)
+    if (queue.needsCommits) onSpooling()
     return peer
   }
 

@@ -257,6 +257,7 @@ export class ForwardReceiver {
   }
 
   onCommitted(upTo: number): void {
+    if (this.#unanswered.size === 0) return
     for (const { incoming } of this.#unanswered.values()) incoming.committed(upTo)
     this.sendAccepts()
   }

@@ -80,6 +80,10 @@ export class Outbox {
       this.#committed < this.#last ? { position: this.#last, sequence: this.#lastSequence } : undefined
   }
 
+  get hasUncommitted(): boolean {
+    return this.#awaited !== undefined
+  }
+
   get hasReadable(): boolean {
     return this.unreadCount > 0 && this.#readUpTo < this.#committed
   }

@@ -340,7 +340,8 @@ export class PeerForwarder implements Forwarder {
    */
   #maySend(peer: ForwardPeer, entry: OutgoingForward): boolean {
     peer.isHeldBack = (entry.gate?.sendAfter ?? 0) > this.#components.journal.committed
-    if (!peer.isHeldBack) entry.gate = undefined
+    if (peer.isHeldBack) this.peers.awaitingCommit.add(peer)
+    else entry.gate = undefined
     return !peer.isHeldBack
   }
 
@@ -459,9 +460,12 @@ export class PeerForwarder implements Forwarder {
 
   #onCommitted(upTo: number): void {
     this.#receiver.onCommitted(upTo)
-    for (const peer of this.#byId.values()) {
+    const { awaitingCommit } = this.peers
+    if (awaitingCommit.size === 0) return
+    for (const peer of awaitingCommit) {
       peer.queue.onCommitted(upTo)
       if (peer.queue.isDurable || peer.isHeldBack) this.#sendWaiting(peer)
+      if (!peer.queue.needsCommits && !peer.isHeldBack) awaitingCommit.delete(peer)
     }
   }
 }

@@ -42,6 +42,8 @@ export interface PeerQueueComponents {
   readonly stats: Pick<ForwarderStats, 'stored' | 'outboxDropped' | 'outboxExpired'>
   /** Time from queueing to acceptance, for publications that did not use an outbox. */
   readonly latency: LatencyHistogram
+  /** Called when `needsCommits` may have become true. */
+  readonly onSpooling: () => void
 }
 
 /** A publication withdrawn from a peer's queue for redispatch. */
@@ -279,6 +281,11 @@ export class PeerQueue {
     this.#isStopped = true
   }
 
+  /** True while `onCommitted` must be called. */
+  get needsCommits(): boolean {
+    return this.#isDurable || this.#outbox.hasUncommitted
+  }
+
   onCommitted(upTo: number): void {
     this.#outbox.onCommitted(upTo)
   }
@@ -349,7 +356,8 @@ export class PeerQueue {
 
   /** Writes waiting publications to the outbox until it is full. An offline peer's in-memory window is always written. */
   #storeWaiting(): void {
-    const { stats } = this.#components
+    const { stats, onSpooling } = this.#components
+    onSpooling()
     for (let entry = this.#outgoing.firstUnstored; entry !== undefined;) {
       if (!this.#isOffline && !this.#fits(entry.frame)) return
       if (!entry.isRefused) this.#outgoing.replaceFrame(entry, storedForm(entry.frame))
@@ -379,6 +387,7 @@ export class PeerQueue {
     const sequence = this.#outbox.add(frame, expiresAtMs, publisher)
     acceptance?.requireCommitted(sequence)
     this.#components.stats.stored++
+    this.#components.onSpooling()
     if (this.#outbox.unreadCount > 1 || !this.#hasRoom()) return
     const { last } = this.#outbox
     this.#outbox.taken(last)
@@ -421,14 +430,9 @@ export class PeerQueue {
       return
     }
     const { outboxMessagesMax, outboxBytesMax } = this.#components.limits
-    const [count, countMax, bytes, bytesMax] = this.#isDurable
-      ? [this.#outbox.count, outboxMessagesMax, this.#outbox.byteCount, outboxBytesMax]
-      : [
-          this.#outgoing.count,
-          limits.forwardUnacceptedMax,
-          this.#outgoing.byteCount,
-          limits.peerQueueBytesMax,
-        ]
+    const { count, byteCount: bytes } = this.#isDurable ? this.#outbox : this.#outgoing
+    const countMax = this.#isDurable ? outboxMessagesMax : limits.forwardUnacceptedMax
+    const bytesMax = this.#isDurable ? outboxBytesMax : limits.peerQueueBytesMax
     const isOver = count >= countMax || bytes >= bytesMax || this.#held.length > 0
     this.#isFull = isOver || (this.#isFull && (count * 2 >= countMax || bytes * 2 >= bytesMax))
   }
