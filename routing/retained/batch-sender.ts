@@ -12,7 +12,7 @@ import type { Member } from '../../src/core/ports/membership.ts'
 import { peerFeatures, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
 import type { RetainedEntry } from '../../src/core/ports/retained.ts'
 import type { Publication } from '../../src/core/publication.ts'
-import { secondOf } from '../../src/core/retained-buckets.ts'
+import { retainedHash, secondOf } from '../../src/core/retained-buckets.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'
 import { encodeEntry, type EntrySource } from './entry-frames.ts'
@@ -54,6 +54,8 @@ interface Stream {
 }
 
 export const BATCH_INTERVAL_MS = 2000
+/** A timer that fires up to this early by the wall clock counts as on time. */
+const EARLY_MS_MAX = 20
 /** A batch of this size is sent without waiting for the interval. */
 const BATCH_BYTES = 64 * 1024
 /** A stream without messages for this long is closed. */
@@ -171,7 +173,7 @@ export class BatchSender {
       if (stream.state === 'opening') stream.state = 'open'
     })
     this.#send(stream)
-    this.#timer ??= this.#components.clock.repeat(BATCH_INTERVAL_MS, () => this.#onInterval())
+    this.#timer ??= this.#components.clock.schedule(BATCH_INTERVAL_MS, () => this.#onInterval())
   }
 
   #deferred(published: RetainedEntry): Deferred {
@@ -205,9 +207,15 @@ export class BatchSender {
       if (nowMs - stream.usedAtMs >= IDLE_MS) this.#close(stream)
       else this.#send(stream)
     }
-    if (streams.length > 0) return
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#timer = streams.length > 0 ? this.#scheduleInterval() : undefined
+  }
+
+  /** Members that share a backup send at the same wall clock times, so that a receiver stores their batches in one write. */
+  #scheduleInterval(): Timer {
+    const { clock } = this.#components
+    const phaseMs = retainedHash(this.#backups[0] ?? '') >>> 0
+    const elapsedMs = (clock.wallNow() + phaseMs + EARLY_MS_MAX) % BATCH_INTERVAL_MS
+    return clock.schedule(BATCH_INTERVAL_MS + EARLY_MS_MAX - elapsedMs, () => this.#onInterval())
   }
 
   #close(stream: Stream): void {
