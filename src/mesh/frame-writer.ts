@@ -158,7 +158,8 @@ export class FrameWriter {
   }
 
   #copyPieces(): void {
-    const [start, end] = [this.#sourceStart, this.#sourceEnd]
+    const start = this.#sourceStart
+    const end = this.#sourceEnd
     if (end > start) this.#tail.set(this.#source.subarray(start, end), this.#tailEnd)
     this.#tailEnd += end - start
     this.#source = NO_BYTES

@@ -51,6 +51,8 @@ export class PeerLink {
   /** True if `flush` was called since the last `beat`. That indicates traffic, so no heartbeat is needed. */
   #hasSent = false
   #forward: ChannelStream | undefined // cached from the map to avoid a lookup per frame
+  /** True if a stream other than `#forward` needs a flush. */
+  #hasOtherOutput = false
   #helloCount = 0
   #streamsNeeded = peerChannels.length
 
@@ -92,7 +94,7 @@ export class PeerLink {
   /** Queues a copy of the frame. Returns false if the link is not up or lacks the channel, or the channel's queue is full. */
   send(channel: PeerChannel, frame: Uint8Array, highWaterBytes?: number): boolean {
     if (this.#state !== 'up') return false
-    const stream = channel === 'forward' ? this.#forward : this.#streams.get(channel)
+    const stream = this.#streamForOutput(channel)
     return stream !== undefined && stream.writer.push(frame, highWaterBytes)
   }
 
@@ -102,14 +104,22 @@ export class PeerLink {
    */
   sendPiece(channel: PeerChannel, head: Uint8Array, source: Uint8Array, start: number, end: number): boolean {
     if (this.#state !== 'up') return false
-    const stream = channel === 'forward' ? this.#forward : this.#streams.get(channel)
+    const stream = this.#streamForOutput(channel)
     return stream !== undefined && stream.writer.pushPiece(head, source, start, end)
+  }
+
+  #streamForOutput(channel: PeerChannel): ChannelStream | undefined {
+    if (channel === 'forward') return this.#forward
+    this.#hasOtherOutput = true
+    return this.#streams.get(channel)
   }
 
   flush(): void {
     this.isFlushDue = false
     if (this.#state !== 'up') return
     this.#hasSent = true
+    if (!this.#hasOtherOutput) return this.#forward?.writer.flush()
+    this.#hasOtherOutput = false
     for (const stream of this.#streams.values()) stream.writer.flush()
   }
 

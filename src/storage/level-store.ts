@@ -51,6 +51,10 @@ interface Group {
 /** Deleted to force an fsync when there is nothing to write. The key is never put, so readers see no change. */
 const SYNC_KEY = '\0sync'
 
+/** Options in LevelDB's native encodings, which `level` passes on without copying them. */
+const PUT = { keyEncoding: 'utf8', valueEncoding: 'buffer', sync: false }
+const SYNC_PUT = { ...PUT, sync: true }
+
 /** About a millisecond of work for the reader of a snapshot. */
 const SNAPSHOT_PAGE_ROWS = 500
 
@@ -170,7 +174,7 @@ export class LevelStore extends SequencedStore implements Store {
     // LevelDB fsyncs only as part of a write, and `level` skips an empty batch, so an empty group needs a dummy operation.
     if (first === undefined) return this.#database.del(SYNC_KEY, { sync })
     if (operations.length === 1 && first.type === 'put')
-      return this.#database.put(first.key, first.value, { sync })
+      return this.#database.put(first.key, first.value, sync ? SYNC_PUT : PUT)
     // A chained batch costs less per row, but keeps a native copy of its rows until a major garbage collection.
     if (valueBytesOf(operations) > operations.length * CHAINED_ROW_BYTES_MAX)
       return this.#database.batch(operations, { sync })

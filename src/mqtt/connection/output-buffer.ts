@@ -111,7 +111,9 @@ export class OutputBuffer {
 
   #copyRun(): void {
     const source = this.#runSource as Uint8Array
-    const [start, end, at] = [this.#runStart, this.#runEnd, this.#bufferLength]
+    const start = this.#runStart
+    const end = this.#runEnd
+    const at = this.#bufferLength
     this.#runSource = undefined
     this.#runStart = this.#runEnd = 0
     this.reserve(end - start).set(source.subarray(start, end), at)

@@ -21,6 +21,7 @@ export class CommitWaiters {
   }
 
   #onCommitted(upTo: number): void {
+    if (this.#waiting.length === 0) return
     const ready = this.#waiting.filter(({ sequence }) => sequence <= upTo)
     if (ready.length === 0) return
     this.#waiting = this.#waiting.filter(({ sequence }) => sequence > upTo)

@@ -8,9 +8,10 @@ import { pagesOf } from '../pages.ts'
  * Sorted, and none is a prefix of another. Retained messages are excluded because they are replicated separately (PROTOCOL 10).
  */
 const REPLICATED_PREFIXES = ['coordination/epoch', 'outbox/', 'retained-alive', 'seen', 'session/'] as const
+const REPLICATED = new RegExp(`^(?:${REPLICATED_PREFIXES.join('|')})`)
 
 export function isReplicated(key: string): boolean {
-  return REPLICATED_PREFIXES.some(prefix => key.startsWith(prefix))
+  return REPLICATED.test(key)
 }
 
 /** Yields all committed replicated entries in key order, in non-empty pages. The pages are not one snapshot. */

@@ -98,24 +98,22 @@ export class ReplicatedStore extends SequencedStore implements Store {
 
   append(batch: readonly StoreOperation[]): number {
     const before = this.progress.appended
-    for (const { key } of batch) if (isReplicated(key)) this.#changeLog?.note(key)
+    const replicated = batch.filter(({ key }) => isReplicated(key))
+    for (const { key } of replicated) this.#changeLog?.note(key)
     const sequence = this.#store.append(batch)
     if (this.progress.append(batch.length) !== sequence)
       throw new Error('a write bypassed the replicated store')
-    if (this.#target !== undefined) this.#gather(batch, before)
+    if (this.#target !== undefined && replicated.length > 0) this.#gather(replicated, before)
     return sequence
   }
 
-  #gather(batch: readonly StoreOperation[], before: number): void {
-    for (const operation of batch) {
-      if (!isReplicated(operation.key)) continue
-      if (this.#gathering === undefined) {
-        this.#gathering = new Map()
-        this.#passed = before
-        this.#clock.defer(() => this.settle())
-      }
-      this.#gathering.set(operation.key, operation)
+  #gather(operations: readonly StoreOperation[], before: number): void {
+    if (this.#gathering === undefined) {
+      this.#gathering = new Map()
+      this.#passed = before
+      this.#clock.defer(() => this.settle())
     }
+    for (const operation of operations) this.#gathering.set(operation.key, operation)
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
