@@ -24,6 +24,10 @@ export function nodeHeapFlags(core: number | null, nodes = 1): string[] {
     '--heap-growing-percent=50',
     '--no-allocation-site-pretenuring',
     '--no-memory-reducer',
+    '--no-parallel-scavenge',
+    '--invocation-count-for-maglev=100',
+    '--invocation-count-for-turbofan=12000',
+    '--no-flush-bytecode',
     ...helpers,
   ]
 }

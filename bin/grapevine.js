@@ -29,6 +29,17 @@ const pretenuring = '--no-allocation-site-pretenuring'
 // Whenever allocation slows down, V8 would run two or three full collections to shrink the heap. `growth` leaves them little to free.
 const reducer = '--no-memory-reducer'
 
+// Waking helper threads costs more than they save on so small a young generation.
+const scavenger = '--no-parallel-scavenge'
+
+// A broker runs the same code for months. The fast compiler should optimize it soon, the slow one only where that repays tens of
+// milliseconds per function, and a quiet minute should not discard it.
+const compiler = [
+  '--invocation-count-for-maglev=100',
+  '--invocation-count-for-turbofan=12000',
+  '--no-flush-bytecode',
+]
+
 // V8 marks a large heap with four helper threads, however few cores there are. On a single core they left the broker a fifth of the CPU
 // for about 80 ms at a time, and even one helper gains nothing over incremental marking on the main thread.
 const cores = os.availableParallelism === undefined ? os.cpus().length : os.availableParallelism()
@@ -44,6 +55,8 @@ const memory = Math.min(
 const heap = isSet(/max[-_]old[-_]space[-_]size|max[-_]heap[-_]size/)
   ? []
   : ['--max-old-space-size=' + Math.floor((memory * 3) / 4 / 2 ** 20)]
+
+const v8Flags = [nursery, growth, pretenuring, reducer, scavenger].concat(compiler, helpers, heap)
 
 // By default glibc raises its mmap and trim thresholds when a large block is freed, and then keeps up to 64 MB of free memory per arena.
 // The operator's environment takes precedence.
@@ -75,9 +88,7 @@ function fail(message) {
 
 // Runs the command under another Node.js binary. The IPC channel tells that child when this process has ended, even by kill -9.
 function runWith(node) {
-  const argv = [nursery, growth, pretenuring, reducer].concat(
-    helpers,
-    heap,
+  const argv = v8Flags.concat(
     process.execArgv.filter(flag => /^--max[-_].*size=/.test(flag)),
     fileURLToPath(import.meta.url),
     process.argv.slice(2),
@@ -159,12 +170,7 @@ if (process.platform === 'win32' && isServing && !isAskedForHelp) {
   !process.connected
 ) {
   // Most of the V8 flags and glibc variables defined above are read only at start-up, so the process replaces itself.
-  const argv = [process.execPath, nursery, growth, pretenuring, reducer].concat(
-    helpers,
-    heap,
-    process.execArgv,
-    process.argv.slice(1),
-  )
+  const argv = [process.execPath].concat(v8Flags, process.execArgv, process.argv.slice(1))
   process.execve(process.execPath, argv, env)
 } else {
   runHere()

@@ -1,18 +1,18 @@
 const LIMIT = /^--max[-_]old[-_]space[-_]size=(\d+)$/
+const INHERITED =
+  /semi.space|heap.growing|v8.pool|concurrent.marking|pretenuring|memory.reducer|scavenge|invocation.count|flush.bytecode/
 /** Smallest heap limit that `remainingHeapFlags` gives a child, unless this process's own limit is lower. */
 const CHILD_HEAP_MIB_MIN = 128
 
 /**
- * Returns the V8 flags for each of `processes` children: selected GC flags of this process, and an equal share of its
+ * Returns the V8 flags for each of `processes` children: the tuning flags of this process, and an equal share of its
  * `--max-old-space-size`. A limit set only in NODE_OPTIONS is not divided and applies to each process.
  */
 export function heapFlags(processes: number, given: readonly string[] = process.execArgv): string[] {
   return given.flatMap(flag => {
     const limit = LIMIT.exec(flag)?.[1]
     if (limit !== undefined) return [`--max-old-space-size=${Math.floor(Number(limit) / processes)}`]
-    return /semi.space|heap.growing|v8.pool|concurrent.marking|pretenuring|memory.reducer/.test(flag)
-      ? [flag]
-      : []
+    return INHERITED.test(flag) ? [flag] : []
   })
 }
 
