@@ -67,7 +67,11 @@ export const configSchema = z.strictObject({
   mesh: z
     .strictObject({
       host: host.default('0.0.0.0').describe('bind address for connections from other nodes'),
-      port: port.default(7883).describe('port for connections from other nodes; 0 picks a free port'),
+      port: port
+        .default(7883)
+        .describe(
+          'port for connections from other nodes; each further worker uses the next port; 0 picks a free port',
+        ),
       announce: z
         .array(
           z
