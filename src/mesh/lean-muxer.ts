@@ -15,6 +15,9 @@ const STREAMS_MAX = 1024
 /** Output of this size is written at once, without being copied into one buffer. */
 const LARGE_OUTPUT_BYTES = 16 * 1024
 
+/** Schedules microtasks, at a fraction of the cost of `process.nextTick` or `queueMicrotask`. */
+const RESOLVED = Promise.resolve()
+
 const frameTypes = { open: 0, data: 1, end: 2, reset: 3 } as const
 type FrameType = (typeof frameTypes)[keyof typeof frameTypes]
 
@@ -76,7 +79,7 @@ export class LeanMuxer extends AbstractStreamMuxer<LeanStream> {
     const header = Buffer.allocUnsafe(HEADER_BYTES)
     header.writeUInt32BE(id, 0)
     header.writeUInt32BE(type * 2 ** 24 + bytes, 4)
-    if (this.#output.push(header) === 1) process.nextTick(this.#flush)
+    if (this.#output.push(header) === 1) void RESOLVED.then(this.#flush)
     for (const part of data) this.#output.push(part)
     this.#outputBytes += HEADER_BYTES + bytes
     if (this.#outputBytes >= LARGE_OUTPUT_BYTES) this.#flush()
