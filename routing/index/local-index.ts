@@ -191,7 +191,8 @@ export class TrieLocalIndex implements LocalIndex {
     if (filters?.size === 0) this.#parts.delete(partitionRoute)
   }
 
-  match(topic: string): readonly LocalMatch[] {
+  match(topic: string, mayCache = true): readonly LocalMatch[] {
+    if (!mayCache) return this.#find(topic)
     const cached = this.#cache.get(topic)
     if (cached !== undefined) return cached
     const result = this.#find(topic)

@@ -72,7 +72,7 @@ export function decodeEntries(encoded: readonly EncodedEntry[], nowMs: number): 
 }
 
 function decodeEntry({ publish, payloadBytes }: EncodedEntry, nowMs: number): RetainedEntry | undefined {
-  const publication = decodePublish(publish, nowMs)?.publication
+  const publication = decodePublish(publish, nowMs, '', false)?.publication
   if (publication?.stamp === undefined) return undefined
   const entry = publication as RetainedEntry
   if (payloadBytes === undefined) return entry

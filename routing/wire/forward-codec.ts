@@ -220,11 +220,15 @@ export interface ForwardedPublish {
 
 type Optional = 'id' | 'stamp' | 'publisherKey' | 'growth'
 
-/** Returns undefined if the frame is malformed. `nowMs` is added to the frame's remaining expiry time, if any. */
+/**
+ * Returns undefined if the frame is malformed. `nowMs` is added to the frame's remaining expiry time, if any. At QoS 0, or without
+ * `copiesPayload`, the payload is a view into the frame.
+ */
 export function decodePublish(
   frame: Uint8Array,
   nowMs: number,
   publisher = '',
+  copiesPayload = true,
 ): ForwardedPublish | undefined {
   if (!isPublish(frame)) return undefined
   const topicAt = FIXED_BYTES + (frame[0] === frameKind.tracedPublish ? CONTEXT_BYTES : 0)
@@ -278,7 +282,7 @@ export function decodePublish(
   const payload = frame.subarray(at)
   const publication: Omit<Publication, Optional> & { -readonly [key in Optional]?: Publication[key] } = {
     topic,
-    payload: qos > 0 ? Buffer.from(payload) : payload,
+    payload: qos > 0 && copiesPayload ? Buffer.from(payload) : payload,
     qos: qos as QoS,
     retain: (flags & RETAIN) !== 0,
     properties: qos > 0 && properties !== undefined ? Buffer.from(properties) : properties,

@@ -18,7 +18,7 @@ export function publicationBytes({ topic, publisher, properties, payload, id }: 
   return (
     PUBLICATION_BYTES_MIN +
     Buffer.byteLength(topic) +
-    Buffer.byteLength(publisher) +
+    (publisher === '' ? 0 : Buffer.byteLength(publisher)) +
     (properties?.length ?? 0) +
     (id === undefined ? 0 : ID_BYTES) +
     payload.length
@@ -87,7 +87,7 @@ export function qosOf(key: string, value: number): QoS {
 
 /** Writes a length-prefixed UTF-8 string and returns its end offset. */
 export function writeText(bytes: Buffer, at: number, text: string): number {
-  const length = bytes.write(text, at + 2)
+  const length = text === '' ? 0 : bytes.write(text, at + 2)
   bytes.writeUInt16BE(length, at)
   return at + 2 + length
 }

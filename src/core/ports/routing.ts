@@ -131,9 +131,9 @@ export interface LocalIndex {
   connectionChanged(group: string, filter: string, subscriber: LocalDelivery): void
   /**
    * Returns one match per subscriber that has a matching ordinary subscription and may read the topic. The index owns the result: it is
-   * valid until the next change and must not be modified.
+   * valid until the next change and must not be modified. `mayCache` is false for a topic that is unlikely to be matched again soon.
    */
-  match(topic: string): readonly LocalMatch[]
+  match(topic: string, mayCache?: boolean): readonly LocalMatch[]
   /** Returns the matching shared subscriptions. The index owns the result, as for `match`. */
   matchShared(topic: string): readonly SharedGroup[]
   /** Clears cached matches. Call when read permissions change. */

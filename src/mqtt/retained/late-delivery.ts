@@ -17,7 +17,7 @@ export function deliverLate(
   entry: RetainedEntry,
 ): void {
   const { topic, stamp } = entry
-  for (const match of index.match(topic)) {
+  for (const match of index.match(topic, false)) {
     const session = match.subscriber
     if (!(session instanceof Session) || !session.isConnected) continue
     const subscription = missedBy(session, match, topic, clock.now() - retained.hybridClock.ageMs(stamp.time))

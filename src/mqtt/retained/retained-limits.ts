@@ -32,9 +32,10 @@ export class RetainedLimits {
     if (payloadBytes === 0) return true
     if (this.exceedsCapacity(topic, payloadBytes)) return false
     const { retainedMessagesMax, retainedBytesMax } = this.#services.options
-    const known = this.#index.get(topic) as RetainedEntry | undefined
     const hasBytes = this.#index.byteCount < retainedBytesMax
-    if (known === undefined) return hasBytes && this.#index.size < retainedMessagesMax
+    if (hasBytes && this.#index.size < retainedMessagesMax) return true
+    const known = this.#index.get(topic) as RetainedEntry | undefined
+    if (known === undefined) return false
     return hasBytes || payloadBytes + propertyBytes <= payloadBytesOf(known) + (known.properties?.length ?? 0)
   }
 

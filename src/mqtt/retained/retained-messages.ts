@@ -207,7 +207,7 @@ export class RetainedMessages implements RetainedReplica {
       this.#services.clock.wallNow() - this.tombstoneTtlMs,
     )
     const mayBeDeleted = stampMs <= forgottenMs && this.entryOf(entry.topic) === undefined
-    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry)
+    return !(mayBeDeleted && this.coverage.wasOfflineAt(stampMs)) && this.apply(entry, false)
   }
 
   applyUnrouted(entry: RetainedEntry, isFromBatch = false): boolean {
