@@ -69,9 +69,7 @@ export const configSchema = z.strictObject({
       host: host.default('0.0.0.0').describe('bind address for connections from other nodes'),
       port: port
         .default(7883)
-        .describe(
-          'port for connections from other nodes; each further worker uses the next port; 0 picks a free port',
-        ),
+        .describe('port for other nodes, plus one per further worker; 0 picks a free port'),
       announce: z
         .array(
           z
