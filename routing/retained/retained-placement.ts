@@ -65,6 +65,7 @@ export class RetainedPlacement implements RetainedPayloads {
   #membersChangedMs: number | undefined
   #bucket: number | undefined
   #round: Iterator<string> | undefined
+  #isRoundDue = false
   #roundBegunMs = 0
   /** True if the current round over `#misplaced` has stored a missing payload. */
   #hasRepaired = false
@@ -133,8 +134,15 @@ export class RetainedPlacement implements RetainedPayloads {
     const { topic } = entry
     this.#confirmedBy.delete(topic)
     this.cache.delete(topic)
-    if (this.#isMisplaced(entry)) this.#misplaced.add(topic)
-    else this.#misplaced.delete(topic)
+    if (!this.#isMisplaced(entry)) return void this.#misplaced.delete(topic)
+    this.#misplaced.add(topic)
+    if (!isAbsent(entry) || this.#isRoundDue) return
+    // The payload may be on one disk only, so its repair does not wait for the interval.
+    this.#isRoundDue = true
+    this.#components.clock.schedule(REPAIR_DELAY_MS, () => {
+      this.#isRoundDue = false
+      if (this.#timer !== undefined) this.#beginRound()
+    })
   }
 
   passing({ topic, stamp, payload }: RetainedEntry): void {
@@ -242,6 +250,11 @@ export class RetainedPlacement implements RetainedPayloads {
       this.#bucket = 0
       this.#scanBuckets()
     }
+    this.#beginRound()
+  }
+
+  #beginRound(): void {
+    const { clock } = this.#components
     if (this.#round !== undefined || clock.now() < this.#nextRoundMs) return
     this.#round = this.#misplaced[Symbol.iterator]()
     this.#roundBegunMs = clock.now()
@@ -343,6 +356,8 @@ type PayloadFrame = Extract<RetainedFrame, { readonly type: 'fetch' | 'payload' 
 /** Retained entries examined before yielding to the event loop for `PAUSE_MS`. */
 const ENTRIES_PER_TURN = 2000
 const PAUSE_MS = 5
+/** Missing payloads are collected for this long before a round fetches them. */
+const REPAIR_DELAY_MS = 50
 /** The cost of passing over a small message in the index, relative to examining a large one. */
 const SKIPPED_ENTRY_COST = 0.05
 /** After a round over `#misplaced` that stored no payload, wait this multiple of that round's duration, up to `BACKOFF_MS_MAX`. */

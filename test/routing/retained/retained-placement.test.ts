@@ -5,6 +5,7 @@ import { RetainedHolders } from '../../../routing/retained/retained-holders.ts'
 import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { limits } from '../../../src/core/limits.ts'
+import { withoutPayload } from '../../../src/core/retained-entry.ts'
 import { until } from '../../contract/harness.ts'
 import { DIGEST_MS, INLINE_BYTES_MAX, meet, RetainedNode } from '../support/retained-node.ts'
 
@@ -100,6 +101,16 @@ describe('payloads of large retained messages', () => {
     await advance(5 * DIGEST_MS)
     assert(late.holds(TOPIC))
     assert(!ingress.holds(TOPIC))
+  })
+
+  it('are fetched by a holder as soon as it learns of them, without waiting for the interval', async () => {
+    const [ingress, late] = holders as [RetainedNode, RetainedNode]
+    ingress.publish(TOPIC, LARGE, undefined, [])
+    const entry = ingress.messages.entryOf(TOPIC)
+    assert(entry !== undefined)
+    late.messages.applyUnrouted(withoutPayload(entry))
+    await advance(100)
+    assert(late.holds(TOPIC))
   })
 
   it('all move to their holders when thousands are misplaced', async () => {
