@@ -42,16 +42,16 @@ module.exports = {
     {
       name: 'core-is-a-leaf',
       severity: 'error',
-      comment: 'src/core must not import other folders, packages or node: modules.',
-      from: { path: '^src/core/' },
-      to: { pathNot: '^src/core/' },
+      comment: 'core must not import other folders, packages or node: modules.',
+      from: { path: '^core/' },
+      to: { pathNot: '^core/' },
     },
     ...cores.map(folder => ({
       name: `${folder.replace('src/', '')}-stands-alone`,
       severity: 'error',
-      comment: `${folder} may import only src/core and itself; src/node combines them.`,
+      comment: `${folder} may import only core and itself; src/node combines them.`,
       from: { path: `^${folder}/` },
-      to: { pathNot: `^${folder}/|^src/core/|node_modules`, dependencyTypesNot: ['core'] },
+      to: { pathNot: `^${folder}/|^core/|node_modules`, dependencyTypesNot: ['core'] },
     })),
     {
       name: 'cores-without-node',
@@ -96,11 +96,11 @@ module.exports = {
     {
       name: 'auth-stands-alone',
       severity: 'error',
-      comment: 'src/auth implements the access ports of src/core and knows nothing else of the broker.',
+      comment: 'src/auth implements the access ports of core and knows nothing else of the broker.',
       from: { path: '^src/auth/' },
       to: {
         path: '^(src|gossip|coordination|routing)/',
-        pathNot: '^src/(auth|core)/|^src/system/free-heap\\.ts$',
+        pathNot: '^src/auth/|^src/system/free-heap\\.ts$',
       },
     },
     {
@@ -130,7 +130,7 @@ module.exports = {
       name: 'production-without-laboratory',
       severity: 'error',
       comment: 'Production never imports sim, test or bench; src/cli may load them on demand.',
-      from: { path: '^(src|gossip|coordination|routing)/', pathNot: '^src/cli/' },
+      from: { path: '^(core|src|gossip|coordination|routing)/', pathNot: '^src/cli/' },
       to: { path: '^(sim|test|bench)/' },
     },
     {

@@ -1,12 +1,12 @@
 /** Session ownership for this node: claims sessions, migrates them to other nodes, and detects those taken over. */
-import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../src/core/ids.ts'
-import type { Member } from '../src/core/ports/membership.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../core/ids.ts'
+import type { Member } from '../core/ports/membership.ts'
 import type {
   ClaimAnswer,
   ClaimRequest,
   SessionHolder,
   SessionPorts,
-} from '../src/core/ports/session-ownership.ts'
+} from '../core/ports/session-ownership.ts'
 import type { ContestContext } from './claims/claim-contest.ts'
 import { OwnedSessions } from './claims/owned-sessions.ts'
 import { OwnershipCheck } from './claims/ownership-check.ts'

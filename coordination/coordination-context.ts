@@ -1,8 +1,8 @@
-import type { NodeId } from '../src/core/ids.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../src/core/ports/coordination-store.ts'
-import type { Logger } from '../src/core/ports/logger.ts'
-import type { Random } from '../src/core/ports/random.ts'
+import type { NodeId } from '../core/ids.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { CoordinationStore } from '../core/ports/coordination-store.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import type { Random } from '../core/ports/random.ts'
 import type { CoordinationKeys } from './records/keys.ts'
 
 /** The dependencies that most of a node's coordination components share. Each component picks those that it uses. */

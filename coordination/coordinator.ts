@@ -4,24 +4,24 @@
  * This file wires the components in dependency order, drives the node's lifecycle and fans out shared events. It does
  * not open links (an `onMembersChanged` listener updates the transport) and closes neither the store nor the transport.
  */
-import { errorMessage, type GrapevineError } from '../src/core/errors.ts'
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../src/core/ids.ts'
-import type { ReplicaLedger } from '../src/core/ports/replication/replica-ledger.ts'
-import type { EpochMemory } from '../src/core/ports/storage/epoch-memory.ts'
+import { errorMessage, type GrapevineError } from '../core/errors.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../core/ids.ts'
+import type { ReplicaLedger } from '../core/ports/replication/replica-ledger.ts'
+import type { EpochMemory } from '../core/ports/storage/epoch-memory.ts'
 import {
   configuredIdOf,
   type Member,
   type MemberDescription,
   type MemberLoad,
-} from '../src/core/ports/membership.ts'
-import type { HostedReplica, PromotedReplicas } from '../src/core/ports/replication/store-replication.ts'
-import type { WillRecord } from '../src/core/ports/storage/session-journal.ts'
+} from '../core/ports/membership.ts'
+import type { HostedReplica, PromotedReplicas } from '../core/ports/replication/store-replication.ts'
+import type { WillRecord } from '../core/ports/storage/session-journal.ts'
 import type {
   ClaimAnswer,
   ClaimRequest,
   SessionOwnership,
   SessionPorts,
-} from '../src/core/ports/session-ownership.ts'
+} from '../core/ports/session-ownership.ts'
 import { ClusterOwnership } from './cluster-ownership.ts'
 import type { CoordinatorOptions, CoordinatorPorts } from './coordinator-options.ts'
 import { isNameOf } from './replication/node-name.ts'

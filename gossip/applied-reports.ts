@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../src/core/ports/clock.ts'
+import type { Clock, Timer } from '../core/ports/clock.ts'
 
 /**
  * Schedules the `applied` acknowledgements that this node sends to its peers: at the end of the event loop turn, or

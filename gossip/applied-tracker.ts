@@ -4,10 +4,10 @@
  * Acknowledgements are cumulative, so one sequence per member is enough. Invariants: a wait ends exactly once,
  * asynchronously; it is evaluated against the current membership, so a departed member blocks it only while it is unseen (`setUnseen`).
  */
-import { limits } from '../src/core/limits.ts'
-import type { NodeId } from '../src/core/ids.ts'
-import type { Clock, Timer } from '../src/core/ports/clock.ts'
-import type { AppliedLevel } from '../src/core/ports/routing.ts'
+import { limits } from '../core/limits.ts'
+import type { NodeId } from '../core/ids.ts'
+import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { AppliedLevel } from '../core/ports/routing.ts'
 import { recordPropagation } from './interest-stats.ts'
 import type { InterestStats } from './interest-stats.ts'
 

@@ -1,4 +1,4 @@
-import type { TopicHasher } from '../src/core/interest-hash.ts'
+import type { TopicHasher } from '../core/interest-hash.ts'
 import { CountingBloom } from './counting-bloom.ts'
 
 /** Approximate number of topic filters added per event loop turn, so that building a Bloom filter does not block the loop for long. */

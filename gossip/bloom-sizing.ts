@@ -6,7 +6,7 @@
  */
 // Import only the formula: the whole package loads about 170 files, including lodash.
 import { optimalFilterSize } from 'bloom-filters/dist/formulas.js'
-import { BLOOM_BITS_MAX, BLOOM_BITS_MIN } from '../src/core/interest-hash.ts'
+import { BLOOM_BITS_MAX, BLOOM_BITS_MIN } from '../core/interest-hash.ts'
 
 /**
  * Target false-positive rate. It needs about 15 positions per topic filter, so the largest Bloom filter holds 4.45 million. False

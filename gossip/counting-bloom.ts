@@ -12,7 +12,7 @@ import {
   positionsOf,
   SEGMENT_BITS,
   SEGMENT_POSITIONS,
-} from '../src/core/interest-hash.ts'
+} from '../core/interest-hash.ts'
 import type { Segment } from './wire/segment-codec.ts'
 
 const SATURATED = 15

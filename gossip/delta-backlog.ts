@@ -1,5 +1,5 @@
-import { limits } from '../src/core/limits.ts'
-import type { PeerTransport } from '../src/core/ports/peer-transport.ts'
+import { limits } from '../core/limits.ts'
+import type { PeerTransport } from '../core/ports/peer-transport.ts'
 import type { InterestStats } from './interest-stats.ts'
 import type { MemberInterest } from './member-interest.ts'
 import { encodeStreamedDelta } from './wire/interest-frame-codec.ts'

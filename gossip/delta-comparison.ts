@@ -4,7 +4,7 @@
  * Its cost does not depend on the size of the peer's interest. The peer's stored snapshot is the same for every reader, so only one
  * member checks that, with a `FeedComparison`.
  */
-import type { Timer } from '../src/core/ports/clock.ts'
+import type { Timer } from '../core/ports/clock.ts'
 import { OBSERVED_MS, STALE_MS } from './feed-comparison.ts'
 import type { FeedComparisonComponents, Verdict } from './feed-comparison.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'

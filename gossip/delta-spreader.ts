@@ -5,11 +5,11 @@
  * Sending over the links is called streaming. Deltas are not retransmitted; digests detect any loss. While the cluster sends too many
  * deltas for gossip, the batch interval is at least `streamIntervalMs`, which grows with the number of peers.
  */
-import { limits } from '../src/core/limits.ts'
-import type { NodeId } from '../src/core/ids.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type { Gossip } from '../src/core/ports/gossip.ts'
-import type { PeerTransport } from '../src/core/ports/peer-transport.ts'
+import { limits } from '../core/limits.ts'
+import type { NodeId } from '../core/ids.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { Gossip } from '../core/ports/gossip.ts'
+import type { PeerTransport } from '../core/ports/peer-transport.ts'
 import { encodeStreamedDelta } from './wire/interest-frame-codec.ts'
 import type { InterestStats } from './interest-stats.ts'
 import type { MemberInterest } from './member-interest.ts'

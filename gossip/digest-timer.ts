@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../src/core/ports/clock.ts'
+import type { Clock, Timer } from '../core/ports/clock.ts'
 
 /** Consecutive digests to a peer that is up to date, after which the interval is lengthened. */
 const DIGESTS_BEFORE_IDLE = 3

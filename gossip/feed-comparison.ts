@@ -6,10 +6,10 @@
  * is `same` only if both agree at or after the sequence that the index had reached after the observation period;
  * `different` is final.
  */
-import type { TopicHasher } from '../src/core/interest-hash.ts'
-import type { Clock, Timer } from '../src/core/ports/clock.ts'
-import type { InterestRecords } from '../src/core/ports/interest-records.ts'
-import type { PeerAddress } from '../src/core/ports/peer-transport.ts'
+import type { TopicHasher } from '../core/interest-hash.ts'
+import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { InterestRecords } from '../core/ports/interest-records.ts'
+import type { PeerAddress } from '../core/ports/peer-transport.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 import { FeedImage } from './feed-image.ts'
 import type { FeedState } from './feed-image.ts'

@@ -5,9 +5,9 @@
  * announced up to the current sequence. Loaded segments may be newer than the snapshot's base record: replaying the log
  * from that base gives each changed position its final value.
  */
-import type { TopicHasher } from '../src/core/interest-hash.ts'
-import { HASH_POSITIONS, positionChecksum, positionsOf, SEGMENT_BITS } from '../src/core/interest-hash.ts'
-import type { InterestRecord } from '../src/core/ports/interest-records.ts'
+import type { TopicHasher } from '../core/interest-hash.ts'
+import { HASH_POSITIONS, positionChecksum, positionsOf, SEGMENT_BITS } from '../core/interest-hash.ts'
+import type { InterestRecord } from '../core/ports/interest-records.ts'
 import { applyExactChanges } from './wire/delta-codec.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 import {

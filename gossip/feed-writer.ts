@@ -7,13 +7,9 @@
  * the log. A Bloom filter rebuild or a queue overflow suspends this invariant until the next snapshot is stored. After a failed write, the
  * writer deletes its records and starts again with a new snapshot.
  */
-import { limits } from '../src/core/limits.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type {
-  InterestRecord,
-  InterestRecordChange,
-  InterestRecords,
-} from '../src/core/ports/interest-records.ts'
+import { limits } from '../core/limits.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { InterestRecord, InterestRecordChange, InterestRecords } from '../core/ports/interest-records.ts'
 import { ByteWriter } from './wire/byte-writer.ts'
 import { decodeDelta } from './wire/delta-codec.ts'
 import {

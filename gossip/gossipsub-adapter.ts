@@ -1,8 +1,8 @@
 import { gossipsub, StrictSign } from '@libp2p/gossipsub'
 import type { GossipSub, GossipSubComponents } from '@libp2p/gossipsub'
 import { createTopicScoreParams } from '@libp2p/gossipsub/score'
-import { limits } from '../src/core/limits.ts'
-import type { Gossip, GossipListener } from '../src/core/ports/gossip.ts'
+import { limits } from '../core/limits.ts'
+import type { Gossip, GossipListener } from '../core/ports/gossip.ts'
 
 /** Bytes that gossipsub may buffer for a peer that does not read. Beyond that, gossip to the peer stops until it reconnects. */
 const OUTBOUND_BYTES_MAX = 16 * 1024 * 1024

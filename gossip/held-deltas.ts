@@ -1,4 +1,4 @@
-import { limits } from '../src/core/limits.ts'
+import { limits } from '../core/limits.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 
 /** Buffers one origin's deltas that cannot be applied yet, ordered by sequence and bounded in count and bytes. */

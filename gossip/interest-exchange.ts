@@ -1,10 +1,10 @@
-import type { Incarnation, NodeId } from '../src/core/ids.ts'
-import { TopicHasher } from '../src/core/interest-hash.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type { Gossip } from '../src/core/ports/gossip.ts'
-import type { InterestRecords } from '../src/core/ports/interest-records.ts'
-import type { Logger } from '../src/core/ports/logger.ts'
-import { areSiblings, type PeerAddress, type PeerTransport } from '../src/core/ports/peer-transport.ts'
+import type { Incarnation, NodeId } from '../core/ids.ts'
+import { TopicHasher } from '../core/interest-hash.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { Gossip } from '../core/ports/gossip.ts'
+import type { InterestRecords } from '../core/ports/interest-records.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import { areSiblings, type PeerAddress, type PeerTransport } from '../core/ports/peer-transport.ts'
 import type {
   ExactFilterParts,
   AppliedLevel,
@@ -13,7 +13,7 @@ import type {
   RemoteIndex,
   RemoteInterestStatus,
   RouteBarrier,
-} from '../src/core/ports/routing.ts'
+} from '../core/ports/routing.ts'
 import { AppliedReports } from './applied-reports.ts'
 import { AppliedTracker } from './applied-tracker.ts'
 import { decodeDelta } from './wire/delta-codec.ts'

@@ -6,14 +6,14 @@
  * feeds carry the same deltas and duplicates are dropped, so reading both is harmless. Invariant: a delta that arrives
  * only on a feed that is compared but not read never reaches the remote index.
  */
-import type { NodeId } from '../src/core/ids.ts'
-import type { TopicHasher } from '../src/core/interest-hash.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type { InterestRecord, InterestRecords } from '../src/core/ports/interest-records.ts'
-import type { Logger } from '../src/core/ports/logger.ts'
-import type { PeerAddress } from '../src/core/ports/peer-transport.ts'
-import { incarnationName } from '../src/core/ports/subscription-mode.ts'
-import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../src/core/ports/subscription-mode.ts'
+import type { NodeId } from '../core/ids.ts'
+import type { TopicHasher } from '../core/interest-hash.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { InterestRecord, InterestRecords } from '../core/ports/interest-records.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import type { PeerAddress } from '../core/ports/peer-transport.ts'
+import { incarnationName } from '../core/ports/subscription-mode.ts'
+import type { FeedPlan, FeedProgress, InterestFeedSwitch } from '../core/ports/subscription-mode.ts'
 import type { InterestDelta } from './wire/delta-codec.ts'
 import { decodeLog, joinRecords, LOG_PREFIX } from './wire/feed-codec.ts'
 import { DeltaComparison } from './delta-comparison.ts'

@@ -6,12 +6,12 @@
  * and removed within one batch is never announced. The first change after a pause is published at the end of the turn, later ones once per
  * batch interval, or earlier by `repairFor`. Invariant: the announced state plus the pending changes equals the node's current filters.
  */
-import type { Incarnation, NodeId } from '../src/core/ids.ts'
-import { TopicHasher } from '../src/core/interest-hash.ts'
-import { limits } from '../src/core/limits.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type { ExactFilterParts, LocalIndex } from '../src/core/ports/routing.ts'
-import { hasWildcard } from '../src/core/topic.ts'
+import type { Incarnation, NodeId } from '../core/ids.ts'
+import { TopicHasher } from '../core/interest-hash.ts'
+import { limits } from '../core/limits.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { ExactFilterParts, LocalIndex } from '../core/ports/routing.ts'
+import { hasWildcard } from '../core/topic.ts'
 import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import { bloomBitsAfter, bloomBitsFor } from './bloom-sizing.ts'
 import { CountingBloom } from './counting-bloom.ts'

@@ -4,9 +4,9 @@
  * Invariant: a member has confirmed this node's interest only if it acknowledged, on the current link, everything that
  * was announced before that link came up.
  */
-import { limits } from '../src/core/limits.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import { RateLimit } from '../src/core/rate-limit.ts'
+import { limits } from '../core/limits.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import { RateLimit } from '../core/rate-limit.ts'
 import type { DigestTimer } from './digest-timer.ts'
 import type { RemoteInterest } from './remote-interest.ts'
 

@@ -4,11 +4,11 @@
  *
  * Frames are opaque here. Invariant: the frames of one interest are written atomically.
  */
-import { errorMessage } from '../src/core/errors.ts'
-import type { NodeId } from '../src/core/ids.ts'
-import { limits } from '../src/core/limits.ts'
-import type { Logger } from '../src/core/ports/logger.ts'
-import type { Store, StoreOperation } from '../src/core/ports/storage/store.ts'
+import { errorMessage } from '../core/errors.ts'
+import type { NodeId } from '../core/ids.ts'
+import { limits } from '../core/limits.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import type { Store, StoreOperation } from '../core/ports/storage/store.ts'
 
 const PREFIX = 'gone-interest/'
 /** Parses the store key of a frame, which is unambiguous because a node id has no `/`. */

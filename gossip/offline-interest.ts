@@ -9,12 +9,12 @@
  * every member has confirmed its interest, so none can have served unnoticed while this node has stayed registered. If the last
  * incarnation is not known, the interest of any incarnation is accepted.
  */
-import type { Incarnation, NodeId } from '../src/core/ids.ts'
-import type { TopicHasher } from '../src/core/interest-hash.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
-import type { Logger } from '../src/core/ports/logger.ts'
-import type { PeerTransport } from '../src/core/ports/peer-transport.ts'
-import type { RemoteIndex } from '../src/core/ports/routing.ts'
+import type { Incarnation, NodeId } from '../core/ids.ts'
+import type { TopicHasher } from '../core/interest-hash.ts'
+import type { Clock } from '../core/ports/clock.ts'
+import type { Logger } from '../core/ports/logger.ts'
+import type { PeerTransport } from '../core/ports/peer-transport.ts'
+import type { RemoteIndex } from '../core/ports/routing.ts'
 import { OfflineInterestRecords } from './offline-interest-records.ts'
 import type { OfflineInterestStore } from './offline-interest-records.ts'
 import { decodeRepairFrame, encodeAbout, encodeDigest, encodePull } from './wire/interest-frame-codec.ts'

@@ -1,5 +1,5 @@
-import type { TopicHasher } from '../src/core/interest-hash.ts'
-import { patternChecksum } from '../src/core/interest-hash.ts'
+import type { TopicHasher } from '../core/interest-hash.ts'
+import { patternChecksum } from '../core/interest-hash.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
 
 /** One node's announced patterns (see `Pattern`), with their additive checksum. */

@@ -5,9 +5,9 @@
  * *cover*: a filter that matches everything they match. When all summaries are taken, a much larger family evicts the smallest, whose
  * filters are then announced verbatim. Invariant: every hashed filter is covered by an announced summary of its shape.
  */
-import { shapeOf, summaryGroup } from '../src/core/filter-shape.ts'
-import { limits } from '../src/core/limits.ts'
-import type { Clock } from '../src/core/ports/clock.ts'
+import { shapeOf, summaryGroup } from '../core/filter-shape.ts'
+import { limits } from '../core/limits.ts'
+import type { Clock } from '../core/ports/clock.ts'
 import { FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import type { Pattern } from './wire/pattern-codec.ts'
 

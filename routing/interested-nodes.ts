@@ -1,6 +1,6 @@
-import type { NodeId } from '../src/core/ids.ts'
-import type { RemoteIndex } from '../src/core/ports/routing.ts'
-import type { Publication } from '../src/core/publication.ts'
+import type { NodeId } from '../core/ids.ts'
+import type { RemoteIndex } from '../core/ports/routing.ts'
+import type { Publication } from '../core/publication.ts'
 
 /** True if the publication belongs to the durable queue partition announced as `partitionRoute`. */
 export type IsForPart = (partitionRoute: string, publication: Publication) => boolean

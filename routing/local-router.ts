@@ -4,22 +4,22 @@
  * Invariant: a returned journal sequence covers everything that the recipients must have on disk, even if the delivery
  * happened earlier.
  */
-import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../src/core/ids.ts'
-import { TopicHasher } from '../src/core/interest-hash.ts'
-import { evictOldest } from '../src/core/collections/evict-oldest.ts'
-import { limits } from '../src/core/limits.ts'
+import { DEAD_LETTERS_FROM, type Incarnation, type NodeId } from '../core/ids.ts'
+import { TopicHasher } from '../core/interest-hash.ts'
+import { evictOldest } from '../core/collections/evict-oldest.ts'
+import { limits } from '../core/limits.ts'
 import type {
   LocalDelivery,
   LocalIndex,
   LocalSubscription,
   SharedGroup,
   SharedTarget,
-} from '../src/core/ports/routing.ts'
-import type { SeenJournal } from '../src/core/ports/storage/seen-journal.ts'
-import type { SessionJournal } from '../src/core/ports/storage/session-journal.ts'
-import { isReserved, type MessageId, type Publication } from '../src/core/publication.ts'
-import { eligibility, type Eligibility } from '../src/core/shared-members.ts'
-import { topicMatches } from '../src/core/topic.ts'
+} from '../core/ports/routing.ts'
+import type { SeenJournal } from '../core/ports/storage/seen-journal.ts'
+import type { SessionJournal } from '../core/ports/storage/session-journal.ts'
+import { isReserved, type MessageId, type Publication } from '../core/publication.ts'
+import { eligibility, type Eligibility } from '../core/shared-members.ts'
+import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
 import { SharedDispatchLog } from './forward/shared-dispatch-log.ts'
 import { SeenMessages } from './forward/seen-messages.ts'

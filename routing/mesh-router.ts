@@ -6,9 +6,9 @@
  * other nodes' interest is known and `limits.wildcardVisitsMax` is not exceeded, a publication is first dispatched to one node per
  * shared subscription. A `redispatch` may cause a duplicate.
  */
-import type { ClientId, Incarnation, NodeId } from '../src/core/ids.ts'
-import { limits } from '../src/core/limits.ts'
-import type { RetainedEntry } from '../src/core/ports/retained.ts'
+import type { ClientId, Incarnation, NodeId } from '../core/ids.ts'
+import { limits } from '../core/limits.ts'
+import type { RetainedEntry } from '../core/ports/retained.ts'
 import type {
   Acceptance,
   PendingForward,
@@ -20,9 +20,9 @@ import type {
   RemoteIndex,
   SharedGroup,
   SharedTarget,
-} from '../src/core/ports/routing.ts'
-import { isReserved, type MessageId, type Publication } from '../src/core/publication.ts'
-import { eligibility } from '../src/core/shared-members.ts'
+} from '../core/ports/routing.ts'
+import { isReserved, type MessageId, type Publication } from '../core/publication.ts'
+import { eligibility } from '../core/shared-members.ts'
 import { everyGroupBut, isEveryGroup } from './index/every-group.ts'
 import { DUPLICATE, type LocalRouter } from './local-router.ts'
 import { interestedIn, type IsForPart } from './interested-nodes.ts'

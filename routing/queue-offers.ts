@@ -5,9 +5,9 @@
  * It is forwarded like a shared-subscription message, so that the queue's node can refuse it. Once it is in the outbox, the publisher is
  * acknowledged and can no longer be notified, so `PeerQueue` turns it into an ordinary forward, which can displace older messages.
  */
-import type { NodeId } from '../src/core/ids.ts'
-import type { Acceptance, Forwarder, SharedTarget } from '../src/core/ports/routing.ts'
-import type { Publication } from '../src/core/publication.ts'
+import type { NodeId } from '../core/ids.ts'
+import type { Acceptance, Forwarder, SharedTarget } from '../core/ports/routing.ts'
+import type { Publication } from '../core/publication.ts'
 import type { LocalRouter } from './local-router.ts'
 import { targetGroupOf } from './wire/forward-codec.ts'
 

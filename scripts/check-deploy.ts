@@ -7,7 +7,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { errorMessage } from '../src/core/errors.ts'
+import { errorMessage } from '../core/errors.ts'
 import { debianPrograms, debianTool, has, helm, kubernetesValidate, type Tool } from './deploy-tools.ts'
 
 const root = join(import.meta.dirname, '..')

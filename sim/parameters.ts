@@ -1,4 +1,4 @@
-import { GrapevineError } from '../src/core/errors.ts'
+import { GrapevineError } from '../core/errors.ts'
 
 /** A numeric parameter of a simulator command, set by a flag. */
 export interface Parameter {

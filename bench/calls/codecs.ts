@@ -1,6 +1,6 @@
 import { generate } from 'mqtt-packet'
 import { decodePublish, encodePublish, stampPublish } from '../../routing/wire/forward-codec.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { Publication } from '../../core/publication.ts'
 import { PublishDecoder } from '../../src/mqtt/wire/publish-decoder.ts'
 import { PublishEncoder } from '../../src/mqtt/wire/publish-encoder.ts'
 import { nanosecondsPerCall } from './measured-calls.ts'

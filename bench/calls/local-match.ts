@@ -1,6 +1,6 @@
 import { Qlobber } from 'qlobber'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
-import type { LocalSubscription } from '../../src/core/ports/routing.ts'
+import type { LocalSubscription } from '../../core/ports/routing.ts'
 import { nanosecondsPerCall } from './measured-calls.ts'
 import { bytesPerSubscription } from './subscription-bytes.ts'
 

@@ -1,6 +1,6 @@
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
-import type { LocalSubscription } from '../../src/core/ports/routing.ts'
-import { ShortMap } from '../../src/core/collections/short-map.ts'
+import type { LocalSubscription } from '../../core/ports/routing.ts'
+import { ShortMap } from '../../core/collections/short-map.ts'
 import { heapGrowth } from './heap-growth.ts'
 
 const SUBSCRIPTIONS_EACH = 10

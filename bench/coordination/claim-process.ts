@@ -6,7 +6,7 @@ import { EtcdCoordinationStore } from '../../coordination/etcd/etcd-coordination
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
 import { isAtRevision, isPresent, newNonce } from '../../coordination/store/store-calls.ts'
-import type { ClaimAnswer } from '../../src/core/ports/session-ownership.ts'
+import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { standaloneClaims, silent } from './standalone-claims.ts'

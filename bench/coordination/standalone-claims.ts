@@ -1,10 +1,10 @@
 import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { OwnedSessions } from '../../coordination/claims/owned-sessions.ts'
 import { SessionClaims } from '../../coordination/claims/session-claims.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
 
 export const silent: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => silent }
 

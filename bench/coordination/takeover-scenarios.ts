@@ -1,4 +1,4 @@
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { withTwoNodes } from '../mesh/linked-nodes.ts'
 import type { Scenario } from '../scenarios/scenario.ts'
 

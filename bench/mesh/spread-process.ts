@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path'
 import { parseConfig } from '../../src/config/parse-config.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { openSharedCoordination } from '../../src/node/wiring/shared-coordination.ts'

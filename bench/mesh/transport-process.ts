@@ -10,8 +10,8 @@ import {
   PACKETS_OFFSET,
   stampPublish,
 } from '../../routing/wire/forward-codec.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Publication } from '../../core/publication.ts'
 import { generateHostKey, openHostKey } from '../../src/mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../src/mesh/libp2p-peer-transport.ts'
 import { createMeshHost } from '../../src/mesh/mesh-host.ts'

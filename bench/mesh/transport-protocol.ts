@@ -1,4 +1,4 @@
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 
 /**
  * The traffic to send. `packets`: plain PUBLISH packets as a publisher sent them. `frames`: publications encoded

@@ -7,14 +7,14 @@
  * Invariants: operations for one client id run sequentially in submission order, and no
  * batch exceeds the store's size limits or writes a key twice.
  */
-import type { ClientId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationOutcome,
   CoordinationStore,
   CoordinationTransaction,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { countWrites, type ClaimStats } from './claim-stats.ts'
 import { isPresent } from '../store/store-calls.ts'
 

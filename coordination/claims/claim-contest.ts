@@ -6,10 +6,10 @@
  * meanwhile. Every swap compares the record's revision and the claimant's member key; a swap from another node that is dead also requires
  * that owner's member key to be absent.
  */
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { CoordinationTransaction } from '../../src/core/ports/coordination-store.ts'
-import type { ClaimAnswer, ClaimRefusal, ClaimRequest } from '../../src/core/ports/session-ownership.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import type { CoordinationTransaction } from '../../core/ports/coordination-store.ts'
+import type { ClaimAnswer, ClaimRefusal, ClaimRequest } from '../../core/ports/session-ownership.ts'
+import { Backoff } from '../../core/backoff.ts'
 import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
 import type { ClaimPolicy } from './claim-policy.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'

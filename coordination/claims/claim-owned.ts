@@ -1,4 +1,4 @@
-import type { FencingToken } from '../../src/core/ids.ts'
+import type { FencingToken } from '../../core/ids.ts'
 
 /** This node's cached view of the record of a session it owns. */
 export interface OwnedRecord {

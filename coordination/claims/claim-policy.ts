@@ -5,9 +5,9 @@
  * the owner is dead. The grace period of one lease TTL only protects state on a disk that may return, so claims that
  * need no state do not wait.
  */
-import { incarnationName } from '../../src/core/ports/subscription-mode.ts'
-import { NEVER_EXPIRES } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import { incarnationName } from '../../core/ports/subscription-mode.ts'
+import { NEVER_EXPIRES } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { StoredOwnership } from '../records/session-record.ts'

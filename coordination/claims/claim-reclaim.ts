@@ -4,12 +4,12 @@
  * The owner is unchanged, so the token is copied and everything stored under it stays valid. Invariant: a record with a
  * newer token comes from a later claim and is left alone.
  */
-import { compareTokens, type ClientId } from '../../src/core/ids.ts'
+import { compareTokens, type ClientId } from '../../core/ids.ts'
 import type {
   CoordinationTransaction,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
+} from '../../core/ports/coordination-store.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { toObservation } from './record-observation.ts'
 import { putOwnership } from '../records/session-record.ts'

@@ -6,13 +6,10 @@
  * owned, even after a caller's wait for it has timed out. The retry of a write of unknown outcome rewrites the record, so that the
  * store can no longer apply that write after a later change. Never rejects.
  */
-import { compareTokens, type ClientId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type {
-  CoordinationOperation,
-  CoordinationTransaction,
-} from '../../src/core/ports/coordination-store.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import { compareTokens, type ClientId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { CoordinationOperation, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
+import { Backoff } from '../../core/backoff.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { putOwnership, type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, readOnly } from '../store/store-calls.ts'

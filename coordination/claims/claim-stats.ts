@@ -1,6 +1,6 @@
-import type { CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
-import type { ClaimRefusal } from '../../src/core/ports/session-ownership.ts'
-import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../src/core/latency-histogram.ts'
+import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
+import type { ClaimRefusal } from '../../core/ports/session-ownership.ts'
+import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../core/latency-histogram.ts'
 
 /** Claim statistics since the process started, for metrics. */
 export type ClaimStats = ReturnType<typeof newClaimStats>

@@ -1,9 +1,9 @@
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationTransaction,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { observationReads } from './record-observation.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import {

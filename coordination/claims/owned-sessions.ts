@@ -6,7 +6,7 @@
  * is not owned here (e.g. after a restart, a write of unknown outcome or an unused consent), a claim rewrites the record, which makes any
  * swap still in flight fail.
  */
-import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
+import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import type { OwnedRecord } from './claim-owned.ts'
 import { newClaimStats, type ClaimStats } from './claim-stats.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 
 interface Wait {
   readonly over: Promise<void>

@@ -4,10 +4,10 @@
  * It reclaims records that a replaced store has lost, and leaves ending sessions to the caller. Invariant: a session
  * never counts as lost merely because a replacement store has no record of it.
  */
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { ClientId } from '../../src/core/ids.ts'
-import type { SessionHolder } from '../../src/core/ports/session-ownership.ts'
-import { pause } from '../../src/core/backoff.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { SessionHolder } from '../../core/ports/session-ownership.ts'
+import { pause } from '../../core/backoff.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { Presence } from '../members/presence.ts'
 import type { PeerLeases } from '../peer-leases/peer-leases.ts'

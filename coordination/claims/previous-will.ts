@@ -3,8 +3,8 @@
  *
  * The first claim after an incarnation has ended must decide, because later claims overwrite the evidence in the session record.
  */
-import type { Incarnation } from '../../src/core/ids.ts'
-import type { ClaimRequest } from '../../src/core/ports/session-ownership.ts'
+import type { Incarnation } from '../../core/ids.ts'
+import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { deathWrite, logDeath } from '../leader/leader-deaths.ts'
 import { decodeWill } from '../records/will-record.ts'

@@ -1,9 +1,9 @@
-import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationEntry,
   CoordinationOperation,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { decodeStoredDeath, type StoredDeath } from './claim-policy.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeOwnership, type StoredOwnership } from '../records/session-record.ts'

@@ -9,16 +9,16 @@ import {
   type FencingToken,
   type Incarnation,
   type NodeId,
-} from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
-import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
+} from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Member } from '../../core/ports/membership.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type {
   ClaimAnswer,
   ClaimRequest,
   SessionHolder,
   ClaimRefusal,
-} from '../../src/core/ports/session-ownership.ts'
+} from '../../core/ports/session-ownership.ts'
 import { Admission } from './admission.ts'
 import { ClaimBatcher } from './claim-batcher.ts'
 import { ClaimContest, type ContestContext, type UnsettledWrites } from './claim-contest.ts'

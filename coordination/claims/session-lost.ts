@@ -1,5 +1,5 @@
-import type { ClientId } from '../../src/core/ids.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
 import type { OwnedSession } from './session-readback.ts'
 

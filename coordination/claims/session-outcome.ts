@@ -1,7 +1,7 @@
-import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { StagedOrigin } from '../../src/core/ports/storage/session-journal.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { StagedOrigin } from '../../core/ports/storage/session-journal.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import {
   encodeOwnership,

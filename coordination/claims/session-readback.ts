@@ -1,11 +1,11 @@
-import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
-import { limits } from '../../src/core/limits.ts'
+import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
 import type {
   CoordinationCompare,
   CoordinationOperation,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { type StoredOwnership, ownershipOf } from '../records/session-record.ts'
 import { isAtRevision, isPresent, resultOf, withRetries } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'

@@ -5,16 +5,16 @@
  * Each compares the revision of the record or of the will, so repeated or delayed deletes are harmless. An unsent release can be cancelled.
  * After the store was replaced, batches may be postponed until all nodes have reclaimed their sessions (PROTOCOL 14.2).
  */
-import { compareTokens, type ClientId, type FencingToken } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import { compareTokens, type ClientId, type FencingToken } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type {
   CoordinationOperation,
   CoordinationOperationResult,
   CoordinationStore,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { Backoff, pause } from '../../src/core/backoff.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { Backoff, pause } from '../../core/backoff.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { ownershipOf } from '../records/session-record.ts'
 import { entryOf, isAtRevision } from '../store/store-calls.ts'

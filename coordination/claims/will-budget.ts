@@ -4,9 +4,9 @@
  * It counts and encodes but does not write. A will that does not fit is stored as a header only, so the leader cannot
  * publish it if this node dies. Invariant: no will that exceeds the budget is stored in full.
  */
-import { ThrottledLog } from '../../src/core/logging/throttled-log.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
+import { ThrottledLog } from '../../core/logging/throttled-log.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { ClaimStats } from './claim-stats.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { encodeWill, isLeftOut, WILL_BYTES_MAX } from '../records/will-record.ts'

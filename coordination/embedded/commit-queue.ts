@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 
 /** Why a wait for a commit failed; `late` is a timeout. */
 export type CommitFailure = 'late' | 'failed' | 'closed'

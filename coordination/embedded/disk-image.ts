@@ -1,5 +1,5 @@
-import type { CoordinationEntry, CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
-import type { Store, StoreOperation } from '../../src/core/ports/storage/store.ts'
+import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { keyOf } from '../store/store-calls.ts'
 import type { RevisionEvents } from './event-history.ts'
 import { corrupt, decodeEntry, decodeRevision, encodeEntry, encodeRevision } from './persisted-entry.ts'

@@ -1,5 +1,5 @@
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationLease,
@@ -10,9 +10,9 @@ import type {
   CoordinationTransactionResult,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import type { Store } from '../../src/core/ports/storage/store.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import { CommitQueue, type CommitFailure } from './commit-queue.ts'
 import { DiskImage } from './disk-image.ts'

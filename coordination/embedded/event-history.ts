@@ -1,4 +1,4 @@
-import type { CoordinationEvent } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationEvent } from '../../core/ports/coordination-store.ts'
 
 /** A watch event. A put carries the `isVolatile` flag of its operation. */
 export type StateEvent = CoordinationEvent & { readonly isVolatile?: boolean }

@@ -1,6 +1,6 @@
 import { connect } from 'node:net'
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationLease,
   CoordinationOutcome,
@@ -9,7 +9,7 @@ import type {
   CoordinationTransaction,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import { MessageChannel } from './message-channel.ts'
 import type { StoreAnswer, StoreCall, StoreRequest, StoreFault } from './store-messages.ts'

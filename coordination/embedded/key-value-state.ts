@@ -1,4 +1,4 @@
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
@@ -6,7 +6,7 @@ import type {
   CoordinationOperationResult,
   CoordinationTransaction,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { transactionFault } from '../store/transaction-rules.ts'
 import { EventHistory, type RevisionEvents, type StateEvent } from './event-history.ts'
 import { LeaseTable } from './lease-table.ts'

@@ -1,5 +1,5 @@
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 
 const HEADER_BYTES = 16
 

@@ -1,6 +1,6 @@
 import { createServer, type Socket } from 'node:net'
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
-import type { CoordinationStore, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { CoordinationStore, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import { MessageChannel } from './message-channel.ts'
 import type { StoreAnswer, StoreCall, StoreRequest, StoreFault } from './store-messages.ts'

@@ -1,9 +1,9 @@
-import type { ErrorCode } from '../../src/core/errors.ts'
+import type { ErrorCode } from '../../core/errors.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
   CoordinationStore,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 
 /** The store methods with one request and one response. */
 export type StoreCall = Exclude<keyof CoordinationStore, 'watch' | 'close' | 'transactAtOnce'>

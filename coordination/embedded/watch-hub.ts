@@ -3,7 +3,7 @@ import type {
   CoordinationEvent,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { keyOf } from '../store/store-calls.ts'
 import type { KeyValueState } from './key-value-state.ts'
 

@@ -1,4 +1,4 @@
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 
 /** Logs once when the first of a store's watches breaks and once when all have recovered: they usually fail together. */
 export class BrokenWatches {

@@ -1,9 +1,9 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { rootCertificates } from 'node:tls'
-import { decodePem, decodeText } from '../../src/core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../src/core/errors.ts'
-import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../src/core/placeholder.ts'
+import { decodePem, decodeText } from '../../core/decode-text.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 
 const FILE_MIB_MAX = 4
 

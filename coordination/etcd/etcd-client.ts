@@ -2,7 +2,7 @@ import { castGrpcError, Etcd3, type IOptions } from 'etcd3'
 import type {
   CoordinationStoreStatus,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { decodeStatusResponse } from './status-response.ts'
 import { decodeTxnResponse } from './txn-response.ts'
 

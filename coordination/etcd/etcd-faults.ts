@@ -1,5 +1,5 @@
 import { EtcdLeaseInvalidError } from 'etcd3'
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
 
 /** Classification of etcd and gRPC errors. `FAULTS` has the operator advice for each, except `other`. */
 export type EtcdFaultName =

@@ -1,5 +1,5 @@
 import type { IKeyValue } from 'etcd3'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 
 /** Converts an etcd key-value to a store entry. etcd3 represents int64 revisions as decimal strings. */
 export function toEntry(kv: IKeyValue): CoordinationEntry {

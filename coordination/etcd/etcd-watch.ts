@@ -1,13 +1,13 @@
 import type { IDuplexStream, IWatchRequest, IWatchResponse } from 'etcd3'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { Backoff } from '../../core/backoff.ts'
 import type { BrokenWatches } from './broken-watches.ts'
 import { faultReason } from './etcd-faults.ts'
 import type { EtcdEndpoint, EtcdEndpoints } from './etcd-endpoints.ts'

@@ -1,6 +1,6 @@
 import type { IRangeRequest, IRangeResponse } from 'etcd3'
-import { errorMessage } from '../../src/core/errors.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import { prefixRange, toEntry } from './etcd-messages.ts'
 
 /** Default entries per page. This many maximum-size values fit within the client's message size limit. */

@@ -1,4 +1,4 @@
-import type { CoordinationStoreStatus } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import { ProtobufReader } from './protobuf-reader.ts'
 
 /** etcd's default for `--quota-backend-bytes`. */

@@ -2,7 +2,7 @@ import type {
   CoordinationCompare,
   CoordinationOperation,
   CoordinationTransaction,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 
 // The field and enum numbers in these tables are those of etcd's `rpc.proto`.
 const RESULTS = { equal: 0, greater: 1, less: 2, notEqual: 3 } as const

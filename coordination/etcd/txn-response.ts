@@ -2,7 +2,7 @@ import type {
   CoordinationEntry,
   CoordinationOperationResult,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { ProtobufReader } from './protobuf-reader.ts'
 
 const NONE = new Uint8Array()

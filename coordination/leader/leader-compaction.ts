@@ -4,8 +4,8 @@
  * A healthy watch lags far less, so compaction does not reset it. About ten minutes of history build up: 1.8 GB at 20,000 writes
  * of 150 B per second. Invariant: the leader compacts only up to the revision of a read that it began at least five minutes ago.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import type { CoordinationStoreStatus } from '../../src/core/ports/coordination-store.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { StoreRefusal } from '../store/store-refusal.ts'
 import type { CoordinationContext } from '../coordination-context.ts'

@@ -7,10 +7,10 @@
  * sessions and their wills alone until `graceEndMs`. A drained node writes its own record, while it is still a member, and a
  * claim may write one too (`PreviousWills`).
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAbsent, isAtRevision, isPresent } from '../store/store-calls.ts'

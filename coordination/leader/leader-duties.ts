@@ -5,10 +5,10 @@
  * Invariant: there is one loop per term, duties run one at a time, and they write keys only through `LeaderTerm`, which fences them.
  * The next leader needs no handover, since unfinished work is visible in the store.
  */
-import { Backoff } from '../../src/core/backoff.ts'
-import { errorMessage } from '../../src/core/errors.ts'
-import type { LeaderCensus } from '../../src/core/ports/operator/node-control.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import { Backoff } from '../../core/backoff.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { LeaderCensus } from '../../core/ports/operator/node-control.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { LeaderCompaction } from './leader-compaction.ts'
 import { type DeathRecord, LeaderDeaths, type Liveness } from './leader-deaths.ts'

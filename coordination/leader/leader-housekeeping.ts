@@ -7,7 +7,7 @@
  * and any `lost/` keys then stay. Any other node that never returns can leave all three kinds of key behind. Invariant: this class
  * deletes keys only after a complete count of the session records (`Census`) that started after the death.
  */
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { DeathRecord, LeaderDeaths, Liveness } from './leader-deaths.ts'

@@ -6,9 +6,9 @@
  * reconnected, or if the session has ended (by Clean Start, or its record is gone) [MQTT-3.1.2-8]. Otherwise the client returned in time
  * and the will is discarded [MQTT-3.1.3-9].
  */
-import type { ClientId } from '../../src/core/ids.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { willDueMs, type DeathRecord } from './leader-deaths.ts'
 import type { LeaderTerm } from './leader-term.ts'

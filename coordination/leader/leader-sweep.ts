@@ -7,11 +7,11 @@
  * its expiry interval. A persistent session is left to a newer live incarnation of its node, which is assumed to have it on disk
  * (if it does not, the record stays); a session with expiry 0 ends with its incarnation.
  */
-import { NEVER_EXPIRES } from '../../src/core/limits.ts'
-import type { ClientId } from '../../src/core/ids.ts'
+import { NEVER_EXPIRES } from '../../core/limits.ts'
+import type { ClientId } from '../../core/ids.ts'
 import { FAILOVER_GRACE_MS } from '../replication/replica-record-watcher.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import { SESSION_BUCKETS, sessionBucket } from '../records/keys.ts'
 import { willDueMs, type DeathRecord, type LeaderDeaths, type Liveness } from './leader-deaths.ts'
 import type { LeaderTerm } from './leader-term.ts'

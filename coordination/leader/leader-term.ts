@@ -8,8 +8,8 @@ import type {
   CoordinationCompare,
   CoordinationOperation,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
-import { pause } from '../../src/core/backoff.ts'
+} from '../../core/ports/coordination-store.ts'
+import { pause } from '../../core/backoff.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 

@@ -6,14 +6,14 @@
  * later one, under its original message id, by which every node drops duplicates. Each attempt chooses shared-subscription members
  * again, so a retry may reach a second member on another node.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import type { ClientId } from '../../src/core/ids.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { ClientId } from '../../core/ids.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
-} from '../../src/core/ports/coordination-store.ts'
-import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { LeaderTerm } from './leader-term.ts'
 import { isAtRevision } from '../store/store-calls.ts'
 import { decodeWill } from '../records/will-record.ts'

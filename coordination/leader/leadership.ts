@@ -5,9 +5,9 @@
  * A node campaigns whenever there is no leader, unless it has no lease, is suspended or has resigned. Invariant: it considers
  * itself leader only after the watch has reported the key on its own lease, never a key left by an earlier incarnation.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import { isAbsent, isAtRevision, isPresent, keyOf } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 

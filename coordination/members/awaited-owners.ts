@@ -5,9 +5,9 @@
  * The class remembers each other node's highest `claimedEpoch`: the last epoch in which that node claimed all its sessions. Invariant:
  * a node stays tracked until it is retired (it left with no state, completely failed over, or was forgotten by an operator).
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { OwnerClaims } from '../../src/core/ports/storage/epoch-memory.ts'
-import type { MemberDescription } from '../../src/core/ports/membership.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { OwnerClaims } from '../../core/ports/storage/epoch-memory.ts'
+import type { MemberDescription } from '../../core/ports/membership.ts'
 
 type Claimant = Pick<MemberDescription, 'claimedEpoch'> & { readonly nodeId: NodeId }
 

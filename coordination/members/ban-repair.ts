@@ -3,8 +3,8 @@
  *
  * A lifted ban leaves no record, so only the store's epoch tells a lost ban from one that was lifted while this node's watch was down.
  */
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { CoordinationEntry, CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
 

@@ -1,7 +1,7 @@
 /** Targets of bans and kicks, named `client/<id>`, `user/<name>` or `address/<IP address or CIDR range>`. */
 import ipaddr from 'ipaddr.js'
-import { addressOf } from '../../src/core/address-of.ts'
-import type { BanCandidate, BanTarget } from '../../src/core/ports/operator/bans.ts'
+import { addressOf } from '../../core/address-of.ts'
+import type { BanCandidate, BanTarget } from '../../core/ports/operator/bans.ts'
 
 type Address = ipaddr.IPv4 | ipaddr.IPv6
 export type Network = [Address, number]

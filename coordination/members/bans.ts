@@ -4,13 +4,13 @@
  *
  * Invariant: every change to the bans that may affect connected clients calls `disconnect` with a predicate that matches them.
  */
-import type { BanCandidate, Ban, BanControl, BanTarget } from '../../src/core/ports/operator/bans.ts'
+import type { BanCandidate, Ban, BanControl, BanTarget } from '../../core/ports/operator/bans.ts'
 import type {
   CoordinationEntry,
   CoordinationOperation,
   CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
-import { limits } from '../../src/core/limits.ts'
+} from '../../core/ports/coordination-store.ts'
+import { limits } from '../../core/limits.ts'
 import { isAtRevision, resultOf } from '../store/store-calls.ts'
 import { BanRepair } from './ban-repair.ts'
 import { nameOf, namesOf, networkOf, networksWith, parseName, type Network } from './ban-targets.ts'

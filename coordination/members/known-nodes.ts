@@ -6,10 +6,10 @@
  * retires a node; a missing key (an emptied store) does not. If a restored backup has the key without a mark that this process
  * has seen, this class writes the mark again, unless the node has rejoined.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { Member } from '../../core/ports/membership.ts'
+import { Backoff } from '../../core/backoff.ts'
 import type { StartWrites } from '../replication/disk-authority.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'

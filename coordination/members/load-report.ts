@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { MemberLoad } from '../../src/core/ports/membership.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { MemberLoad } from '../../core/ports/membership.ts'
 
 /** Minimum interval between load updates to the member key. */
 export const LOAD_REPORT_INTERVAL_MS = 15_000

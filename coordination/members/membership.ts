@@ -5,15 +5,15 @@
  * its key until `dropLapsed`. Invariants: only the newest incarnation of a node is listed, and the listener is notified
  * of every change except load updates, which are frequent and serve only status reports.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
   CoordinationStore,
   CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Member } from '../../core/ports/membership.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { decodeMember } from '../records/member-record.ts'
 

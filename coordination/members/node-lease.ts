@@ -4,11 +4,11 @@
  * Invariant: `isHeld` is true only while the store cannot have expired the lease. The deadline is counted on both the
  * monotonic and the wall clock, from when the last acknowledged request was sent, less a margin.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
-import type { LeaseRenewal, LeaseStandby } from '../../src/core/ports/lease-standby.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { LeaseRenewal, LeaseStandby } from '../../core/ports/lease-standby.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { Deadline } from '../peer-leases/deadline.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 

@@ -7,12 +7,12 @@
  * have been held without a gap since ownership was last verified, so peer leases never end a suspension. `generation`
  * changes when the node must start re-registering, so that callers can discard responses they were awaiting.
  */
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
-import type { ClientId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { LeaseStandby } from '../../src/core/ports/lease-standby.ts'
-import type { MemberDescription } from '../../src/core/ports/membership.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { LeaseStandby } from '../../core/ports/lease-standby.ts'
+import type { MemberDescription } from '../../core/ports/membership.ts'
+import { Backoff } from '../../core/backoff.ts'
 import { NodeLease, type NodeLeaseOptions } from './node-lease.ts'
 import { leftMeanwhile, type Registration } from './registration.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'

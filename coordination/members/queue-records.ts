@@ -10,11 +10,11 @@ import type {
   CoordinationOperation,
   CoordinationStore,
   CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../src/core/ports/queues.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { partsOf, sumCounters } from '../../src/core/queue-partitions.ts'
+} from '../../core/ports/coordination-store.ts'
+import { limits } from '../../core/limits.ts'
+import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { partsOf, sumCounters } from '../../core/queue-partitions.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { isAtRevision, newNonce, resultOf } from '../store/store-calls.ts'
 import { encodeRecord, isFields, parseRecord, type Fields } from '../records/json-record.ts'

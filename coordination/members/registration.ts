@@ -6,16 +6,16 @@
  * transaction that finds the incarnation key unchanged. An earlier incarnation on this data directory cannot be running, because this
  * process holds the directory's lock, so that incarnation's member key is removed without waiting.
  */
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
-import type { MemberDescription } from '../../src/core/ports/membership.ts'
-import { Backoff, pause } from '../../src/core/backoff.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { MemberDescription } from '../../core/ports/membership.ts'
+import { Backoff, pause } from '../../core/backoff.ts'
 import {
   decodeIncarnation,
   encodeIncarnation,

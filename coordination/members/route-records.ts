@@ -5,19 +5,19 @@
  * newer one. Invariant: an incarnation's records are the result of its writes since `clear`, in order, or else the next
  * write returns `lost`.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
   CoordinationOperation,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import type {
   InterestRecord,
   InterestRecordChange,
   InterestRecords,
   InterestRecordWatcher,
-} from '../../src/core/ports/interest-records.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+} from '../../core/ports/interest-records.ts'
+import { Backoff } from '../../core/backoff.ts'
 import { entryOf, isAbsent, isAtRevision, isPresent, isTransient, newNonce } from '../store/store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
 

@@ -8,9 +8,9 @@
  * Invariant: another node's incarnation is listed from when it stops being a member (or from startup) until it is a member again,
  * is known not to be running on peer leases, or all its witnesses have been non-members for longer than the longest peer lease.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from '../peer-leases/peer-lease-grantor.ts'
 import { decodeWitnesses } from '../peer-leases/witness-list.ts'

@@ -6,8 +6,8 @@
  * step is fenced by the leader's term and compares the record and the membership generation it was based on, so a node
  * that joins in between must acknowledge first.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { Backoff } from '../../core/backoff.ts'
 import { LeaderTerm, TermOver } from '../leader/leader-term.ts'
 import type { ModeFollower } from './mode-follower.ts'
 import { judgePhase } from './mode-judgement.ts'

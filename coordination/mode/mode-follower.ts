@@ -6,13 +6,13 @@
  * after the store was emptied, the mode it last followed. Invariant: a mode record's `epoch` is acknowledged only with
  * the progress that the feeds reported for that record's plan.
  */
-import type { Incarnation } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
+import type { Incarnation } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationEvent,
   CoordinationWatch,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import {
   incarnationName,
   type FeedProgress,
@@ -20,8 +20,8 @@ import {
   type ModeAnswer,
   type ModeStatus,
   type SubscriptionMode,
-} from '../../src/core/ports/subscription-mode.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+} from '../../core/ports/subscription-mode.ts'
+import { Backoff } from '../../core/backoff.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import {
   beginSwitch,

@@ -6,7 +6,7 @@
  * incarnation is proven dead, or was just seen unregistered and cannot be running on peer leases: it has no witnesses, a witness now
  * refuses it, or a witness is dead and the longest peer lease it can have granted has expired.
  */
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName, type PeerLeaseGrantor } from './peer-lease-grantor.ts'
 import { decodeWitnesses } from './witness-list.ts'

@@ -5,7 +5,7 @@
  * be set back. Invariant: each check caps the remaining wall time at the remaining monotonic time (plus `WALL_GRAIN_MS`), so
  * setting the wall clock back cannot hide a suspension that begins after the next check.
  */
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 
 export class Deadline {
   readonly #clock: Clock

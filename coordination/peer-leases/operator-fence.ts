@@ -1,4 +1,4 @@
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
 import { isPresent, resultOf } from '../store/store-calls.ts'
 

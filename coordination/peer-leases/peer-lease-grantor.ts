@@ -5,7 +5,7 @@
  * lasts until the incarnation is seen to re-register, because only then does it learn what was taken from it. Only
  * durations cross the wire, so clocks are never compared.
  */
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 
 /** Maximum refusals remembered. Beyond it this node refuses no more incarnations, so a takeover needs another witness. */

@@ -6,8 +6,8 @@
  * duration, less `marginMs`, is counted from when it was requested. A lone node never relies on peer leases: it has no witness to stop
  * others from taking its sessions.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import { Deadline } from './deadline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'

@@ -8,9 +8,9 @@
  * Invariant: while `isHeld` is true, `mayTakeFrom` is false for this incarnation on every node, even one this node has never seen,
  * unless the store was replaced or an operator has declared the incarnation ended (`grapevine nodes fence`, a data import).
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { Member } from '../../core/ports/membership.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { AbsentIncarnations } from './absent-incarnations.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { PeerLeaseGrantor } from './peer-lease-grantor.ts'

@@ -9,8 +9,8 @@
  * incarnation of the node has registered. The leader also deletes a drained incarnation's key. A crashed node that never returns leaves
  * its key behind, which takes a few dozen bytes per witness.
  */
-import { isNodeId, type NodeId } from '../../src/core/ids.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import { isNodeId, type NodeId } from '../../core/ids.ts'
+import { Backoff } from '../../core/backoff.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import { incarnationName } from './peer-lease-grantor.ts'
 import { entryOf, isAtRevision, isPresent } from '../store/store-calls.ts'

@@ -1,4 +1,4 @@
-import { isNodeId, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
+import { isNodeId, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
 import { encodeRecord, isCount, parseRecord } from './json-record.ts'
 
 /**

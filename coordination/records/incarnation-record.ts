@@ -1,5 +1,5 @@
-import type { Incarnation } from '../../src/core/ids.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
+import type { Incarnation } from '../../core/ids.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import { encodeRecord, parseRecord } from './json-record.ts'
 
 /** Value of a node's incarnation key: describes the node's newest incarnation. */

@@ -1,4 +1,4 @@
-import { isNodeId, type ClientId, type Incarnation, type NodeId } from '../../src/core/ids.ts'
+import { isNodeId, type ClientId, type Incarnation, type NodeId } from '../../core/ids.ts'
 
 /** Session records are spread over this many buckets, each small enough to read in full. */
 export const SESSION_BUCKETS = 4096

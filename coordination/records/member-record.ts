@@ -1,11 +1,11 @@
-import { isNodeId, type Incarnation, type NodeId } from '../../src/core/ids.ts'
+import { isNodeId, type Incarnation, type NodeId } from '../../core/ids.ts'
 import type {
   Member,
   MemberReplica,
   MemberDescription,
   MemberLoad,
   MemberState,
-} from '../../src/core/ports/membership.ts'
+} from '../../core/ports/membership.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 const STATES: readonly MemberState[] = ['joining', 'ready', 'draining']

@@ -4,13 +4,13 @@
  * Pure: encoding, decoding and state transitions. Invariant: each transition increments the record's own `epoch` (not the store epoch),
  * so an acknowledgement of one phase is never mistaken for that of another.
  */
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type {
   FeedPlan,
   PastSwitch,
   SubscriptionMode,
   SwitchPhase,
-} from '../../src/core/ports/subscription-mode.ts'
+} from '../../core/ports/subscription-mode.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 export const SWITCH_PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']

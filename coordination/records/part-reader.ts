@@ -3,8 +3,8 @@
  *
  * Pure. `readAll` returns undefined for malformed input, and results never reference the input buffer.
  */
-import { isNodeId, type NodeId } from '../../src/core/ids.ts'
-import type { PendingForward } from '../../src/core/ports/routing.ts'
+import { isNodeId, type NodeId } from '../../core/ids.ts'
+import type { PendingForward } from '../../core/ports/routing.ts'
 import type {
   DepartureMark,
   IngressGap,
@@ -15,9 +15,9 @@ import type {
   SubscriptionRecord,
   TailMark,
   WillRecord,
-} from '../../src/core/ports/storage/session-journal.ts'
-import type { MessageId, Publication } from '../../src/core/publication.ts'
-import type { QoS } from '../../src/core/qos.ts'
+} from '../../core/ports/storage/session-journal.ts'
+import type { MessageId, Publication } from '../../core/publication.ts'
+import type { QoS } from '../../core/qos.ts'
 import { partKind, tailFlag } from './part-kinds.ts'
 
 const NO_IDENTIFIERS: readonly number[] = []

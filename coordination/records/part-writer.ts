@@ -3,8 +3,8 @@
  *
  * Pure. Times are sent as remaining or elapsed durations, because clocks differ between nodes.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { PendingForward } from '../../src/core/ports/routing.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { PendingForward } from '../../core/ports/routing.ts'
 import type {
   QueuedRecord,
   SessionPart,
@@ -12,8 +12,8 @@ import type {
   StoredIdentity,
   SubscriptionRecord,
   WillRecord,
-} from '../../src/core/ports/storage/session-journal.ts'
-import type { MessageId, Publication } from '../../src/core/publication.ts'
+} from '../../core/ports/storage/session-journal.ts'
+import type { MessageId, Publication } from '../../core/publication.ts'
 import { partKind, tailFlag } from './part-kinds.ts'
 
 /** Appends values to a growing buffer. */

@@ -1,7 +1,7 @@
-import { isNodeId, type NodeId } from '../../src/core/ids.ts'
-import type { NamedReplica } from '../../src/core/ports/replication/replica-ledger.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
-import type { PrimaryDiskMark } from '../../src/core/ports/storage/epoch-memory.ts'
+import { isNodeId, type NodeId } from '../../core/ids.ts'
+import type { NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import type { PrimaryDiskMark } from '../../core/ports/storage/epoch-memory.ts'
 import { encodeRecord, isFields, parseRecord } from './json-record.ts'
 
 /** Which disk holds a node's current data, and which replicas are eligible for failover (PROTOCOL 16). Not leased. */

@@ -1,9 +1,9 @@
-import type { FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   CoordinationEntry,
   CoordinationOperation,
   CoordinationOperationResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { entryOf } from '../store/store-calls.ts'
 import { isCount, parseRecord } from './json-record.ts'
 

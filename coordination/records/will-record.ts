@@ -8,9 +8,9 @@
  * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so the leader can
  * count the will but cannot publish it. Numbers are big-endian; the 8-byte ones are doubles.
  */
-import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
-import type { MessageId } from '../../src/core/publication.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
+import type { MessageId } from '../../core/publication.ts'
+import type { QoS } from '../../core/qos.ts'
 
 export interface StoredWill {
   /** Undefined if only the header was stored: the will was too large or over the node's budget. */

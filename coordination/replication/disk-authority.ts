@@ -4,10 +4,10 @@
  * Invariant: an incarnation starts in a transaction that finds the replica record unchanged since this check, so either
  * this node restarts or its replica is promoted, never both.
  */
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { CoordinationCompare, CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
-import type { PrimaryDiskMark, EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { CoordinationCompare, CoordinationOperation } from '../../core/ports/coordination-store.ts'
+import type { PrimaryDiskMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import {
   type ReplicaRecord,
   decodeReplicaRecord,

@@ -1,5 +1,5 @@
-import { pause } from '../../src/core/backoff.ts'
-import type { NodeId } from '../../src/core/ids.ts'
+import { pause } from '../../core/backoff.ts'
+import type { NodeId } from '../../core/ids.ts'
 import { decodeIncarnation } from '../records/incarnation-record.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { isAtRevision, newNonce, withRetries } from '../store/store-calls.ts'

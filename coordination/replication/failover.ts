@@ -5,11 +5,11 @@
  * that the record lists this replica, that the node is unregistered and that no new incarnation is starting. It makes
  * the replica the node's disk and fences the last incarnation.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
-import type { HostedReplica, PromotedReplicas } from '../../src/core/ports/replication/store-replication.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import type { HostedReplica, PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
 import { type ReplicaRecord, decodeReplicaRecord, encodeReplicaRecord } from '../records/replica-record.ts'
 import { decodeIncarnation, encodeIncarnation } from '../records/incarnation-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import { type ReplicaRecord, decodeReplicaRecord } from '../records/replica-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { CoordinationContext } from '../coordination-context.ts'

@@ -5,10 +5,10 @@
  * the old and the new ones. Every write requires this incarnation to be registered and compares the record's revision,
  * so a delayed write of unknown outcome cannot overwrite a later one.
  */
-import { Backoff } from '../../src/core/backoff.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { ReplicaLedger, NamedReplica } from '../../src/core/ports/replication/replica-ledger.ts'
-import type { CoordinationCompare } from '../../src/core/ports/coordination-store.ts'
+import { Backoff } from '../../core/backoff.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { ReplicaLedger, NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
+import type { CoordinationCompare } from '../../core/ports/coordination-store.ts'
 import {
   type ReplicaRecord,
   decodeReplicaRecord,

@@ -1,6 +1,6 @@
 /** Replication state in the coordination store: the authoritative disk, the in-sync replicas, and failover. */
-import type { EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
-import type { HostedReplica } from '../../src/core/ports/replication/store-replication.ts'
+import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
+import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { Registration } from '../members/registration.ts'
 import { withRetries } from '../store/store-calls.ts'

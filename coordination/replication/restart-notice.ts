@@ -6,10 +6,10 @@
  * forever. The key is advisory: without it, failover only begins sooner. No method rejects. At process start, `writeEarlyRestartNotice`
  * creates the key if it is absent, with a TTL that may be shorter.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import { decodeReplicaRecord } from '../records/replica-record.ts'
 import { resultOf } from '../store/store-calls.ts'
 import { encodeRecord, parseRecord } from '../records/json-record.ts'

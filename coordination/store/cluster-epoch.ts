@@ -7,10 +7,10 @@
  * reclaims. Invariant: `current` only increases, and only in `settle`. `settle` can adopt a new epoch without notifying the listener, so
  * only code that goes on to register and reclaim may call it; other code calls `isCurrent`.
  */
-import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../src/core/ports/storage/epoch-memory.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { PrimaryDiskMark, EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { AwaitedOwners } from '../members/awaited-owners.ts'
 import { entryOf, isAtRevision, keyOf, readOnly, resultOf } from './store-calls.ts'
 import type { CoordinationContext } from '../coordination-context.ts'

@@ -14,7 +14,7 @@ import type {
   CoordinationTransactionResult,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 
 export class ObservedStore implements CoordinationStore {
   readonly #store: CoordinationStore

@@ -1,8 +1,8 @@
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationOutcome } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { CoordinationOutcome } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { Backoff } from '../../core/backoff.ts'
 
 const FIRST_PAUSE_MS = 1000
 const LONGEST_PAUSE_MS = 5000

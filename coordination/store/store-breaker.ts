@@ -1,7 +1,7 @@
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { Backoff } from '../../core/backoff.ts'
 
 /** Consecutive failures that open a closed breaker. A half-open one reopens after a single failure. */
 const FAILURES_TO_OPEN = 5

@@ -1,5 +1,5 @@
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
@@ -8,9 +8,9 @@ import type {
   CoordinationOutcome,
   CoordinationTransaction,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import { Backoff } from '../../src/core/backoff.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Random } from '../../core/ports/random.ts'
+import { Backoff } from '../../core/backoff.ts'
 import { StoreRefusal } from './store-refusal.ts'
 
 /** True if the error means that the coordination store is unavailable, so the operation should be retried later. */

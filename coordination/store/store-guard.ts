@@ -1,5 +1,5 @@
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type {
   CoordinationLease,
   CoordinationOutcome,
@@ -9,9 +9,9 @@ import type {
   CoordinationTransactionResult,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { PersistentRefusal } from './standing-refusal.ts'
 import { StoreBreaker } from './store-breaker.ts'
 import { StoreRefusal } from './store-refusal.ts'

@@ -1,4 +1,4 @@
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 
 /** COORDINATION_UNAVAILABLE from a store that was reached but rejected the call, e.g. because it is full or denies permission. */
 export class StoreRefusal extends GrapevineError {

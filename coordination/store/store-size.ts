@@ -1,8 +1,8 @@
-import { errorMessage } from '../../src/core/errors.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationStore, CoordinationStoreStatus } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { CoordinationStore, CoordinationStoreStatus } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
 
 const INTERVAL_MS = 30_000
 /** The store counts as full once the bytes in use reach this fraction of its quota. */

@@ -2,8 +2,8 @@ import type {
   CoordinationOperation,
   CoordinationTransaction,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
-import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../src/core/latency-histogram.ts'
+} from '../../core/ports/coordination-store.ts'
+import { LatencyHistogram, STORE_CALL_BOUNDS } from '../../core/latency-histogram.ts'
 
 export const storeCalls = [
   'get',

@@ -1,8 +1,5 @@
-import { limits } from '../../src/core/limits.ts'
-import type {
-  CoordinationOperation,
-  CoordinationTransaction,
-} from '../../src/core/ports/coordination-store.ts'
+import { limits } from '../../core/limits.ts'
+import type { CoordinationOperation, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 
 /**
  * Validates a transaction. It rejects too many operations, a key written twice on one execution path, nesting deeper than one level,

@@ -7,11 +7,11 @@
  * written only over its own request, and `consent` only after the session was released. A crash at any step leaves at
  * worst an unserved session; its ownership record still determines which node may serve it.
  */
-import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { SessionHolder } from '../../src/core/ports/session-ownership.ts'
+import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { SessionHolder } from '../../core/ports/session-ownership.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import {
   decodeHandoffRequest,

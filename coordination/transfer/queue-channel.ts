@@ -3,11 +3,11 @@
  *
  * Messages sent to one node in the same event loop turn are batched into frames, because the number of frames is rate limited per member.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { QueueFrame, QueueLinks } from '../../src/core/ports/queues.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { QueueFrame, QueueLinks } from '../../core/ports/queues.ts'
+import type { Publication } from '../../core/publication.ts'
 import type { SessionChannel } from './session-channel.ts'
 
 const QUEUE_BYTE = 0x51

@@ -5,11 +5,11 @@
  * than `{`. coordination/WIRE.md describes both. Invariant: an unknown or malformed frame, or exceeding a member's rate limit,
  * closes the link.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { PeerAddress, PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import { RateLimit } from '../../src/core/rate-limit.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
+import { RateLimit } from '../../core/rate-limit.ts'
 import { encodeRecord, parseRecord, type Fields } from '../records/json-record.ts'
 
 /** A control frame to send; `send` adds the version. */

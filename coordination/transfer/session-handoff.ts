@@ -7,11 +7,11 @@
  * link. Invariant: `consent` is returned only if the owner wrote it for this request; every request settles exactly
  * once in bounded time, and its key is deleted or on this incarnation's lease.
  */
-import type { FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { CoordinationEntry, CoordinationWatch } from '../../src/core/ports/coordination-store.ts'
-import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import type { FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { CoordinationEntry, CoordinationWatch } from '../../core/ports/coordination-store.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodeHandoffAnswer, encodeHandoffRequest, type HandoffAnswer } from '../records/handoff-record.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionTransfer } from './session-transfer.ts'

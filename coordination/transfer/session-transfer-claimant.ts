@@ -5,13 +5,13 @@
  * exactly once in bounded time. `consent` with state is returned only when every part has arrived in order and is on
  * disk; frames for a request that is not pending are dropped.
  */
-import type { ClientId, FencingToken, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import type { ArrivingSessions } from '../../src/core/ports/session-ownership.ts'
-import type { TailMark } from '../../src/core/ports/storage/session-journal.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { ClientId, FencingToken, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import type { ArrivingSessions } from '../../core/ports/session-ownership.ts'
+import type { TailMark } from '../../core/ports/storage/session-journal.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionChannel } from './session-channel.ts'
 import { type PartReader, readAll } from '../records/part-reader.ts'

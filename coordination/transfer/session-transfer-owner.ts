@@ -6,18 +6,18 @@
  * `DepartingSessions.isLeaving` has become false. Invariant: a session is thawed only after its record is
  * rewritten, and its state is deleted only when the new owner has it on disk or no node can need it.
  */
-import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { SessionPart } from '../../src/core/ports/storage/session-journal.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { SessionPart } from '../../core/ports/storage/session-journal.ts'
 import type {
   DepartingSessions,
   SessionHolder,
   SessionPorts,
   SessionSnapshot,
-} from '../../src/core/ports/session-ownership.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+} from '../../core/ports/session-ownership.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import type { SessionOutcomes } from '../claims/session-outcome.ts'

@@ -8,14 +8,14 @@
  * new owner has confirmed that it is stored or discarded there, or the session has ended; resent messages are recognized by queue
  * position; the old routes are withdrawn only when no message depends on them any more.
  */
-import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import type { QueuedRecord } from '../../src/core/ports/storage/session-journal.ts'
-import type { DepartingSessions, TailFrame } from '../../src/core/ports/session-ownership.ts'
-import type { MessageId } from '../../src/core/publication.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import type { QueuedRecord } from '../../core/ports/storage/session-journal.ts'
+import type { DepartingSessions, TailFrame } from '../../core/ports/session-ownership.ts'
+import type { MessageId } from '../../core/publication.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { SessionOutcomes } from '../claims/session-outcome.ts'
 import { PartWriter } from '../records/part-writer.ts'

@@ -4,13 +4,13 @@
  * It composes the claimant's and the owner's sides and handles requests, offers and incoming tails. It never changes
  * a session's owner; the claimant's compare-and-swap of the ownership record does. coordination/WIRE.md describes the frames.
  */
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { QueuedRecord, StagedOrigin } from '../../src/core/ports/storage/session-journal.ts'
-import type { ArrivingTails, SessionPorts } from '../../src/core/ports/session-ownership.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { QueuedRecord, StagedOrigin } from '../../core/ports/storage/session-journal.ts'
+import type { ArrivingTails, SessionPorts } from '../../core/ports/session-ownership.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import type { SessionChannel } from './session-channel.ts'
 import type { OwnedSessions } from '../claims/owned-sessions.ts'
 import { SessionOutcomes } from '../claims/session-outcome.ts'

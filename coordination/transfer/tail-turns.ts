@@ -5,7 +5,7 @@
  * latency. Turns (sending slots) are granted in request order, so that an old tail is likelier to end before its session migrates again.
  * A turn is advisory: a tail that waits too long sends without one. Invariant: a tail has at most one turn per destination.
  */
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 
 /** A migration tail (`TransferTail`) that has more than one frame to send. */
 export interface WaitingTail {

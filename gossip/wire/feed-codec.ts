@@ -1,5 +1,5 @@
-import { limits } from '../../src/core/limits.ts'
-import type { InterestRecord } from '../../src/core/ports/interest-records.ts'
+import { limits } from '../../core/limits.ts'
+import type { InterestRecord } from '../../core/ports/interest-records.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { decodeDelta } from './delta-codec.ts'

@@ -1,10 +1,5 @@
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import {
-  BLOOM_BITS_MAX,
-  BLOOM_BITS_MIN,
-  SEGMENT_BITS,
-  SEGMENT_POSITIONS,
-} from '../../src/core/interest-hash.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { BLOOM_BITS_MAX, BLOOM_BITS_MIN, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'

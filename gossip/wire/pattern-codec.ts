@@ -1,5 +1,5 @@
-import type { LocalGroup } from '../../src/core/ports/routing.ts'
-import { announcedMembers, offlineFilter } from '../../src/core/shared-members.ts'
+import type { LocalGroup } from '../../core/ports/routing.ts'
+import { announcedMembers, offlineFilter } from '../../core/shared-members.ts'
 import type { ByteReader } from './byte-reader.ts'
 import type { ByteWriter } from './byte-writer.ts'
 

@@ -1,4 +1,4 @@
-import { BLOOM_BITS_MAX, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../src/core/interest-hash.ts'
+import { BLOOM_BITS_MAX, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
 import type { ByteReader } from './byte-reader.ts'
 import type { ByteWriter } from './byte-writer.ts'
 

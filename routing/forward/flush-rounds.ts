@@ -7,9 +7,9 @@
  * or offline peer is asked when it returns. Invariant: unless forgotten, a peer counts as flushed only by a response on
  * the link that carried the request, about its queue as it was after the round began.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 import { encodePosition, frameKind } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 

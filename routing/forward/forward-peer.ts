@@ -1,5 +1,5 @@
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { ForwardQueueStatus } from './forwarder-stats.ts'
 import type { HeldForwards } from './held-forwards.ts'
 import type { PeerQueue } from './peer-queue.ts'

@@ -6,10 +6,10 @@
  * messages are redispatched (see `canRedispatch`) or kept, as far as its outbox and this node have space. If more than
  * `limits.offlineNodesMax` nodes are offline, one is forgotten, but only if its outbox is empty.
  */
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { OutboxJournal } from '../../src/core/ports/storage/outbox-journal.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { isQueueOffer } from '../queue-offers.ts'
 import { isForGroup, qosOf } from '../wire/forward-codec.ts'
 import { ForwardPeer } from './forward-peer.ts'

@@ -3,16 +3,16 @@
  *
  * Invariant: an unexpired publication is accepted only after the journal has committed what its delivery appended.
  */
-import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
-import { evictOldest } from '../../src/core/collections/evict-oldest.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { PlainPacketReader } from '../../src/core/ports/plain-packet-reader.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { RetainedSink } from '../../src/core/ports/retained.ts'
-import type { BackPressure, PendingForward, HeldPublisher } from '../../src/core/ports/routing.ts'
-import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { RetainedSink } from '../../core/ports/retained.ts'
+import type { BackPressure, PendingForward, HeldPublisher } from '../../core/ports/routing.ts'
+import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import {
   decodePublish,
   encodePosition,

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 
 export type ForwarderStats = ReturnType<typeof newForwarderStats>
 

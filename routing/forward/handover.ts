@@ -4,7 +4,7 @@
  * The original outbox record is kept until a node has accepted the message, it is in an outbox again, or the redispatch has dropped it.
  * Otherwise a crash of this process could lose it.
  */
-import type { Acceptance } from '../../src/core/ports/routing.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
 
 export class Handover implements Acceptance {
   #outstanding = 1

@@ -4,8 +4,8 @@
  * Their publishing clients are paused (held). A publication from the outbox has no waiting publisher, so the outbox is paused instead.
  * Invariant: each hold is released exactly once: by GO, by link loss or by timeout.
  */
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { Acceptance } from '../../src/core/ports/routing.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
 
 /** All of a peer's holds are released once it has had at least one for this long without a break, in case a GO is lost. */
 const HOLD_TIMEOUT_MS = 15_000

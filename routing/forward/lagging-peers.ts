@@ -5,9 +5,9 @@
  * A peer that was warned about is logged again when it catches up. A peer is warned about at most once per
  * `WARNING_INTERVAL_MS`; repeats are counted and logged at `debug`.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
 

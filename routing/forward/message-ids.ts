@@ -5,8 +5,8 @@
  * track them cheaply. Reserved numbers, for wills, start at `RESERVED_FROM` and may be published at any later time. A restart repeats no
  * id, because each run has a new incarnation (but see PROTOCOL 14.3 for imported data directories).
  */
-import type { Incarnation } from '../../src/core/ids.ts'
-import { RESERVED_FROM, type MessageId } from '../../src/core/publication.ts'
+import type { Incarnation } from '../../core/ids.ts'
+import { RESERVED_FROM, type MessageId } from '../../core/publication.ts'
 
 export class MessageIds {
   #incarnation: Incarnation | undefined

@@ -4,8 +4,8 @@
  * Records with an empty `publisher` are omitted. The forwarder leaves it empty for shared subscriptions, which are unordered. Invariant:
  * any other publisher has an entry exactly while the outbox holds a record that names it.
  */
-import type { ClientId } from '../../src/core/ids.ts'
-import type { MessageId } from '../../src/core/publication.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { MessageId } from '../../core/publication.ts'
 
 interface Entries {
   readonly positions: Set<number>

@@ -4,8 +4,8 @@
  * Invariant: `count` and `byteCount` describe the journal with every appended change applied, and `unreadCount` records
  * follow `readUpTo`.
  */
-import type { ClientId, NodeId } from '../../src/core/ids.ts'
-import type { OutboxJournal, OutboxRecord } from '../../src/core/ports/storage/outbox-journal.ts'
+import type { ClientId, NodeId } from '../../core/ids.ts'
+import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import { idOf } from '../wire/forward-codec.ts'
 import { OutboxPublishers } from './outbox-publishers.ts'
 

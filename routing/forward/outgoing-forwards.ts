@@ -4,8 +4,8 @@
  * It assigns sequences and tracks which entries were sent on the current link and which are also in the outbox.
  * Invariant: sequences are sent in order, and each entry is released exactly once.
  */
-import type { ClientId } from '../../src/core/ids.ts'
-import type { Acceptance } from '../../src/core/ports/routing.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
 import type { Handover } from './handover.ts'
 
 export interface OutgoingForward {

@@ -7,21 +7,21 @@
  * `Acceptance.expect` is matched by exactly one `settle`: when the publication is accepted by the peer, appended to the outbox,
  * redispatched, or dropped and counted.
  */
-import type { ClientId, Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { OutboxJournal } from '../../src/core/ports/storage/outbox-journal.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { RetainedSink } from '../../src/core/ports/retained.ts'
+import type { ClientId, Incarnation, NodeId } from '../../core/ids.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { OutboxJournal } from '../../core/ports/storage/outbox-journal.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { RetainedSink } from '../../core/ports/retained.ts'
 import type {
   Acceptance,
   BackPressure,
   PendingForward,
   Forwarder,
   SharedTarget,
-} from '../../src/core/ports/routing.ts'
-import type { Capacity } from '../../src/core/ports/capacity.ts'
-import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
-import type { PlainPacket, Publication } from '../../src/core/publication.ts'
+} from '../../core/ports/routing.ts'
+import type { Capacity } from '../../core/ports/capacity.ts'
+import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { PlainPacket, Publication } from '../../core/publication.ts'
 import {
   decodePosition,
   decodePublish,
@@ -39,7 +39,7 @@ import { newForwarderStats } from './forwarder-stats.ts'
 import { FlushRounds } from './flush-rounds.ts'
 import { ForwardReceiver, type ReceiverComponents } from './forward-receiver.ts'
 import { HeldForwards } from './held-forwards.ts'
-import { ACCEPT_BOUNDS, LatencyHistogram } from '../../src/core/latency-histogram.ts'
+import { ACCEPT_BOUNDS, LatencyHistogram } from '../../core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
 import { isForQueue } from '../queue-offers.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'

@@ -6,11 +6,11 @@
  * during the transfer affects only ordering. Messages for shared subscriptions are not transferred, and nothing is if `of` exceeds its
  * limits or cannot read an outbox.
  */
-import { errorMessage } from '../../src/core/errors.ts'
-import type { ClientId, NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Acceptance, PendingForward } from '../../src/core/ports/routing.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { ClientId, NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Acceptance, PendingForward } from '../../core/ports/routing.ts'
 import { decodePublish, idOf, stampPublish } from '../wire/forward-codec.ts'
 import type { ForwardPeer } from './forward-peer.ts'
 import type { ForwardReceiver } from './forward-receiver.ts'

@@ -4,8 +4,8 @@
  * The client id is state of the link, not part of a PUBLISH frame. Outbox records and verbatim packets therefore keep their format,
  * and can still be sent to a node of an older version.
  */
-import type { ClientId, NodeId } from '../../src/core/ids.ts'
-import { peerFeatures, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import type { ClientId, NodeId } from '../../core/ids.ts'
+import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
 import { decodePublisher, encodePublisher } from '../wire/publisher-codec.ts'
 
 export class PublisherNames {

@@ -7,10 +7,10 @@
  * Beyond the bounds, the oldest numbers and the least recently used incarnation (`seenIncarnationsMax`) are evicted.
  * Invariant: there are no false positives.
  */
-import type { Incarnation } from '../../src/core/ids.ts'
-import { evictOldest } from '../../src/core/collections/evict-oldest.ts'
-import { limits } from '../../src/core/limits.ts'
-import { RESERVED_FROM, type MessageId } from '../../src/core/publication.ts'
+import type { Incarnation } from '../../core/ids.ts'
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
+import { limits } from '../../core/limits.ts'
+import { RESERVED_FROM, type MessageId } from '../../core/publication.ts'
 
 const FIRST_CAPACITY = 64
 

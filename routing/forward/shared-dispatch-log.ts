@@ -5,12 +5,12 @@
  * Invariant: if the first choice of node is persisted, it is committed together with the session's record of receiving the PUBLISH. A
  * later choice (redispatch), if persisted, is written separately. The oldest entries are evicted.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import { evictOldest } from '../../src/core/collections/evict-oldest.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { SharedTarget } from '../../src/core/ports/routing.ts'
-import type { SeenJournal } from '../../src/core/ports/storage/seen-journal.ts'
-import type { MessageId } from '../../src/core/publication.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { evictOldest } from '../../core/collections/evict-oldest.ts'
+import { limits } from '../../core/limits.ts'
+import type { SharedTarget } from '../../core/ports/routing.ts'
+import type { SeenJournal } from '../../core/ports/storage/seen-journal.ts'
+import type { MessageId } from '../../core/publication.ts'
 
 export interface SharedDispatch {
   readonly target: SharedTarget

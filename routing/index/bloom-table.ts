@@ -4,7 +4,7 @@
  * Each peer has a column. Row r holds byte r of every column, and a lookup tests four columns per 32-bit word. Each segment is a separate
  * array that only `writeSegment` resizes, so no method copies more than one segment.
  */
-import { BLOCK_POSITIONS, SEGMENT_BITS, SEGMENT_POSITIONS, thirdLane } from '../../src/core/interest-hash.ts'
+import { BLOCK_POSITIONS, SEGMENT_BITS, SEGMENT_POSITIONS, thirdLane } from '../../core/interest-hash.ts'
 
 const SEGMENT_ROWS = SEGMENT_POSITIONS / 8
 const BLOCK_ROWS = BLOCK_POSITIONS / 8

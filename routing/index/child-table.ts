@@ -6,7 +6,7 @@
  * Invariant: the table is at most half full, and no empty slot lies between an entry and its home slot.
  */
 
-import { mix32 } from '../../src/core/interest-hash.ts'
+import { mix32 } from '../../core/interest-hash.ts'
 
 export interface NamedNode {
   /** The node's number in the table; 0 for the root, which is not stored in it. */

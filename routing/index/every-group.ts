@@ -4,7 +4,7 @@
  * Its group name is empty, which is invalid for a real group [MQTT-4.8.2-1]. Its filter lists the exclusions, separated
  * by characters that neither a group nor a filter can contain [MQTT-1.5.4-2].
  */
-import type { SharedTarget } from '../../src/core/ports/routing.ts'
+import type { SharedTarget } from '../../core/ports/routing.ts'
 
 const WITHIN = '\0'
 const BETWEEN = '\0\0'

@@ -1,5 +1,5 @@
-import { BLOCK_POSITIONS, HASH_POSITIONS, SEGMENT_POSITIONS } from '../../src/core/interest-hash.ts'
-import type { ExactTable } from '../../src/core/ports/operator/routing-control.ts'
+import { BLOCK_POSITIONS, HASH_POSITIONS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
+import type { ExactTable } from '../../core/ports/operator/routing-control.ts'
 
 /** Number of evenly spaced segments to sample. Smaller tables are read completely. */
 const SAMPLED_SEGMENTS_MAX = 8

@@ -1,4 +1,4 @@
-import { hasWildcard } from '../../src/core/topic.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import { TopicTrie } from './topic-trie.ts'
 
 /** Maps topic filters to values: exact filters in a map, wildcard filters in a trie. */

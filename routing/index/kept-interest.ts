@@ -5,8 +5,8 @@
  * An offline node with unknown interest matches every topic, like a live one. Invariant: every node listed in the
  * latest `keep` call is in the index, because `clear` ignores those nodes.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../src/core/ports/routing.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../core/ports/routing.ts'
 
 export class KeptInterest implements RemoteIndex {
   readonly #index: RemoteIndex

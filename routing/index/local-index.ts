@@ -13,8 +13,8 @@ import type {
   LocalMatch,
   LocalSubscription,
   SharedGroup,
-} from '../../src/core/ports/routing.ts'
-import { hasWildcard } from '../../src/core/topic.ts'
+} from '../../core/ports/routing.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import { FilterTable } from './filter-table.ts'
 import { GroupMembers } from './group-members.ts'
 import { MatchCache } from './match-cache.ts'

@@ -1,5 +1,5 @@
-import { TopicHasher } from '../../src/core/interest-hash.ts'
-import { limits } from '../../src/core/limits.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
+import { limits } from '../../core/limits.ts'
 
 /** Number of sets in `#seen`, each with two hashes. It is twice the cache's entry limit, so that few topics evict each other. */
 const SEEN_PAIRS = 2 * limits.topicCacheEntriesMax

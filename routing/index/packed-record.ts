@@ -5,17 +5,11 @@
  * NUL, the filter, NUL, `#`, one character of flags, and the decimal subscription identifier, if any. Filters and topics cannot contain
  * NUL [MQTT-4.7.3-2] or continue after a `#` [MQTT-4.7.1-1], so a search for NUL, filter, NUL finds only entries.
  *
- * A stored subscription list (src/core/subscription-list.ts) for which `isPlainList` holds is such a record, with every entry hashed.
+ * A stored subscription list (core/subscription-list.ts) for which `isPlainList` holds is such a record, with every entry hashed.
  */
-import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
-import type { QoS } from '../../src/core/qos.ts'
-import {
-  FLAGS_BASE,
-  NO_LOCAL,
-  OMITS_PREFIX,
-  QOS,
-  RETAIN_AS_PUBLISHED,
-} from '../../src/core/subscription-list.ts'
+import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
+import type { QoS } from '../../core/qos.ts'
+import { FLAGS_BASE, NO_LOCAL, OMITS_PREFIX, QOS, RETAIN_AS_PUBLISHED } from '../../core/subscription-list.ts'
 
 /** Flag: the filter is indexed in the hash table of `PackedSubscriptions`, not in the local index's `FilterTable`. */
 const HASHED = OMITS_PREFIX

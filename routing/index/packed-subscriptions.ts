@@ -6,12 +6,12 @@
  * probe per shape (see `shapeOf`). Subscription objects are created when a topic matches. Invariant: the table has exactly the entries that
  * the records mark as hashed, and no filter twice.
  */
-import { filterOfShape, shapeOf } from '../../src/core/filter-shape.ts'
-import { TopicHasher } from '../../src/core/interest-hash.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { InterestListener, LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
-import { splitFilters } from '../../src/core/subscription-list.ts'
-import { hasWildcard } from '../../src/core/topic.ts'
+import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
+import { limits } from '../../core/limits.ts'
+import type { InterestListener, LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
+import { splitFilters } from '../../core/subscription-list.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import { HashSlots } from './hash-slots.ts'
 import {
   hashedFilters,

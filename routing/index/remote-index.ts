@@ -6,12 +6,12 @@
  * negatives; a cached result is used only while `AnswerStamps` is unchanged; a match visits at most `limits.wildcardVisitsMax` nodes of the
  * pattern trie.
  */
-import { filterOfShape, shapeOf } from '../../src/core/filter-shape.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import { TopicHasher } from '../../src/core/interest-hash.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../src/core/ports/routing.ts'
-import { hasWildcard } from '../../src/core/topic.ts'
+import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
+import { limits } from '../../core/limits.ts'
+import type { RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../core/ports/routing.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import type { BloomTable } from './bloom-table.ts'
 import { RemoteNode } from './remote-node.ts'
 import type { AnswerStamps } from './remote-node.ts'

@@ -3,19 +3,19 @@
  *
  * A change that affects matching increments an `AnswerStamps` counter. Invariant: `checksums` describe the Bloom positions that are set.
  */
-import { shapeOfSummary } from '../../src/core/filter-shape.ts'
-import type { NodeId } from '../../src/core/ids.ts'
+import { shapeOfSummary } from '../../core/filter-shape.ts'
+import type { NodeId } from '../../core/ids.ts'
 import {
   HASH_POSITIONS,
   positionChecksum,
   positionsOf,
   SEGMENT_BITS,
   SEGMENT_POSITIONS,
-} from '../../src/core/interest-hash.ts'
-import type { RemoteNodeInterest } from '../../src/core/ports/routing.ts'
-import type { ExactTable } from '../../src/core/ports/operator/routing-control.ts'
-import { filterOfOffline, offlineFilter } from '../../src/core/shared-members.ts'
-import { hasWildcard } from '../../src/core/topic.ts'
+} from '../../core/interest-hash.ts'
+import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { ExactTable } from '../../core/ports/operator/routing-control.ts'
+import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import { BloomTable } from './bloom-table.ts'
 import { exactTableFigures } from './exact-table-figures.ts'
 import type { RemotePatterns } from './remote-patterns.ts'

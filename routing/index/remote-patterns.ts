@@ -1,8 +1,8 @@
-import { shapeOfSummary } from '../../src/core/filter-shape.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { RemoteGroup } from '../../src/core/ports/routing.ts'
-import { isPartitionRoute } from '../../src/core/queue-partitions.ts'
-import { filterOfOffline } from '../../src/core/shared-members.ts'
+import { shapeOfSummary } from '../../core/filter-shape.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { RemoteGroup } from '../../core/ports/routing.ts'
+import { isPartitionRoute } from '../../core/queue-partitions.ts'
+import { filterOfOffline } from '../../core/shared-members.ts'
 import { FilterTable } from './filter-table.ts'
 import type { RemoteNode } from './remote-node.ts'
 

@@ -7,13 +7,13 @@
  * QoS ≥ 1 message that no eligible member can take, and is then skipped for a while. Offline nodes are the last resort.
  * Invariant: `choose` returns only a node that has a member as far as is known here, and never the excluded remote node.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import type { Acceptance, RemoteGroup, SharedGroup, SharedTarget } from '../../src/core/ports/routing.ts'
-import { RESERVED_FROM, type Publication } from '../../src/core/publication.ts'
-import { announcedMembers, eligibility, type Eligibility } from '../../src/core/shared-members.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { Acceptance, RemoteGroup, SharedGroup, SharedTarget } from '../../core/ports/routing.ts'
+import { RESERVED_FROM, type Publication } from '../../core/publication.ts'
+import { announcedMembers, eligibility, type Eligibility } from '../../core/shared-members.ts'
 import type { SharedStrategy, SharedTickets } from './shared-tickets.ts'
 
 /**

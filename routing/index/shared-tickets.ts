@@ -4,8 +4,8 @@
  * Invariant: with the `sticky` and `hash-topic` strategies, every node computes the same ticket, so nodes that see the same
  * available members make the same choice.
  */
-import type { Random } from '../../src/core/ports/random.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { Publication } from '../../core/publication.ts'
 
 export type SharedStrategy = 'round-robin' | 'random' | 'local-first' | 'sticky' | 'hash-topic'
 

@@ -4,11 +4,11 @@
  * An open stream of batches is complete up to its *watermark*, the time in its last batch. If its link is lost, each missing message that
  * was acknowledged is also on one other member. The stream therefore counts as complete once this node has compared with all of them.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
-import type { OwnCoverage } from '../../src/core/ports/retained.ts'
-import { STAMP_AHEAD_MS_MAX } from '../../src/core/hybrid-clock.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Member } from '../../core/ports/membership.ts'
+import type { OwnCoverage } from '../../core/ports/retained.ts'
+import { STAMP_AHEAD_MS_MAX } from '../../core/hybrid-clock.ts'
 
 interface OpenStream {
   readonly watermarkMs: number

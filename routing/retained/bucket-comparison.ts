@@ -5,8 +5,8 @@
  * that differs too, the request is repeated for a longer period, and finally for all topics. Buckets are requested in rounds of bounded
  * size, so neither node blocks.
  */
-import type { RetainedReplica } from '../../src/core/ports/retained.ts'
-import { entryChecksum, retainedHash } from '../../src/core/retained-buckets.ts'
+import type { RetainedReplica } from '../../core/ports/retained.ts'
+import { entryChecksum, retainedHash } from '../../core/retained-buckets.ts'
 import type { RetainedFrame } from '../wire/retained-frame-codec.ts'
 
 /** How far each attempt looks back from the end of this node's coverage. */

@@ -1,4 +1,4 @@
-import type { RetainedStamp } from '../../src/core/publication.ts'
+import type { RetainedStamp } from '../../core/publication.ts'
 
 interface Cached {
   readonly stamp: RetainedStamp

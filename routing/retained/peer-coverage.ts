@@ -3,16 +3,16 @@
  *
  * Invariant: this node adopts the peer's coverage only when it has the peer's messages and has discarded those that the peer deleted.
  */
-import { wallMsOf } from '../../src/core/hybrid-clock.ts'
-import type { OwnCoverage } from '../../src/core/ports/retained.ts'
-import type { RetainedStamp } from '../../src/core/publication.ts'
+import { wallMsOf } from '../../core/hybrid-clock.ts'
+import type { OwnCoverage } from '../../core/ports/retained.ts'
+import type { RetainedStamp } from '../../core/publication.ts'
 import {
   coverageUntil,
   MissedDeletions,
   NO_COVERAGE,
   union,
   type RetainedCoverage,
-} from '../../src/core/retained-coverage.ts'
+} from '../../core/retained-coverage.ts'
 
 export class PeerCoverage {
   readonly #own: OwnCoverage

@@ -5,14 +5,14 @@
  * message share one fetch; each callback is called at most once; fetches in flight are bounded in count and bytes, and
  * the rest are queued.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { RetainedEntry } from '../../src/core/ports/retained.ts'
-import type { RetainedStamp } from '../../src/core/publication.ts'
-import { payloadBytesOf } from '../../src/core/retained-entry.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
+import type { RetainedStamp } from '../../core/publication.ts'
+import { payloadBytesOf } from '../../core/retained-entry.ts'
 import { encodeRetainedFrame } from '../wire/retained-frame-codec.ts'
 
 export type FetchDone = (payload: Uint8Array | undefined) => void

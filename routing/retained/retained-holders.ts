@@ -5,9 +5,9 @@
  *
  * The hash uses node ids, so a restarted node holds the same topics. Invariant: nodes with the same member list agree.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import { mix32, TopicHasher } from '../../src/core/interest-hash.ts'
-import { machineOf, type Member } from '../../src/core/ports/membership.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { mix32, TopicHasher } from '../../core/interest-hash.ts'
+import { machineOf, type Member } from '../../core/ports/membership.ts'
 
 interface Candidate {
   readonly nodeId: NodeId

@@ -4,18 +4,18 @@
  * If a message's payload is not in memory, its metadata is stored in typed-array columns and each lookup creates a
  * new object. Other messages are stored as objects. Invariant: `size` and `byteCount` describe the stored messages.
  */
-import { wallMsOf } from '../../src/core/hybrid-clock.ts'
+import { wallMsOf } from '../../core/hybrid-clock.ts'
 import type {
   EntrySelection,
   RetainedCursor,
   RetainedEntry,
   RetainedIndex,
   TopicSet,
-} from '../../src/core/ports/retained.ts'
-import type { Publication } from '../../src/core/publication.ts'
-import type { QoS } from '../../src/core/qos.ts'
-import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../src/core/retained-buckets.ts'
-import { isAbsent, payloadBytesOf, withoutPayload } from '../../src/core/retained-entry.ts'
+} from '../../core/ports/retained.ts'
+import type { Publication } from '../../core/publication.ts'
+import type { QoS } from '../../core/qos.ts'
+import { RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../core/retained-buckets.ts'
+import { isAbsent, payloadBytesOf, withoutPayload } from '../../core/retained-entry.ts'
 import { BytesColumn, grown } from './columns.ts'
 import { TopicCursor } from './topic-cursor.ts'
 import { CompactTopicSet } from './topic-set.ts'

@@ -6,19 +6,14 @@
  * forward or a membership change. Invariant: a stored payload is released only after both holders have confirmed that it is committed to
  * their journals.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type {
-  RetainedEntry,
-  RetainedPayloads,
-  RetainedReplica,
-  TopicSet,
-} from '../../src/core/ports/retained.ts'
-import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
-import { isAbsent, isTombstone, payloadBytesOf } from '../../src/core/retained-entry.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { RetainedEntry, RetainedPayloads, RetainedReplica, TopicSet } from '../../core/ports/retained.ts'
+import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import { isAbsent, isTombstone, payloadBytesOf } from '../../core/retained-entry.ts'
 import { isSame, PayloadCache } from './payload-cache.ts'
 import { RetainedFetches, type FetchDone } from './retained-fetches.ts'
 import {

@@ -6,17 +6,17 @@
  * `RetainedReplica` decides which entry wins, and `PeerCoverage` whether an entry that one side lacks was deleted there.
  * Invariant: a pass sends through a `FramePump`, so the whole data set is never buffered.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import type { Member } from '../../src/core/ports/membership.ts'
-import { peerFeatures, type PeerAddress, type PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { RetainedEntry, RetainedReplica } from '../../src/core/ports/retained.ts'
-import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
-import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../src/core/hybrid-clock.ts'
-import { limits } from '../../src/core/limits.ts'
-import { isTombstone } from '../../src/core/retained-entry.ts'
-import type { Timeline } from '../../src/core/timeline.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Member } from '../../core/ports/membership.ts'
+import { peerFeatures, type PeerAddress, type PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { RetainedEntry, RetainedReplica } from '../../core/ports/retained.ts'
+import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../core/hybrid-clock.ts'
+import { limits } from '../../core/limits.ts'
+import { isTombstone } from '../../core/retained-entry.ts'
+import type { Timeline } from '../../core/timeline.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import {
   decodeRetainedFrame,

@@ -5,9 +5,9 @@
  * the peer's journal in key order, which costs both nodes far less per entry. A peer without `peerFeatures.retainedBatches` supports
  * neither, and lists whole buckets at its own pace.
  */
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { RetainedEntry } from '../../src/core/ports/retained.ts'
-import { compareStamps, isTombstone } from '../../src/core/retained-entry.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
+import { compareStamps, isTombstone } from '../../core/retained-entry.ts'
 import type { FramePump } from '../wire/frame-pump.ts'
 import {
   encodeRetainedFrame,

@@ -1,4 +1,4 @@
-import type { TopicSet } from '../../src/core/ports/retained.ts'
+import type { TopicSet } from '../../core/ports/retained.ts'
 import { NodeBits } from './node-bits.ts'
 import type { TopicTable } from './topic-table.ts'
 

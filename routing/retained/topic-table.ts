@@ -5,7 +5,7 @@
  * parent and first level, and siblings form a linked list. Invariants: every branch leads to a topic in use or a pinned node; a topic
  * keeps its number while it is in use, and the numbers of deleted nodes are reused.
  */
-import { mix32 } from '../../src/core/interest-hash.ts'
+import { mix32 } from '../../core/interest-hash.ts'
 import { grown } from './columns.ts'
 import { hashLevel, levelEnd, TopicNames } from './topic-names.ts'
 

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { FinishedSpan, SpanAttributes, SpanEvent, TraceContext } from '../../src/core/ports/tracing.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { FinishedSpan, SpanAttributes, SpanEvent, TraceContext } from '../../core/ports/tracing.ts'
 
 export interface SpanStart {
   readonly name: FinishedSpan['name']

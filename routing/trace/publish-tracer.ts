@@ -6,12 +6,12 @@
  * stored spans are all bounded. Invariant: `TracePoint.tracer` is set exactly while some trace is in the phase
  * `taking` on this node.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { PeerTransport } from '../../src/core/ports/peer-transport.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import type { Acceptance, SharedTarget } from '../../src/core/ports/routing.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { Acceptance, SharedTarget } from '../../core/ports/routing.ts'
 import type {
   FinishedSpan,
   SpanExporter,
@@ -19,9 +19,9 @@ import type {
   TraceControl,
   TracePage,
   TraceRequest,
-} from '../../src/core/ports/tracing.ts'
-import type { Publication } from '../../src/core/publication.ts'
-import { topicMatches } from '../../src/core/topic.ts'
+} from '../../core/ports/tracing.ts'
+import type { Publication } from '../../core/publication.ts'
+import { topicMatches } from '../../core/topic.ts'
 import { traceContextOf } from '../wire/forward-codec.ts'
 import { OpenSpan, type SpanStart } from './open-span.ts'
 import { decodeTrace, encodeTrace, type TraceMessage } from '../wire/trace-codec.ts'

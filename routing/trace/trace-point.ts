@@ -1,4 +1,4 @@
-import type { Publication } from '../../src/core/publication.ts'
+import type { Publication } from '../../core/publication.ts'
 import type { PublishTracer } from './publish-tracer.ts'
 import type { TracedPublication } from './traced-publication.ts'
 

@@ -1,7 +1,7 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Acceptance, LocalMatch, SharedTarget } from '../../src/core/ports/routing.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { Acceptance, LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
+import type { Publication } from '../../core/publication.ts'
 import { encodePublish } from '../wire/forward-codec.ts'
 import type { OpenSpan } from './open-span.ts'
 

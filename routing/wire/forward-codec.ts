@@ -4,11 +4,11 @@
  * One encoded PUBLISH can serve several peers: the sequence and remaining expiry time are at fixed offsets and are stamped
  * before each send. Input is untrusted: every length is checked.
  */
-import type { SharedTarget } from '../../src/core/ports/routing.ts'
-import type { MessageId, Publication, RetainedStamp } from '../../src/core/publication.ts'
-import type { TraceContext } from '../../src/core/ports/tracing.ts'
-import type { QoS } from '../../src/core/qos.ts'
-import { eligibility, type Eligibility } from '../../src/core/shared-members.ts'
+import type { SharedTarget } from '../../core/ports/routing.ts'
+import type { MessageId, Publication, RetainedStamp } from '../../core/publication.ts'
+import type { TraceContext } from '../../core/ports/tracing.ts'
+import type { QoS } from '../../core/qos.ts'
+import { eligibility, type Eligibility } from '../../core/shared-members.ts'
 
 /** `publishWithoutId` is the obsolete PUBLISH without message ids. It is rejected with an explanatory reason. */
 export const frameKind = {

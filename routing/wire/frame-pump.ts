@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { PeerChannel, PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { PeerChannel, PeerTransport } from '../../core/ports/peer-transport.ts'
 
 /** Approximate memory overhead of one queued frame iterator. */
 const SOURCE_BYTES = 256

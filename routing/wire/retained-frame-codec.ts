@@ -1,6 +1,6 @@
 /** Encodes and decodes the frames of the "retained" channel (WIRE.md). Input is untrusted: every length is checked. */
-import type { RetainedStamp } from '../../src/core/publication.ts'
-import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../src/core/retained-coverage.ts'
+import type { RetainedStamp } from '../../core/publication.ts'
+import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../core/retained-coverage.ts'
 import { decodeText } from './forward-codec.ts'
 
 const VERSION = 1

@@ -4,9 +4,9 @@
  *
  * These frames are rare, so the body is JSON. Input is untrusted: an invalid message decodes to undefined.
  */
-import type { FinishedSpan, SpanAttributes, SpanEvent, TraceRequest } from '../../src/core/ports/tracing.ts'
-import { limits } from '../../src/core/limits.ts'
-import { topicFilterFault } from '../../src/core/topic.ts'
+import type { FinishedSpan, SpanAttributes, SpanEvent, TraceRequest } from '../../core/ports/tracing.ts'
+import { limits } from '../../core/limits.ts'
+import { topicFilterFault } from '../../core/topic.ts'
 import { frameKind } from './forward-codec.ts'
 
 export type TraceMessage =

@@ -1,7 +1,7 @@
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import type { SessionClaims } from '../../coordination/claims/session-claims.ts'
 import { isAtRevision, isPresent } from '../../coordination/store/store-calls.ts'
-import type { CoordinationStore } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'

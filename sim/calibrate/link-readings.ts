@@ -1,5 +1,5 @@
 import { RequestWorker } from '../../bench/request-worker.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { pause, repeated, type Lab } from './lab.ts'
 import type { LinkResponse, LinkRequest, LinkMeasurements } from './processes/link-protocol.ts'
 import type { Reading } from './reading.ts'

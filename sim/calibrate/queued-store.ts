@@ -9,8 +9,8 @@ import type {
   CoordinationOutcome,
   CoordinationStore,
   CoordinationTransaction,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'

@@ -1,5 +1,5 @@
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
-import { BLOCK_POSITIONS, HASH_POSITIONS } from '../../src/core/interest-hash.ts'
+import { BLOCK_POSITIONS, HASH_POSITIONS } from '../../core/interest-hash.ts'
 
 /** Above this mean number of entries per block, a Bloom filter is treated as full: its false positive rate is 1. */
 const FULL_BLOCK = 4_000

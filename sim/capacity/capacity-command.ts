@@ -4,7 +4,7 @@
  * The result depends only on the plan, the constants and the built structures. Timings and heap sizes vary between runs
  * and are kept separately.
  */
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type { Constants } from '../constants/constants.ts'
 import { buildInThreads } from './build-in-threads.ts'
 import { buildPlan } from './build-plan.ts'

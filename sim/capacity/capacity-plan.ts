@@ -5,7 +5,7 @@
  * message per client per minute, 30 % of messages forwarded, one retained message per client, and ten queued messages in 10 % of
  * sessions.
  */
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { readParameters, real, refuse, whole, type ValuesOf } from '../parameters.ts'
 
 export const workloadParameters = {

@@ -2,7 +2,7 @@
  * Calculates the cost of durable queues on the busiest node. Each queue is assumed to have one partition, so the busiest has
  * `durableQueues / nodes` of them, rounded up. Publishers and consumers are spread evenly over all nodes.
  */
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 

@@ -4,7 +4,7 @@
  */
 import { CHURN_CHANGES_PER_SECOND, churnIntervalMs, streamIntervalMs } from '../../gossip/delta-spreader.ts'
 import { encodeDeltas, EXACT_CHANGE_BYTES, ExactChanges } from '../../gossip/wire/delta-codec.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
 import type { Workload } from './capacity-plan.ts'
 import type { CoordinationLoad } from './coordination-load.ts'

@@ -4,7 +4,7 @@
  */
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type { Constants } from '../constants/constants.ts'
 import { expectedFalsePositiveRate } from './bloom-error.ts'
 import {

@@ -3,9 +3,9 @@
  * accept poison messages. Until `windDown`, the destinations also go down and lose batches and acknowledgements, and an operator
  * changes the pipelined connector's definition.
  */
-import { connectorQueue } from '../../src/core/connector-queue.ts'
-import type { ConnectorDefinition } from '../../src/core/ports/connectors.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import { connectorQueue } from '../../core/connector-queue.ts'
+import type { ConnectorDefinition } from '../../core/ports/connectors.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { isPoison, type ConnectorOutcome } from '../checkers/connectors-deliver.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'

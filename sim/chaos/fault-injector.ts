@@ -1,7 +1,7 @@
 import { decodeIncarnation } from '../../coordination/records/incarnation-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { type ReplicaRecord, decodeReplicaRecord } from '../../coordination/records/replica-record.ts'
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type { GossipFaultRates } from '../world/gossip-network.ts'
 import { CLIENTS, type Site, STORE } from '../world/network-conditions.ts'
 import type { World } from '../world/world.ts'

@@ -1,6 +1,6 @@
 /** Plans a run's faults in advance from its seed and options, as a list that can be printed and minimized. */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Random } from '../../core/ports/random.ts'
 
 /** A planned fault. Times are virtual ms, and every fault ends. */
 export type Fault = { readonly atMs: number; readonly durationMs: number } & (

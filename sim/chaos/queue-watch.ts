@@ -1,4 +1,4 @@
-import type { QueueStatus } from '../../src/core/ports/queues.ts'
+import type { QueueStatus } from '../../core/ports/queues.ts'
 import { History } from '../clients/history.ts'
 import type { QueueOutcome } from '../checkers/work-is-done.ts'
 import type { World } from '../world/world.ts'

@@ -5,8 +5,8 @@
  * Dead letters are not consumed until the faults end. Consumers then promptly complete all but poison messages, and every queue
  * must end empty.
  */
-import type { QueueOptions } from '../../src/core/ports/queues.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { QueueOptions } from '../../core/ports/queues.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { ClientProfile, ClientWorld, ConsumerResponse } from '../clients/client-profile.ts'
 import type { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'

@@ -2,7 +2,7 @@
  * Long-lived retained messages on `k/…`, and clients that subscribe to them while they change. Each topic has one writer, so the order of
  * its messages is known. The workload has its own history, which the retained checkers read.
  */
-import type { Random } from '../../src/core/ports/random.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { ClientProfile, DesiredSubscription } from '../clients/client-profile.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'

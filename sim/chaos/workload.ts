@@ -2,8 +2,8 @@
  * The client workload of a run: publishing, subscribing, disconnecting and reconnecting. It is derived from the seed,
  * drives only clients and never inspects brokers.
  */
-import type { Random } from '../../src/core/ports/random.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { QoS } from '../../core/qos.ts'
 import type { History } from '../clients/history.ts'
 import type { ClientProfile, ClientWorld, DesiredSubscription } from '../clients/client-profile.ts'
 import { SimClient } from '../clients/sim-client.ts'

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { QoS } from '../../core/qos.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 import type { ClientSocket, SocketListener } from '../world/client-socket.ts'
 import type { Trace } from '../world/trace.ts'

@@ -2,8 +2,8 @@
  * The ordered record of what clients sent and received in a run, as input for the checkers. Times are virtual ms.
  * `writtenMs` is when a broker passed the bytes to its kernel; `atMs` is when the client sent or received the packet.
  */
-import type { NodeId } from '../../src/core/ids.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { QoS } from '../../core/qos.ts'
 
 export interface ConnectionRecord {
   readonly number: number

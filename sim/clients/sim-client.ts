@@ -5,10 +5,10 @@
  * The checkers judge that record. The client uses mqtt-packet, so a bug in the broker's codec cannot cancel itself out.
  */
 import { generate, parser, type IPublishPacket, type Packet } from 'mqtt-packet'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { QoS } from '../../core/qos.ts'
 import type { ClientSocket } from '../world/client-socket.ts'
 import type { ClientProfile, ClientWorld, DesiredSubscription, ConsumerResponse } from './client-profile.ts'
 import { ClientSubscriptions } from './client-subscriptions.ts'

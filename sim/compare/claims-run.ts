@@ -4,7 +4,7 @@
  */
 import { ClaimBatcher, OPERATIONS_MAX } from '../../coordination/claims/claim-batcher.ts'
 import { newClaimStats } from '../../coordination/claims/claim-stats.ts'
-import type { CoordinationStore, CoordinationTransaction } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationStore, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
 import { microtaskDrainer } from '../world/ambient.ts'

@@ -2,7 +2,7 @@ import type {
   CoordinationOutcome,
   CoordinationStore,
   CoordinationTransaction,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 
 /** The store's service time in ms: per transaction, and per nested transaction. */

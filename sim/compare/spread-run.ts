@@ -3,7 +3,7 @@
  * and the nodes' own statistics record when the last node acknowledged each batch of changes.
  */
 import { PROPAGATION_BUCKETS_MS } from '../../gossip/interest-stats.ts'
-import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
+import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'
 import { isolated } from '../world/ambient.ts'

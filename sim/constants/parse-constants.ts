@@ -1,4 +1,4 @@
-import { errorMessage, GrapevineError } from '../../src/core/errors.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import {
   assumedConstant,
   constantMeanings,

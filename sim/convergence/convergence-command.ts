@@ -1,5 +1,5 @@
 import { constantMeanings, type ConstantName, type Constants } from '../constants/constants.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import { convergenceReport } from './convergence-report.ts'
 import { costsOf, usedConstants, type PointResult } from './point.ts'
 import { parseScenario, pointsOf, type Scenario } from './scenario.ts'

@@ -1,11 +1,11 @@
 import { decodeInterestFrame, type InterestFrame } from '../../gossip/wire/interest-frame-codec.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type {
   PeerAddress,
   PeerChannel,
   PeerListener,
   PeerTransport,
-} from '../../src/core/ports/peer-transport.ts'
+} from '../../core/ports/peer-transport.ts'
 import type { CpuCore } from '../world/cpu-core.ts'
 
 export interface FrameCosts {

@@ -1,4 +1,4 @@
-import type { Random } from '../../src/core/ports/random.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { PointCosts } from './point.ts'
 
 /** Standard normal quantile of 0.99. */

@@ -1,5 +1,5 @@
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
 import { CoreClock, CpuCore } from '../world/cpu-core.ts'

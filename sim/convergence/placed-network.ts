@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { NetworkConditions, type Site } from '../world/network-conditions.ts'
 
 /** One-way latencies between nodes. The values are assumed for well-built networks, not measured. */

@@ -2,7 +2,7 @@
  * One run: the cluster forms, clients subscribe for a while, optionally during a partition, and the cluster settles.
  * The result depends only on the settings and costs.
  */
-import type { Random } from '../../src/core/ports/random.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import { isolated } from '../world/ambient.ts'
 import { InterestCluster } from './interest-cluster.ts'

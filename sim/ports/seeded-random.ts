@@ -1,4 +1,4 @@
-import type { Random } from '../../src/core/ports/random.ts'
+import type { Random } from '../../core/ports/random.ts'
 
 /** A deterministic generator: xoshiro128** (Blackman and Vigna), seeded through splitmix32. */
 export class SeededRandom implements Random {

@@ -1,8 +1,8 @@
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
 import { WatchHub } from '../../coordination/embedded/watch-hub.ts'
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationEntry,
   CoordinationLease,
@@ -12,7 +12,7 @@ import type {
   CoordinationTransaction,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 
 /** One-way latency between a `SimCoordinationStore` and the simulated service. */
 const ONE_WAY_MS = 0.5

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { ByteStream, ByteStreamListener } from '../../src/core/ports/byte-stream.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { ByteStream, ByteStreamListener } from '../../core/ports/byte-stream.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 import { CLIENTS, type NetworkConditions } from './network-conditions.ts'
 import { Pipe } from './pipe.ts'

@@ -5,16 +5,16 @@
  * a batch is kept whole or not at all. The disk can be slow, a committed bit can flip, and the disk can be
  * full, which fails the store permanently, as with a real store. A power cut also loses recently committed batches.
  */
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type {
   Store,
   StoreOpenings,
   StoreOperation,
   StorePage,
   WriteTrailer,
-} from '../../src/core/ports/storage/store.ts'
+} from '../../core/ports/storage/store.ts'
 import { CommitProgress } from '../../src/storage/commit-progress.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 

@@ -7,10 +7,10 @@
  * IDONTWANT (for messages of 512 B or more) and mesh control messages.
  * Invariant: a member passes each message to its listener at most once, and never a message that it published itself.
  */
-import { limits } from '../../src/core/limits.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Gossip, GossipListener } from '../../src/core/ports/gossip.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import { limits } from '../../core/limits.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Gossip, GossipListener } from '../../core/ports/gossip.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 import type { CoreClock } from './cpu-core.ts'
 import type { NetworkConditions } from './network-conditions.ts'

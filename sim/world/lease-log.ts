@@ -6,9 +6,9 @@ import { incarnationName } from '../../coordination/peer-leases/peer-lease-grant
 import { decodeWitnesses } from '../../coordination/peer-leases/witness-list.ts'
 import { parseRecord } from '../../coordination/records/json-record.ts'
 import type { CoordinationKeys, IncarnationRef } from '../../coordination/records/keys.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 
 interface Span {
   readonly fromMs: number

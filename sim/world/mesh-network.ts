@@ -5,17 +5,17 @@
  *
  * The `PeerTransport` guarantee holds: while a link is up, the frames of a channel arrive in order and without gaps.
  */
-import { limits } from '../../src/core/limits.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { Timer } from '../../src/core/ports/clock.ts'
+import { limits } from '../../core/limits.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import {
   ownFeatures,
   type PeerAddress,
   type PeerChannel,
   type PeerListener,
   type PeerTransport,
-} from '../../src/core/ports/peer-transport.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+} from '../../core/ports/peer-transport.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 import type { NetworkConditions } from './network-conditions.ts'
 import { Pipe } from './pipe.ts'

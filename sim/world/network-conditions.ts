@@ -1,4 +1,4 @@
-import type { Random } from '../../src/core/ports/random.ts'
+import type { Random } from '../../core/ports/random.ts'
 
 /** A network location: a node id, `store` or `clients`. */
 export type Site = string

@@ -1,6 +1,6 @@
 import type { BrokerOptions } from '../../src/node/broker-ports.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 
 /** The value of `sessions.standInAfterMs`: the lease TTL of a replicated node, and the silence after which its failover can begin. */
 export const FAILOVER_AFTER_MS = 3000

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../src/core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 
 /**

@@ -1,8 +1,8 @@
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
-import type { ReplicaStores } from '../../src/core/ports/replication/replica-stores.ts'
-import type { Random } from '../../src/core/ports/random.ts'
-import type { Store } from '../../src/core/ports/storage/store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import { CrashDisk, openingIds } from './crash-disk.ts'
 
 /** The disks of the replicas that a machine hosts, one per replica. Like the machine's own disk, they survive process restarts. */

@@ -3,15 +3,15 @@ import { RestartNotice } from '../../coordination/replication/restart-notice.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { StoreGuard } from '../../coordination/store/store-guard.ts'
 import { StoreSize } from '../../coordination/store/store-size.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { Logger } from '../../src/core/ports/logger.ts'
-import { unlimitedCapacity } from '../../src/core/ports/capacity.ts'
-import type { Store } from '../../src/core/ports/storage/store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import { unlimitedCapacity } from '../../core/ports/capacity.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import type {
   HostedReplica,
   PromotedReplicas,
   StoreReplication,
-} from '../../src/core/ports/replication/store-replication.ts'
+} from '../../core/ports/replication/store-replication.ts'
 import { BrokerNode } from '../../src/node/broker-node.ts'
 import { continuedTimeline } from '../../src/node/replication/promoted-replica.ts'
 import { LingeringStore } from '../../src/storage/lingering-store.ts'

@@ -1,5 +1,5 @@
 /** A simulated system that connectors send to. By default it stores a batch at once and acknowledges it one round trip later. */
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 import type {
   ConnectorDriver,
   ConnectorMessage,
@@ -7,8 +7,8 @@ import type {
   DriverContext,
   SendLimits,
   SendResult,
-} from '../../src/core/ports/connectors.ts'
-import type { Clock } from '../../src/core/ports/clock.ts'
+} from '../../core/ports/connectors.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 
 export const SINK_LIMITS = { batchMessagesMax: 8, batchBytesMax: 2 ** 20, batchesMax: 1, inflightMax: 8 }
 export const PIPELINED_LIMITS = { ...SINK_LIMITS, batchMessagesMax: 1, batchesMax: Infinity, inflightMax: 16 }

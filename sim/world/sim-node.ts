@@ -5,11 +5,11 @@
 import { requestFailover } from '../../coordination/replication/failover-request.ts'
 import { resolveNodeId } from '../../coordination/replication/node-name.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
-import { errorMessage } from '../../src/core/errors.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { LogFields, Logger } from '../../src/core/ports/logger.ts'
-import type { HostedReplica, PromotedReplicas } from '../../src/core/ports/replication/store-replication.ts'
-import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { LogFields, Logger } from '../../core/ports/logger.ts'
+import type { HostedReplica, PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
+import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import { REPAIRING } from '../../gossip/remote-interest.ts'
 import { MEMBER_LAGGING } from '../../routing/forward/lagging-peers.ts'
 import { TAIL_LATE } from '../../src/mqtt/migration/arrival-waits.ts'
@@ -486,6 +486,6 @@ function stackOf(error: unknown): string {
   return (error.stack ?? error.message)
     .split('\n')
     .slice(0, 6)
-    .map(line => line.trim().replace(/file:\/\/\/.*?\/(src|coordination|gossip|routing|sim)\//, '$1/'))
+    .map(line => line.trim().replace(/file:\/\/\/.*?\/(core|src|coordination|gossip|routing|sim)\//, '$1/'))
     .join(' | ')
 }

@@ -6,7 +6,7 @@
  * misses nothing between two resets.
  */
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type {
   CoordinationEntry,
   CoordinationLease,
@@ -16,8 +16,8 @@ import type {
   CoordinationTransaction,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../src/core/ports/coordination-store.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+} from '../../core/ports/coordination-store.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import type { VirtualClock } from '../ports/virtual-clock.ts'
 import type { LeaseLog } from './lease-log.ts'

@@ -6,12 +6,12 @@
  * do not shift the sequence of another.
  */
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { ConnectorAdapters } from '../../src/core/ports/connectors.ts'
-import type { CoordinationEntry } from '../../src/core/ports/coordination-store.ts'
-import type { QueueOptions } from '../../src/core/ports/queues.ts'
-import type { SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
-import type { Random } from '../../src/core/ports/random.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
+import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
+import type { QueueOptions } from '../../core/ports/queues.ts'
+import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
 import { SimCoordinationService } from '../ports/sim-coordination-store.ts'

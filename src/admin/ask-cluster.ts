@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { ClusterStatus } from '../core/ports/operator/node-status.ts'
+import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
 import type { Caller } from './callers.ts'
 import type { AskMember } from './member-proxy.ts'
 

@@ -2,8 +2,8 @@
 import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import type { AdminErrorCode } from './error-codes.ts'
 import { errorBody, sendError } from './route-schemas.ts'
 

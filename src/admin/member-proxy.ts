@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
-import type { MemberRequests } from '../core/ports/member-requests.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { Caller, Callers } from './callers.ts'
 import { sendError } from './route-schemas.ts'
 

@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifySchema, FastifySchemaValidationError } from 'fastify'
 import { z } from 'zod'
-import type { ErrorCode } from '../core/errors.ts'
+import type { ErrorCode } from '../../core/errors.ts'
 import { adminErrorCodes, type AdminErrorCode } from './error-codes.ts'
 import { errorSchema } from './routes/status-schemas.ts'
 

@@ -1,5 +1,5 @@
 /** Authentication and authorization hooks for programs that embed the broker. */
-import { errorMessage } from '../core/errors.ts'
+import { errorMessage } from '../../core/errors.ts'
 import type {
   Access,
   AccessClient,
@@ -7,8 +7,8 @@ import type {
   Credentials,
   RuleSource,
   Verdict,
-} from '../core/ports/access-policy.ts'
-import type { Logger } from '../core/ports/logger.ts'
+} from '../../core/ports/access-policy.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import type { ClientRule } from './client-acl.ts'
 import { grantOf } from './client-grant.ts'
 

@@ -8,8 +8,8 @@
  * Patterns apply only if none of the user's own lines decides. Unlike in Mosquitto, %u grants nothing to a user name with `/`.
  */
 import type { Hash } from 'node:crypto'
-import type { Access, AccessClient, RuleSource } from '../core/ports/access-policy.ts'
-import { hasWildcard, levelsMatch, topicFilterFault } from '../core/topic.ts'
+import type { Access, AccessClient, RuleSource } from '../../core/ports/access-policy.ts'
+import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
 import { forEachAuthLine, lineError } from './auth-file.ts'
 import { allows, TopicRules, type Permission } from './topic-rules.ts'
 

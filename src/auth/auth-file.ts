@@ -2,8 +2,8 @@
 import type { Hash } from 'node:crypto'
 import { readFile, stat } from 'node:fs/promises'
 import { setImmediate } from 'node:timers/promises'
-import { decodeText } from '../core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
+import { decodeText } from '../../core/decode-text.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { freeHeapBytes } from '../system/free-heap.ts'
 
 const MIB = 1024 * 1024

@@ -1,4 +1,4 @@
-import type { CredentialSource, Credentials, Verdict } from '../core/ports/access-policy.ts'
+import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
 
 const FIELDS = { cn: 'commonName', san: 'alternativeName', fingerprint: 'fingerprint' } as const
 

@@ -9,9 +9,9 @@
  * widens a deny rule and disables an allow rule.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Access, AccessClient, FilterVerdict, PerClientAcl } from '../core/ports/access-policy.ts'
-import type { QoS } from '../core/qos.ts'
-import { hasWildcard, levelsMatch, topicFilterFault } from '../core/topic.ts'
+import type { Access, AccessClient, FilterVerdict, PerClientAcl } from '../../core/ports/access-policy.ts'
+import type { QoS } from '../../core/qos.ts'
+import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
 import { covers, overlap } from './filter-relations.ts'
 
 /** Values for placeholders such as `${client_attrs.site}`. */

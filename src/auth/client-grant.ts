@@ -1,4 +1,4 @@
-import type { AccessClient, Grant } from '../core/ports/access-policy.ts'
+import type { AccessClient, Grant } from '../../core/ports/access-policy.ts'
 import { ClientAcl, flagOf, isAbsent, type ClientAttributes } from './client-acl.ts'
 
 /** Unvalidated claims about a client, from a token, an HTTP response or a hook. */

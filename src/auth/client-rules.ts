@@ -5,7 +5,7 @@
  * Decisions are cached per client and topic. The cache is never invalidated: a reload, or `reauthorize` after a hook has changed its
  * decisions, creates new rights for every client.
  */
-import { limits } from '../core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type {
   Access,
   AccessClient,
@@ -14,9 +14,9 @@ import type {
   Grant,
   PerClientAcl,
   RuleSource,
-} from '../core/ports/access-policy.ts'
-import type { QoS } from '../core/qos.ts'
-import { hasWildcard } from '../core/topic.ts'
+} from '../../core/ports/access-policy.ts'
+import type { QoS } from '../../core/qos.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import { ClientAcl } from './client-acl.ts'
 
 export class ClientRules implements AccessRules {

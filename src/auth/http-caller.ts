@@ -6,9 +6,9 @@ import {
 } from 'node:http'
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https'
 import { createSecureContext, getCACertificates } from 'node:tls'
-import { decodePem } from '../core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
-import type { Clock } from '../core/ports/clock.ts'
+import { decodePem } from '../../core/decode-text.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import type { HttpRequest } from './http-request-template.ts'
 

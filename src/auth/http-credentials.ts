@@ -4,12 +4,12 @@
  *
  * After repeated failures, a circuit breaker sends only probe requests; for all other clients, `onFailure` applies without delay.
  */
-import { addressOf } from '../core/address-of.ts'
-import { errorMessage } from '../core/errors.ts'
-import { ThrottledLog } from '../core/logging/throttled-log.ts'
-import type { AccessClient, CredentialSource, Credentials, Verdict } from '../core/ports/access-policy.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { addressOf } from '../../core/address-of.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { ThrottledLog } from '../../core/logging/throttled-log.ts'
+import type { AccessClient, CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { grantOf } from './client-grant.ts'
 import { HttpCaller, readCaFile, type HttpResponse } from './http-caller.ts'
 import { fillRequest, type RequestTemplate } from './http-request-template.ts'

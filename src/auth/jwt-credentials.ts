@@ -3,10 +3,10 @@
  * source, but one with an invalid token is refused. An accepted client is disconnected when its token expires.
  */
 import { decodeProtectedHeader, errors, type JWTPayload } from 'jose'
-import { errorMessage } from '../core/errors.ts'
-import type { CredentialSource, Credentials, Verdict } from '../core/ports/access-policy.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { claimText, grantOf } from './client-grant.ts'
 import { readCaFile } from './http-caller.ts'
 import { KeysMissing, loadTokenVerifier, type TokenKeys, type TokenVerifier } from './jwt-keys.ts'

@@ -9,11 +9,11 @@ import {
   type JWTVerifyGetKey,
   type JWTVerifyOptions,
 } from 'jose'
-import { decodePem, decodeText } from '../core/decode-text.ts'
-import { errorMessage, GrapevineError } from '../core/errors.ts'
-import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../core/placeholder.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { decodePem, decodeText } from '../../core/decode-text.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 import { HttpCaller } from './http-caller.ts'
 

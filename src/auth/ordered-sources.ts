@@ -1,4 +1,4 @@
-import type { CredentialSource, Credentials, Verdict } from '../core/ports/access-policy.ts'
+import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
 
 /** An authentication chain: the first source that allows or refuses the client decides. */
 export class OrderedSources implements CredentialSource {

@@ -7,11 +7,11 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { addressOf } from '../core/address-of.ts'
-import { errorMessage } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
-import type { CredentialSource, Credentials, Verdict } from '../core/ports/access-policy.ts'
-import type { Random } from '../core/ports/random.ts'
+import { addressOf } from '../../core/address-of.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
+import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { LoginQueue } from './login-queue.ts'
 import { isPasswordOf, type PasswordHash } from './password-hash.ts'
 

@@ -1,5 +1,5 @@
-import type { Access } from '../core/ports/access-policy.ts'
-import { hasWildcard, levelsMatch } from '../core/topic.ts'
+import type { Access } from '../../core/ports/access-policy.ts'
+import { hasWildcard, levelsMatch } from '../../core/topic.ts'
 import { covers, overlap } from './filter-relations.ts'
 
 export type Permission = Access | 'readwrite' | 'deny'

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { chmod, chown, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
-import { decodeText } from '../core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
+import { decodeText } from '../../core/decode-text.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { LINE_FILE_BYTES_MAX, readLimitedFile } from './auth-file.ts'
 
 /** Separates a SCRAM verifier from its user name, which may itself contain colons. */

@@ -1,4 +1,4 @@
-import { errorMessage, GrapevineError, systemErrorCode, type ErrorCode } from '../core/errors.ts'
+import { errorMessage, GrapevineError, systemErrorCode, type ErrorCode } from '../../core/errors.ts'
 
 /** A `UsageError` with this message prints the help text. */
 export const COMMAND_MISSING = 'a command is missing'

@@ -3,7 +3,7 @@ import { packageVersion } from '../config/package-version.ts'
 import { applyBooleanValues, joinBooleanValues } from './boolean-flags.ts'
 import { explainUsage } from './explain-usage.ts'
 import { PARSER_CONFIGURATION } from './parser-configuration.ts'
-import { systemErrorCode } from '../core/errors.ts'
+import { systemErrorCode } from '../../core/errors.ts'
 import { keepingAlive } from '../system/keep-alive.ts'
 import { COMMAND_MISSING, reportError, UsageError } from './errors.ts'
 

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from 'node:fs'
-import { errorMessage, systemErrorCode } from '../core/errors.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { errorMessage, systemErrorCode } from '../../core/errors.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 
 const PEER_RESETS = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED'])
 /** Errors that libp2p throws from its own timers and event handlers when a single connection closes. */

@@ -1,5 +1,5 @@
 import type { LoadedConfig } from '../config/load-config.ts'
-import { isNodeId } from '../core/ids.ts'
+import { isNodeId } from '../../core/ids.ts'
 import { readMarker } from '../node/data-dir.ts'
 
 /**

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { errorMessage } from '../core/errors.ts'
+import { errorMessage } from '../../core/errors.ts'
 import { say } from './errors.ts'
 
 const SILENCE_MS = 2000

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { isPlaceholder } from '../core/placeholder.ts'
+import { isPlaceholder } from '../../core/placeholder.ts'
 import { credentialSources, path } from './listener-schema.ts'
 import { entryAndValue, integer, milliseconds, notExpanded } from './schema-values.ts'
 

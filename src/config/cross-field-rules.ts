@@ -1,4 +1,4 @@
-import { LINK_TO_ITSELF } from '../core/ports/bridges.ts'
+import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import { entryFaults, givenSources, listenerFaults } from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
 

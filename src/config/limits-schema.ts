@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { limits } from '../core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { integer } from './schema-values.ts'
 
 const most = (describedAs: string): z.ZodDefault<z.ZodInt> =>

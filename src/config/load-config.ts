@@ -1,5 +1,5 @@
-import { GrapevineError } from '../core/errors.ts'
-import { counted } from '../core/plural.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import { counted } from '../../core/plural.ts'
 import { readConfigFile } from './sources/config-file.ts'
 import { configKeys, type ConfigKey } from './config-keys.ts'
 import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-value.ts'

@@ -1,4 +1,4 @@
-import { GrapevineError } from '../core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import { crossFieldFaults } from './cross-field-rules.ts'
 import { configSchema, type NodeConfig, type NodeConfigInput } from './schema.ts'
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
-import { limits } from '../core/limits.ts'
-import { isGroupName, isQueueName } from '../core/queue-names.ts'
-import { topicFilterFault } from '../core/topic.ts'
+import { limits } from '../../core/limits.ts'
+import { isGroupName, isQueueName } from '../../core/queue-names.ts'
+import { topicFilterFault } from '../../core/topic.ts'
 import { integer, milliseconds } from './schema-values.ts'
 
 const queueName = z

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { isPlaceholder } from '../core/placeholder.ts'
+import { isPlaceholder } from '../../core/placeholder.ts'
 
 /** The longest delay that `setTimeout` accepts. */
 export const MS_MAX = 2 ** 31 - 1

@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { webhookEvents } from '../core/ports/operator/node-events.ts'
-import { topicFilterFault } from '../core/topic.ts'
+import { webhookEvents } from '../../core/ports/operator/node-events.ts'
+import { topicFilterFault } from '../../core/topic.ts'
 import { identifier, secretText } from './schema-values.ts'
 
 const TOPIC_LEVELS_MAX = 32_768

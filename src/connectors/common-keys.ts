@@ -2,8 +2,8 @@
 import { z } from 'zod'
 import { queueOptions } from '../config/queue-schema.ts'
 import { milliseconds } from '../config/schema-values.ts'
-import type { ConnectorDefinition, ConnectorType } from '../core/ports/connectors.ts'
-import { isGroupName, isQueueName } from '../core/queue-names.ts'
+import type { ConnectorDefinition, ConnectorType } from '../../core/ports/connectors.ts'
+import { isGroupName, isQueueName } from '../../core/queue-names.ts'
 
 /** The name of a file in `node.secretsDir`. Paths are refused, so that the admin API cannot be used to read other files. */
 export const secretFile = z

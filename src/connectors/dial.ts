@@ -1,6 +1,6 @@
 import { connect as connectTcp, isIP } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import type { Dial } from '../core/ports/bridges.ts'
+import type { Dial } from '../../core/ports/bridges.ts'
 import { ReadBuffers } from '../listeners/read-buffers.ts'
 import { SocketStream } from '../listeners/socket-stream.ts'
 import { readTls } from './read-tls.ts'

@@ -1,8 +1,8 @@
 /** The connector types `mqtt` (bridges) and `link`. Their drivers are in src/mqtt/bridges. */
 import { z } from 'zod'
-import { limits } from '../core/limits.ts'
-import { bridgeStateTopic, type BridgeTopic, type Dial } from '../core/ports/bridges.ts'
-import { hasWildcard, isReservedTopic, topicFilterFault, topicNameFault } from '../core/topic.ts'
+import { limits } from '../../core/limits.ts'
+import { bridgeStateTopic, type BridgeTopic, type Dial } from '../../core/ports/bridges.ts'
+import { hasWildcard, isReservedTopic, topicFilterFault, topicNameFault } from '../../core/topic.ts'
 import { commonKeys, defineConnectorType, passwordFile, tlsFiles } from './common-keys.ts'
 
 const mqttString = z

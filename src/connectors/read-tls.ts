@@ -1,6 +1,6 @@
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { errorMessage } from '../core/errors.ts'
-import type { DriverContext } from '../core/ports/connectors.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { DriverContext } from '../../core/ports/connectors.ts'
 
 type TlsFiles = Readonly<Partial<Record<'caFile' | 'certFile' | 'keyFile', string | undefined>>>
 

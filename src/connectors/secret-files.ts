@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from '../auth/auth-file.ts'
-import { errorMessage, systemErrorCode } from '../core/errors.ts'
-import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../core/placeholder.ts'
+import { errorMessage, systemErrorCode } from '../../core/errors.ts'
+import { isPlaceholder, PLACEHOLDER_IN_FILE } from '../../core/placeholder.ts'
 import { secretFile } from './common-keys.ts'
 
 /** Implements `DriverContext.readSecret`. The name is checked again, because a stored definition may not have passed the schema. */

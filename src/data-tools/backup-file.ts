@@ -13,9 +13,9 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
-import { isNodeId, type NodeId } from '../core/ids.ts'
-import type { StorePage } from '../core/ports/storage/store.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { isNodeId, type NodeId } from '../../core/ids.ts'
+import type { StorePage } from '../../core/ports/storage/store.ts'
 import type { DataDirIdentity } from '../node/data-dir.ts'
 
 export interface BackupHeader extends DataDirIdentity {

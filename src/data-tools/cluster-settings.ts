@@ -3,11 +3,11 @@ import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { parseRecord } from '../../coordination/records/json-record.ts'
 import { decodeMode, encodeMode } from '../../coordination/records/mode-record.ts'
 import { isAtRevision, resultOf } from '../../coordination/store/store-calls.ts'
-import { GrapevineError } from '../core/errors.ts'
-import type { ConnectorDefinition } from '../core/ports/connectors.ts'
-import type { CoordinationEntry, CoordinationStore } from '../core/ports/coordination-store.ts'
-import type { StorePage } from '../core/ports/storage/store.ts'
-import type { SubscriptionMode } from '../core/ports/subscription-mode.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { ConnectorDefinition } from '../../core/ports/connectors.ts'
+import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { StorePage } from '../../core/ports/storage/store.ts'
+import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 
 /** The effect of merging imported settings into a coordination store. */
 export interface SettingsPlan {

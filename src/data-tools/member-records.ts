@@ -11,9 +11,9 @@ import {
   type ReplicaRecord,
 } from '../../coordination/records/replica-record.ts'
 import { isAbsent, isAtRevision, newNonce, resultOf } from '../../coordination/store/store-calls.ts'
-import { GrapevineError } from '../core/errors.ts'
-import type { Incarnation, NodeId } from '../core/ids.ts'
-import type { CoordinationCompare } from '../core/ports/coordination-store.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { CoordinationCompare } from '../../core/ports/coordination-store.ts'
 import type { ClusterContext } from './session-records.ts'
 
 /** What the coordination store knows about a member id. */

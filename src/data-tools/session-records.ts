@@ -6,9 +6,9 @@ import {
 } from '../../coordination/records/session-record.ts'
 import { isAtRevision, newNonce, resultOf, withRetries } from '../../coordination/store/store-calls.ts'
 import type { CoordinationContext } from '../../coordination/coordination-context.ts'
-import { GrapevineError } from '../core/errors.ts'
-import { compareTokens, type Incarnation, type NodeId } from '../core/ids.ts'
-import type { CoordinationOperation } from '../core/ports/coordination-store.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import { compareTokens, type Incarnation, type NodeId } from '../../core/ids.ts'
+import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import type { SessionRow } from './stored-sessions.ts'
 
 export type ClusterContext = Omit<CoordinationContext, 'logger' | 'nodeId'>

@@ -1,7 +1,7 @@
 /** Reads and rewrites the sessions in the local store of a stopped node. */
 import { incarnationAt } from '../../coordination/records/incarnation-record.ts'
-import type { ClientId, FencingToken } from '../core/ids.ts'
-import type { Store, StoreOperation } from '../core/ports/storage/store.ts'
+import type { ClientId, FencingToken } from '../../core/ids.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { pagesOf } from '../storage/pages.ts'
 import { parseKey, SESSIONS_PREFIX } from '../storage/session-keys.ts'
 import {

@@ -1,7 +1,7 @@
 /** Keeps trials (src/node/wiring/trial.ts) and real clusters apart when a data directory is imported. */
 import { resultOf } from '../../coordination/store/store-calls.ts'
-import { GrapevineError } from '../core/errors.ts'
-import type { NodeId } from '../core/ids.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { NodeId } from '../../core/ids.ts'
 import { isTrialCluster, markAsTrial } from '../node/wiring/trial.ts'
 import type { ClusterContext } from './session-records.ts'
 

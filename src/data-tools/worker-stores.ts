@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import type { NodeConfig } from '../config/schema.ts'
-import type { NodeId } from '../core/ids.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Store } from '../core/ports/storage/store.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import { LevelStore } from '../storage/level-store.ts'
 import { workerConfig } from '../workers/worker-plan.ts'
 

@@ -2,9 +2,9 @@ import type {
   ClientConnected,
   ClientDisconnected,
   SessionEnded,
-} from '../core/ports/operator/client-events.ts'
-import type { WebhookEvent } from '../core/ports/operator/node-events.ts'
-import type { QoS } from '../core/qos.ts'
+} from '../../core/ports/operator/client-events.ts'
+import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
+import type { QoS } from '../../core/qos.ts'
 
 type ClientFields<Event> = Omit<Event, 'kind' | 'username'> & { readonly username: string | null }
 

@@ -4,12 +4,12 @@
  * While messages wait for the handler, the connection is not read, so the broker treats it like any slow subscriber. Invariant: at most
  * `concurrency` calls of the handler are running, across reconnects too.
  */
-import { GrapevineError } from '../core/errors.ts'
-import type { ClientId } from '../core/ids.ts'
-import { ThrottledLog } from '../core/logging/throttled-log.ts'
-import type { Timer } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { QoS } from '../core/qos.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { ClientId } from '../../core/ids.ts'
+import { ThrottledLog } from '../../core/logging/throttled-log.ts'
+import type { Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { QoS } from '../../core/qos.ts'
 import { InProcessClient, type InProcessPorts } from '../mqtt/in-process/in-process-client.ts'
 import type { ReceivedMessage } from '../mqtt/in-process/messages.ts'
 import { reason } from '../mqtt/reason-codes.ts'

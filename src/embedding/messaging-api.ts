@@ -1,4 +1,4 @@
-import type { QoS } from '../core/qos.ts'
+import type { QoS } from '../../core/qos.ts'
 import type { OutgoingMessage, ReceivedMessage } from '../mqtt/in-process/messages.ts'
 
 /** Handles one message, which is acknowledged on success. An error is logged, and a durable queue then retries. */

@@ -1,5 +1,5 @@
-import { GrapevineError } from '../core/errors.ts'
-import { topicFilterFault } from '../core/topic.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import { topicFilterFault } from '../../core/topic.ts'
 import { InProcessClient, nodeUnavailable } from '../mqtt/in-process/in-process-client.ts'
 import { MessageEncoder, type OutgoingMessage } from '../mqtt/in-process/messages.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'

@@ -1,4 +1,4 @@
-import type { Clock } from '../core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 
 /** A batch ends in the first event loop turn after this time, even if connections keep arriving. */
 const BATCH_MS_MAX = 4

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { limits } from '../core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import type { ListenerComponents } from './listener.ts'
 import { parseProxyHeader, type ProxyHeader } from './proxy-header.ts'
 import { remoteOf, setRemote } from './remote-address.ts'

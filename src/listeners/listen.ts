@@ -7,10 +7,10 @@ import {
   type Server as TlsServer,
   type TlsOptions as TlsServerOptions,
 } from 'node:tls'
-import { ThrottledLog } from '../core/logging/throttled-log.ts'
-import { GrapevineError, systemErrorCode } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
-import type { ByteStream } from '../core/ports/byte-stream.ts'
+import { ThrottledLog } from '../../core/logging/throttled-log.ts'
+import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
+import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
 import { isHandedOver, listenerKey } from './handed-sockets.ts'

@@ -1,6 +1,6 @@
 import type { TLSSocket } from 'node:tls'
-import type { EndCause, EndedConnection } from '../core/logging/connection-end-log.ts'
-import { errorMessage, systemErrorCode } from '../core/errors.ts'
+import type { EndCause, EndedConnection } from '../../core/logging/connection-end-log.ts'
+import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { certificateFault } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
 

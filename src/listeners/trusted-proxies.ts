@@ -1,5 +1,5 @@
 import { BlockList, isIP, SocketAddress } from 'node:net'
-import { addressOf } from '../core/address-of.ts'
+import { addressOf } from '../../core/address-of.ts'
 
 /** A set of proxy addresses and CIDR networks, such as 10.0.0.0/8. */
 export class TrustedProxies {

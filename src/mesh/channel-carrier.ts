@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import type { Stream } from '@libp2p/interface'
-import type { ByteStream } from '../core/ports/byte-stream.ts'
+import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { LeanStream } from './lean-muxer.ts'
 
 /** The byte stream underneath a channel. */

@@ -1,4 +1,4 @@
-import { errorMessage } from '../core/errors.ts'
+import { errorMessage } from '../../core/errors.ts'
 import type { ChannelCarrier } from './channel-carrier.ts'
 import { FrameReader } from './frame-reader.ts'
 import { FrameWriter } from './frame-writer.ts'

@@ -1,4 +1,4 @@
-import { limits } from '../core/limits.ts'
+import { limits } from '../../core/limits.ts'
 
 const LENGTH_BYTES = 4
 const NO_BYTES = new Uint8Array(0)

@@ -1,5 +1,5 @@
-import type { Incarnation, NodeId } from '../core/ids.ts'
-import type { PeerChannel } from '../core/ports/peer-transport.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { PeerChannel } from '../../core/ports/peer-transport.ts'
 
 /** Increment on any incompatible change to WIRE.md. */
 export const LINK_WIRE_VERSION = 1

@@ -1,6 +1,6 @@
 import { generateKeyPair, privateKeyFromProtobuf, privateKeyToProtobuf } from '@libp2p/crypto/keys'
 import type { PrivateKey } from '@libp2p/interface'
-import { GrapevineError } from '../core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 
 /** Generates an Ed25519 host key in protobuf form. It determines the peer id, so keep it with the data directory. */
 export async function generateHostKey(): Promise<Uint8Array> {

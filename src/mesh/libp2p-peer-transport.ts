@@ -1,9 +1,14 @@
-import { limits } from '../core/limits.ts'
-import type { Incarnation, NodeId } from '../core/ids.ts'
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { PeerAddress, PeerChannel, PeerListener, PeerTransport } from '../core/ports/peer-transport.ts'
-import type { Random } from '../core/ports/random.ts'
+import { limits } from '../../core/limits.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type {
+  PeerAddress,
+  PeerChannel,
+  PeerListener,
+  PeerTransport,
+} from '../../core/ports/peer-transport.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, decodeHello, optionalChannel, peerChannels } from './hello-codec.ts'

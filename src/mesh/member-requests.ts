@@ -4,11 +4,11 @@
  * The mesh host accepts only members, so every caller is a member.
  */
 import type { Stream } from '@libp2p/interface'
-import { errorMessage, GrapevineError } from '../core/errors.ts'
-import type { NodeId } from '../core/ids.ts'
-import { limits } from '../core/limits.ts'
-import type { MemberRequests } from '../core/ports/member-requests.ts'
-import type { PeerAddress } from '../core/ports/peer-transport.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { NodeId } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import type { MeshHost } from './mesh-host.ts'

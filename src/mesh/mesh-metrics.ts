@@ -1,5 +1,5 @@
 import type { MeshStats } from './peer-connector.ts'
-import type { Metric } from '../core/ports/operator/node-status.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
 
 export function meshMetrics({ stats }: { readonly stats: Readonly<MeshStats> }): Metric[] {
   const counter = (name: string, help: string, read: () => number): Metric => ({

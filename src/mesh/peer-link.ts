@@ -1,4 +1,4 @@
-import { type PeerAddress, type PeerChannel, peerFeatures } from '../core/ports/peer-transport.ts'
+import { type PeerAddress, type PeerChannel, peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { ChannelStream } from './channel-stream.ts'
 import { encodeReady, decodeHello, isReady, peerChannels } from './hello-codec.ts'
 import type { Hello } from './hello-codec.ts'

@@ -1,4 +1,4 @@
-import type { PeerAddress, PeerChannel } from '../core/ports/peer-transport.ts'
+import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.ts'
 import type { ChannelStream } from './channel-stream.ts'
 
 /** A means of reaching peers: libp2p, or Unix sockets between the nodes on one machine. */

@@ -1,5 +1,5 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
-import type { PeerChannel } from '../core/ports/peer-transport.ts'
+import type { PeerChannel } from '../../core/ports/peer-transport.ts'
 import { peerChannels } from './hello-codec.ts'
 
 const CHALLENGE_BYTES = 32

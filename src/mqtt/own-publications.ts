@@ -5,10 +5,10 @@
  * It validates nothing. Callers can wait until the journal has committed and, at QoS ≥ 1, each destination node, or the outbox for it, has
  * the message.
  */
-import type { Acceptance } from '../core/ports/routing.ts'
-import type { Publication } from '../core/publication.ts'
-import type { QoS } from '../core/qos.ts'
-import { isQueueFilter } from '../core/queue-names.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
+import type { Publication } from '../../core/publication.ts'
+import type { QoS } from '../../core/qos.ts'
+import { isQueueFilter } from '../../core/queue-names.ts'
 import type { MqttServices } from './mqtt-services.ts'
 
 const ignoredAcceptance: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }

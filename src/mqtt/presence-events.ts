@@ -5,11 +5,11 @@
  * every other event of an incarnation; a crash report (`disconnected` with the reason `node_down`) precedes that client's next `connected`
  * event on this node.
  */
-import { addressOf } from '../core/address-of.ts'
-import type { ClientId } from '../core/ids.ts'
-import type { EndCause } from '../core/logging/connection-end-log.ts'
-import type { SessionRecord, StoredSession } from '../core/ports/storage/session-journal.ts'
-import { queueNameOf } from '../core/queue-names.ts'
+import { addressOf } from '../../core/address-of.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { EndCause } from '../../core/logging/connection-end-log.ts'
+import type { SessionRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
+import { queueNameOf } from '../../core/queue-names.ts'
 import type { ClientConnection } from './connection/client-connection.ts'
 import type { ConnectRequest } from './connection/connect-request.ts'
 import type { MqttServices } from './mqtt-services.ts'

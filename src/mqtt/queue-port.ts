@@ -1,6 +1,6 @@
 /** The interface through which connections, handlers and sessions use durable queues. `ClientQueues` implements it. */
-import type { ClientId, FencingToken } from '../core/ids.ts'
-import type { Publication } from '../core/publication.ts'
+import type { ClientId, FencingToken } from '../../core/ids.ts'
+import type { Publication } from '../../core/publication.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
 import type { ClientConnection } from './connection/client-connection.ts'
 import type { ConnectionServices } from './connection/connection-services.ts'

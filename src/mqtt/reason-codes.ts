@@ -1,5 +1,5 @@
 import type { PacketFault } from './wire/packet-types.ts'
-import type { EndCause } from '../core/logging/connection-end-log.ts'
+import type { EndCause } from '../../core/logging/connection-end-log.ts'
 
 /** A subset of the MQTT 5 reason codes (section 2.4), named as in the specification. */
 export const reason = {

@@ -4,7 +4,7 @@
  *
  * Only local subscribers receive them. Unchanged values are not republished.
  */
-import type { Timer } from '../core/ports/clock.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import { MovingLoad } from './load-average.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { brokerMessage } from './own-publications.ts'

@@ -18,24 +18,24 @@ import type { SharedGroups } from '../../routing/index/shared-groups.ts'
 import type { BatchSender } from '../../routing/retained/batch-sender.ts'
 import type { RetainedPlacement } from '../../routing/retained/retained-placement.ts'
 import type { RetainedSync } from '../../routing/retained/retained-sync.ts'
-import { errorMessage, GrapevineError } from '../core/errors.ts'
-import type { AccessPolicy } from '../core/ports/access-policy.ts'
-import type { ByteStream } from '../core/ports/byte-stream.ts'
-import type { Timer } from '../core/ports/clock.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { AccessPolicy } from '../../core/ports/access-policy.ts'
+import type { ByteStream } from '../../core/ports/byte-stream.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import {
   FAILOVER_VERSION,
   JOURNAL_VERSION,
   type Member,
   type MemberReplica,
-} from '../core/ports/membership.ts'
+} from '../../core/ports/membership.ts'
 import type {
   ClusterStatus,
   Metric,
   NodeStatusSource,
   ReadinessCheck,
-} from '../core/ports/operator/node-status.ts'
-import type { Timeline } from '../core/timeline.ts'
-import { counted } from '../core/plural.ts'
+} from '../../core/ports/operator/node-status.ts'
+import type { Timeline } from '../../core/timeline.ts'
+import { counted } from '../../core/plural.ts'
 import type { InboundLinks } from '../mqtt/bridges/inbound-links.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import type { Session } from '../mqtt/session/session.ts'

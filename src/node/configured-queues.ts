@@ -2,9 +2,9 @@
  * Holds back all publishers of a starting node until it routes to the queues and connectors in its configuration. Only a serving node
  * creates partitions, so without this wait the first messages could be acknowledged and miss them.
  */
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { ReadinessCheck } from '../core/ports/operator/node-status.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
 
 const POLL_MS = 20
 /** The wait is bounded, because a queue may be impossible to create, as while a member runs an older release. */

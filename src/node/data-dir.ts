@@ -2,8 +2,8 @@ import { createHash, randomUUID } from 'node:crypto'
 import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
-import type { NodeId } from '../core/ids.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { NodeId } from '../../core/ids.ts'
 
 /** The owner of a data directory. Data of another cluster, node or coordination store must never be mixed in. */
 export interface DataDirIdentity {

@@ -1,6 +1,6 @@
-import type { AccessPolicy } from '../core/ports/access-policy.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import { errorMessage } from '../core/errors.ts'
+import type { AccessPolicy } from '../../core/ports/access-policy.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import { errorMessage } from '../../core/errors.ts'
 
 interface Reloadable {
   /** Reads the certificates, and returns a function that puts them into effect. */

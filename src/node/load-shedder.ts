@@ -3,10 +3,10 @@
  * overload lasts. Both continue at a reduced rate. Shedding ends with the first sample whose delay is at most `DELAY_MS_MAX`. Background
  * work also pauses after `noteUrgentWork`.
  */
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { LoadShedding } from '../core/ports/load-shedding.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { Metric } from '../core/ports/operator/node-status.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { LoadShedding } from '../../core/ports/load-shedding.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
 
 type Client = Parameters<LoadShedding['admitsConnect']>[0]
 

@@ -1,7 +1,7 @@
-import { GrapevineError } from '../core/errors.ts'
-import type { Gossip } from '../core/ports/gossip.ts'
-import type { MemberRequests } from '../core/ports/member-requests.ts'
-import type { PeerTransport } from '../core/ports/peer-transport.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Gossip } from '../../core/ports/gossip.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 
 /** A node's connections to the other members. */
 export interface Mesh {

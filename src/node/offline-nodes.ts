@@ -10,9 +10,9 @@ import type { OfflineInterest } from '../../gossip/offline-interest.ts'
 import type { KeptInterest } from '../../routing/index/kept-interest.ts'
 import type { ForwardPeers } from '../../routing/forward/forward-peers.ts'
 import type { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
-import type { NodeId } from '../core/ids.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 
 interface OfflineNodesContext {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'knownNodes'>

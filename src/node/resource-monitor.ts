@@ -8,10 +8,10 @@
  * Heap usage includes garbage, but garbage alone rarely makes the heap full: V8 aims to collect no later than halfway between the live size
  * at the last collection and the limit, which is below `HEAP_FULL` unless about two thirds of the limit were live.
  */
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { Metric } from '../core/ports/operator/node-status.ts'
-import type { Resources, Capacity } from '../core/ports/capacity.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Resources, Capacity } from '../../core/ports/capacity.ts'
 
 const INTERVAL_MS = 250
 /** Maximum reads of `isFull` or `isExhausted` between heap checks. If each admits a 64 KiB topic, the heap grows by only a few MB. */

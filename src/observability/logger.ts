@@ -5,7 +5,7 @@ import {
   type DestinationStream,
   type Logger as PinoLogger,
 } from 'pino'
-import type { LogFields, Logger } from '../core/ports/logger.ts'
+import type { LogFields, Logger } from '../../core/ports/logger.ts'
 
 export interface LoggerOptions {
   readonly level: 'debug' | 'info' | 'warn' | 'error'

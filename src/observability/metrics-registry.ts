@@ -3,7 +3,7 @@ import type {
   Metric,
   NodeStatusSource,
   NumberMetric,
-} from '../core/ports/operator/node-status.ts'
+} from '../../core/ports/operator/node-status.ts'
 import { LoopDelay } from './loop-delay.ts'
 
 /** One node's metrics in the Prometheus text format. */

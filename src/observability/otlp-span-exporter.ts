@@ -3,9 +3,9 @@ import { SpanKind, SpanStatusCode, TraceFlags, type HrTime, type SpanContext } f
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { resourceFromAttributes, type Resource } from '@opentelemetry/resources'
 import { BatchSpanProcessor, type ReadableSpan } from '@opentelemetry/sdk-trace'
-import { errorMessage } from '../core/errors.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { FinishedSpan, SpanExporter } from '../core/ports/tracing.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { FinishedSpan, SpanExporter } from '../../core/ports/tracing.ts'
 
 export interface OtlpOptions {
   /** The collector's trace endpoint, such as http://127.0.0.1:4318/v1/traces. */

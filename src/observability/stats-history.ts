@@ -1,4 +1,4 @@
-import type { Metric } from '../core/ports/operator/node-status.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
 import { LoopDelay } from './loop-delay.ts'
 
 export const STATS_INTERVAL_MS = 2000

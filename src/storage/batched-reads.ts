@@ -1,4 +1,4 @@
-import type { Store } from '../core/ports/storage/store.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 
 interface Batch {
   readonly keys: string[]

@@ -1,4 +1,4 @@
-import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
+import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 
 /**
  * The writer shared by all journals of one store, so that changes to several of them can form one batch.

@@ -2,8 +2,8 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isMainThread } from 'node:worker_threads'
 import { Level } from 'level'
-import { errorMessage, GrapevineError, systemErrorCode } from '../core/errors.ts'
-import type { StorePage } from '../core/ports/storage/store.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import type { StorePage } from '../../core/ports/storage/store.ts'
 import { findLogDamage } from './level-log-check.ts'
 
 /**

@@ -1,6 +1,6 @@
 import { access, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errorMessage, systemErrorCode } from '../core/errors.ts'
+import { errorMessage, systemErrorCode } from '../../core/errors.ts'
 import { parseLog, type LogContent } from './level-log.ts'
 
 const LOG_FILE = /^\d+\.log$/

@@ -9,8 +9,8 @@ import { availableParallelism } from 'node:os'
 import type * as threads from 'node:worker_threads'
 import { Worker } from 'node:worker_threads'
 import type { Level } from 'level'
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { StorePage } from '../core/ports/storage/store.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { StorePage } from '../../core/ports/storage/store.ts'
 import { isSharedWithThreads, type LevelDatabase, readPage } from './level-database.ts'
 
 type Request = readonly [from: string, to: string, max: number]

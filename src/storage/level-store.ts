@@ -1,14 +1,14 @@
 import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
-import { errorMessage, GrapevineError } from '../core/errors.ts'
-import type { Clock, Timer } from '../core/ports/clock.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   Store,
   StoreOpenings,
   StoreOperation,
   StorePage,
   WriteTrailer,
-} from '../core/ports/storage/store.ts'
+} from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
 import { lastOpening, levelReadError, openLevel, readPage, type LevelDatabase } from './level-database.ts'
 import { LevelPageThread } from './level-page-thread.ts'

@@ -1,5 +1,5 @@
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
 import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'

@@ -1,5 +1,5 @@
-import type { Clock } from '../core/ports/clock.ts'
-import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
 
 interface MemoryStoreOptions {

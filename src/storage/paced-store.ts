@@ -1,5 +1,5 @@
-import { limits } from '../core/limits.ts'
-import type { Store, StoreOperation, StorePage } from '../core/ports/storage/store.ts'
+import { limits } from '../../core/limits.ts'
+import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
 import { SequencedStore } from './commit-progress.ts'
 
 type Batch = readonly StoreOperation[]

@@ -1,4 +1,4 @@
-import type { Store, StorePage } from '../core/ports/storage/store.ts'
+import type { Store, StorePage } from '../../core/ports/storage/store.ts'
 
 /** Rows per page: a few milliseconds of decoding. */
 const PAGE_ROWS = 2000

@@ -1,5 +1,5 @@
-import type { MessageId, Publication } from '../core/publication.ts'
-import type { QoS } from '../core/qos.ts'
+import type { MessageId, Publication } from '../../core/publication.ts'
+import type { QoS } from '../../core/qos.ts'
 import { bit, bodyEnd, corrupt, hasBit } from './record-seal.ts'
 
 /*

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib'
-import { GrapevineError } from '../core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 
 /*
  * The checksummed envelope of every journal record.

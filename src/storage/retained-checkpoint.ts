@@ -7,11 +7,11 @@
  * Invariant: if the head names the store's previous opening, its segments yield exactly the entries of the retained rows. A program that
  * does not maintain the checkpoint, such as an older release, makes it stale by opening the store.
  */
-import { errorMessage } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { RetainedState } from '../core/ports/retained.ts'
-import type { Store, StoreOperation } from '../core/ports/storage/store.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { RetainedState } from '../../core/ports/retained.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { pagesOf } from './pages.ts'
 import { hasValidChecksum } from './record-seal.ts'
 import {

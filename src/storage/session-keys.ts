@@ -1,6 +1,6 @@
-import { decimal } from '../core/decimal.ts'
-import type { ClientId } from '../core/ids.ts'
-import type { MessageId } from '../core/publication.ts'
+import { decimal } from '../../core/decimal.ts'
+import type { ClientId } from '../../core/ids.ts'
+import type { MessageId } from '../../core/publication.ts'
 import { corrupt } from './record-seal.ts'
 
 /*

@@ -1,6 +1,6 @@
 /** Assembles the sessions of a journal from its rows, which must arrive in key order (session-keys.ts). */
-import { PositionSet } from '../core/collections/position-set.ts'
-import { limits } from '../core/limits.ts'
+import { PositionSet } from '../../core/collections/position-set.ts'
+import { limits } from '../../core/limits.ts'
 import type {
   KnownRecord,
   ReceivedRecord,
@@ -8,9 +8,9 @@ import type {
   StoredSession,
   SubscriptionRecord,
   WillRecord,
-} from '../core/ports/storage/session-journal.ts'
-import type { StorePage } from '../core/ports/storage/store.ts'
-import { queuedBytes, type MessageId, type Publication } from '../core/publication.ts'
+} from '../../core/ports/storage/session-journal.ts'
+import type { StorePage } from '../../core/ports/storage/store.ts'
+import { queuedBytes, type MessageId, type Publication } from '../../core/publication.ts'
 import { corrupt } from './record-seal.ts'
 import { filterOfKey, LIST_FILTER, parseKey, type SessionKey } from './session-keys.ts'
 import {
@@ -23,7 +23,7 @@ import {
   decodeWill,
 } from './session-record-codec.ts'
 import { SessionRows } from './session-rows.ts'
-import { isPlainList, listSize, parseList } from '../core/subscription-list.ts'
+import { isPlainList, listSize, parseList } from '../../core/subscription-list.ts'
 import { SubscriptionRows } from './subscription-rows.ts'
 
 interface PartialSession extends StoredSession {

@@ -7,7 +7,7 @@ import type {
   StoredSession,
   SubscriptionRecord,
   WillRecord,
-} from '../core/ports/storage/session-journal.ts'
+} from '../../core/ports/storage/session-journal.ts'
 import {
   PUBLICATION_BYTES_MIN,
   publicationBytes,

@@ -1,7 +1,7 @@
-import type { ClientId } from '../core/ids.ts'
-import { PositionSet } from '../core/collections/position-set.ts'
-import type { FilterSource, SubscriptionLayout } from '../core/ports/storage/session-journal.ts'
-import type { StoreOperation } from '../core/ports/storage/store.ts'
+import type { ClientId } from '../../core/ids.ts'
+import { PositionSet } from '../../core/collections/position-set.ts'
+import type { FilterSource, SubscriptionLayout } from '../../core/ports/storage/session-journal.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { clientPrefix, queuedKey, receivedKey, sessionKey, willKey, type Slot } from './session-keys.ts'
 import { SubscriptionRows } from './subscription-rows.ts'
 

@@ -1,7 +1,7 @@
-import { errorMessage } from '../core/errors.ts'
-import type { EpochMark, EpochMemory } from '../core/ports/storage/epoch-memory.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { Store } from '../core/ports/storage/store.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { EpochMark, EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'
 
 const KEY = 'coordination/epoch'

@@ -1,5 +1,5 @@
-import type { Logger } from '../core/ports/logger.ts'
-import type { Store } from '../core/ports/storage/store.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import { deleteReplicated } from './replication/replicated-keys.ts'
 import { JournalWriter } from './journal-writer.ts'
 import { RetainedCheckpoint, type CheckpointDisk } from './retained-checkpoint.ts'

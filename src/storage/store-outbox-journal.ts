@@ -1,5 +1,5 @@
-import type { NodeId } from '../core/ids.ts'
-import type { OutboxJournal, OutboxRecord } from '../core/ports/storage/outbox-journal.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { OutboxJournal, OutboxRecord } from '../../core/ports/storage/outbox-journal.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { writeText } from './publication-codec.ts'
 import { allocate, BODY_AT, bodyEnd, corrupt, seal, unseal } from './record-seal.ts'

@@ -1,5 +1,5 @@
-import type { RetainedEntry, RetainedJournal, RetainedState } from '../core/ports/retained.ts'
-import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../core/retained-coverage.ts'
+import type { RetainedEntry, RetainedJournal, RetainedState } from '../../core/ports/retained.ts'
+import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../core/retained-coverage.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'
 import {

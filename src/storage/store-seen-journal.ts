@@ -1,6 +1,6 @@
-import type { Incarnation } from '../core/ids.ts'
-import { limits } from '../core/limits.ts'
-import type { SeenEarlier, SeenId, SeenJournal } from '../core/ports/storage/seen-journal.ts'
+import type { Incarnation } from '../../core/ids.ts'
+import { limits } from '../../core/limits.ts'
+import type { SeenEarlier, SeenId, SeenJournal } from '../../core/ports/storage/seen-journal.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { allocate, bodyEnd, seal, unseal } from './record-seal.ts'
 

@@ -1,7 +1,7 @@
-import { PositionSet } from '../core/collections/position-set.ts'
-import { limits } from '../core/limits.ts'
-import type { MessageId } from '../core/publication.ts'
-import type { ClientId } from '../core/ids.ts'
+import { PositionSet } from '../../core/collections/position-set.ts'
+import { limits } from '../../core/limits.ts'
+import type { MessageId } from '../../core/publication.ts'
+import type { ClientId } from '../../core/ids.ts'
 import type {
   OrphanSetId,
   FilterSource,
@@ -17,8 +17,8 @@ import type {
   SubscriptionLayout,
   SubscriptionRecord,
   WillRecord,
-} from '../core/ports/storage/session-journal.ts'
-import type { StoreOperation } from '../core/ports/storage/store.ts'
+} from '../../core/ports/storage/session-journal.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { BatchedReads } from './batched-reads.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { pagesOf } from './pages.ts'

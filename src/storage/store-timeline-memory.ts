@@ -1,4 +1,4 @@
-import type { TimelineMark, TimelineMemory } from '../core/ports/storage/timeline-memory.ts'
+import type { TimelineMark, TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
 import type { JournalWriter } from './journal-writer.ts'
 import { allocate, BODY_AT, bodyEnd, seal, unseal } from './record-seal.ts'
 

@@ -2,11 +2,11 @@ import type {
   FilterSource,
   SubscriptionLayout,
   SubscriptionRecord,
-} from '../core/ports/storage/session-journal.ts'
-import type { StoreOperation } from '../core/ports/storage/store.ts'
+} from '../../core/ports/storage/session-journal.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { subscriptionKey, subscriptionListKey } from './session-keys.ts'
 import { encodeSubscription, encodeSubscriptionList } from './session-record-codec.ts'
-import { formatList, LIST_ENTRIES_MAX, parseList } from '../core/subscription-list.ts'
+import { formatList, LIST_ENTRIES_MAX, parseList } from '../../core/subscription-list.ts'
 
 /**
  * The stored subscriptions of one session: either one list row (subscription-list.ts) or one row for each subscription, never both.

@@ -1,4 +1,4 @@
-import type { StoreOperation } from '../core/ports/storage/store.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 
 /** A group with fewer operations is always coalesced. */
 const LARGE_GROUP_OPERATIONS = 32

@@ -1,6 +1,6 @@
 import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks' // the global is an accessor, which is slower
-import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 
 /** Longest delay that `setTimeout` supports; a longer one fires immediately. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1

@@ -1,5 +1,5 @@
 import { randomFillSync } from 'node:crypto'
-import type { Random } from '../core/ports/random.ts'
+import type { Random } from '../../core/ports/random.ts'
 
 /** Bytes generated at a time, because the cost per call far exceeds the cost per byte. */
 const POOL_BYTES = 16 * 1024

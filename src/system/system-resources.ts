@@ -1,7 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import type { Resources } from '../core/ports/capacity.ts'
+import type { Resources } from '../../core/ports/capacity.ts'
 
 /** Measures this process's heap and the file system that holds a directory. */
 export class SystemResources implements Resources {

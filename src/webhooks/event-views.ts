@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer'
-import { isInProcessId } from '../core/in-process.ts'
-import type { ClientEvent } from '../core/ports/operator/client-events.ts'
-import type { WebhookEvent } from '../core/ports/operator/node-events.ts'
-import type { Publication } from '../core/publication.ts'
+import { isInProcessId } from '../../core/in-process.ts'
+import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
+import type { WebhookEvent } from '../../core/ports/operator/node-events.ts'
+import type { Publication } from '../../core/publication.ts'
 
 /** The fields of an event other than `event`, `atMs` and `nodeId`. docs/WEBHOOKS.md has the schemas. */
 export type EventFields = Readonly<Record<string, string | number | boolean | null | undefined>>

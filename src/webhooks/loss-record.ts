@@ -1,6 +1,6 @@
-import { errorMessage } from '../core/errors.ts'
-import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { errorMessage } from '../../core/errors.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { isLoss, type Loss, type WebhookTarget } from './webhook-target.ts'
 
 /** A short string that is persisted across restarts. Writing undefined deletes it. */

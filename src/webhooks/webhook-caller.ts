@@ -1,5 +1,5 @@
 import { HttpCaller } from '../auth/http-caller.ts'
-import type { Clock } from '../core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 
 const TIMEOUT_MS = 10_000
 

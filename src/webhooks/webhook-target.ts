@@ -1,10 +1,10 @@
 import type { HttpCaller } from '../auth/http-caller.ts'
-import { Backoff } from '../core/backoff.ts'
-import { errorMessage } from '../core/errors.ts'
-import { limits } from '../core/limits.ts'
-import type { Clock } from '../core/ports/clock.ts'
-import type { Logger } from '../core/ports/logger.ts'
-import type { Random } from '../core/ports/random.ts'
+import { Backoff } from '../../core/backoff.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
 import { signatureHeaders, signingKey } from './signature.ts'
 
 /** An event in the send queue. It is serialized only when it is sent. */

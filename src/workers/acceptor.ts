@@ -3,8 +3,8 @@
  * hands over the socket with the bytes read. It validates nothing: invalid or silent connections also go to a worker if they stay open.
  */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
-import { limits } from '../core/limits.ts'
-import type { Clock } from '../core/ports/clock.ts'
+import { limits } from '../../core/limits.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type { ListenerComponents } from '../listeners/listener.ts'
 import { withDescriptorReserve } from '../listeners/open-files.ts'
 import { remoteOf } from '../listeners/remote-address.ts'

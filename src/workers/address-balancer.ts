@@ -1,4 +1,4 @@
-import type { Clock } from '../core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import { preferredWorker } from './preferred-worker.ts'
 
 /** An address that opens more connections than this in one period is treated as shared, like that of a NAT gateway or load balancer. */

@@ -1,4 +1,4 @@
-import { addressOf } from '../core/address-of.ts'
+import { addressOf } from '../../core/address-of.ts'
 import { isHandedOver } from '../listeners/handed-sockets.ts'
 import type { ListenerOptions } from '../listeners/listener.ts'
 import { parseProxyHeader } from '../listeners/proxy-header.ts'

@@ -1,5 +1,5 @@
 import { createServer, type AddressInfo } from 'node:net'
-import { systemErrorCode } from '../core/errors.ts'
+import { systemErrorCode } from '../../core/errors.ts'
 
 /** Briefly binds `port`, or a free port for 0, and returns its number. Rejects with the system error. */
 export function reservePort(host: string, port: number, reusePort = false): Promise<number> {

@@ -2,7 +2,7 @@
 import { mkdtemp, open, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
-import { errorMessage, GrapevineError } from '../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
 
 const FALLBACK_PREFIX = 'sockets-'
 /** A socket path may have 103 bytes on macOS and 107 on Linux; this leaves room for a short socket name such as `.coordination`. */

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import { RestartBackoff } from './restart-backoff.ts'
 
 /** The supervisor's view of a process, backed by `node:child_process` or a test double. */

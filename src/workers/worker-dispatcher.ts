@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
-import type { Clock } from '../core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type { AcceptedConnection } from './acceptor.ts'
 import { AddressBalancer } from './address-balancer.ts'
 import type { Affinity } from './affinity.ts'

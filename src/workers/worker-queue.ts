@@ -3,7 +3,7 @@
  * is leaked.
  */
 import type { ChildProcess } from 'node:child_process'
-import type { Clock, Timer } from '../core/ports/clock.ts'
+import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
 import { handleOf, type SocketHandle } from '../listeners/socket-handle.ts'

@@ -1,6 +1,6 @@
 import { type Machine, WORKER_BYTES_MIN, workersInMemory } from '../config/worker-count.ts'
-import { GrapevineError } from '../core/errors.ts'
-import type { Logger } from '../core/ports/logger.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { RAISE_FILE_LIMIT_HINT } from '../listeners/open-files.ts'
 
 /** Descriptors that a worker needs for itself and a few clients, excluding its links to other workers. */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { Agent, get } from 'node:http'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { NodeControl } from '../../src/core/ports/operator/node-control.ts'
-import type { NodeStatusSource } from '../../src/core/ports/operator/node-status.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { NodeControl } from '../../core/ports/operator/node-control.ts'
+import type { NodeStatusSource } from '../../core/ports/operator/node-status.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import { adminOptions, census, duties, FakeControl, FakeNode, idle, localSession } from './fake-node.ts'
 

@@ -1,7 +1,7 @@
 import type { AdminServerOptions } from '../../src/admin/admin-server.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { MemberRequests } from '../../src/core/ports/member-requests.ts'
-import type { BanControl } from '../../src/core/ports/operator/bans.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { MemberRequests } from '../../core/ports/member-requests.ts'
+import type { BanControl } from '../../core/ports/operator/bans.ts'
 import type {
   MessageControl,
   OperatorMessage,
@@ -10,10 +10,10 @@ import type {
   RetainedPage,
   RetainedQuery,
   WholeRetained,
-} from '../../src/core/ports/operator/message-control.ts'
-import { connectorQueue } from '../../src/core/connector-queue.ts'
-import type { QueueControl, QueueStatus } from '../../src/core/ports/queues.ts'
-import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../src/core/ports/subscription-mode.ts'
+} from '../../core/ports/operator/message-control.ts'
+import { connectorQueue } from '../../core/connector-queue.ts'
+import type { QueueControl, QueueStatus } from '../../core/ports/queues.ts'
+import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 import type {
   DrainAnswer,
   DrainOptions,
@@ -26,7 +26,7 @@ import type {
   SessionDetails,
   SessionPage,
   SessionQuery,
-} from '../../src/core/ports/operator/node-control.ts'
+} from '../../core/ports/operator/node-control.ts'
 import type {
   ExplainQuery,
   Explanation,
@@ -35,14 +35,14 @@ import type {
   RoutesQuery,
   RouteTable,
   RoutingControl,
-} from '../../src/core/ports/operator/routing-control.ts'
-import type { FinishedSpan, TraceControl, TracePage, TraceRequest } from '../../src/core/ports/tracing.ts'
-import { topicFilterFault, topicNameFault } from '../../src/core/topic.ts'
+} from '../../core/ports/operator/routing-control.ts'
+import type { FinishedSpan, TraceControl, TracePage, TraceRequest } from '../../core/ports/tracing.ts'
+import { topicFilterFault, topicNameFault } from '../../core/topic.ts'
 import type {
   ClusterStatus,
   NodeStatusSource,
   ReadinessCheck,
-} from '../../src/core/ports/operator/node-status.ts'
+} from '../../core/ports/operator/node-status.ts'
 import { parseProxyHeader } from '../../src/listeners/proxy-header.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

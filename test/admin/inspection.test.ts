@@ -4,7 +4,7 @@ import type { SessionDetailsView } from '../../src/admin/routes/control-schemas.
 import type { StatsView } from '../../src/admin/routes/stats-routes.ts'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import type { TopicsView } from '../../src/admin/routes/topic-routes.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'

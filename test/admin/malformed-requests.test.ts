@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
-import type { LogFields } from '../../src/core/ports/logger.ts'
+import type { LogFields } from '../../core/ports/logger.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 import { adminOptions } from './fake-node.ts'
 

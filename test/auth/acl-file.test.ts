@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadAclFile } from '../../src/auth/acl-file.ts'
 import { ClientRules } from '../../src/auth/client-rules.ts'
-import type { ClientRights } from '../../src/core/ports/access-policy.ts'
+import type { ClientRights } from '../../core/ports/access-policy.ts'
 
 describe('ACL file', () => {
   let directory = ''

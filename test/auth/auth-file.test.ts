@@ -14,7 +14,7 @@ import { loadPasswords } from '../../src/auth/password-file.ts'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import { loadScramVerifiers } from '../../src/auth/scram/scram-verifier-file.ts'
 import { changeUser } from '../../src/auth/user-file.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

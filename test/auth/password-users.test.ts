@@ -3,7 +3,7 @@ import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { LoginQueue } from '../../src/auth/login-queue.ts'
 import { hashPassword, parsePasswordHash, type PasswordHash } from '../../src/auth/password-hash.ts'
 import { PasswordUsers } from '../../src/auth/password-users.ts'
-import type { Verdict } from '../../src/core/ports/access-policy.ts'
+import type { Verdict } from '../../core/ports/access-policy.ts'
 
 describe('PasswordUsers', () => {
   let users: PasswordUsers

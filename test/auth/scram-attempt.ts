@@ -4,7 +4,7 @@ import { makeVerifier, type ScramVerifier } from '../../src/auth/scram/scram-ver
 import type {
   AuthenticationExchange,
   AuthenticationOutcome,
-} from '../../src/core/ports/enhanced-authentication.ts'
+} from '../../core/ports/enhanced-authentication.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 
 /** Runs one step of an authentication exchange that responds synchronously, and returns its outcome. */

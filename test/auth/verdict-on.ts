@@ -1,4 +1,4 @@
-import type { CredentialSource, Credentials, Verdict } from '../../src/core/ports/access-policy.ts'
+import type { CredentialSource, Credentials, Verdict } from '../../core/ports/access-policy.ts'
 
 /** Returns the source's verdict on a client, by default `c1` from a loopback address. */
 export function verdictOn(source: CredentialSource, client: Partial<Credentials>): Promise<Verdict> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
 import type { ModeStatusView } from '../../src/admin/routes/mode-schemas.ts'
-import type { ModeStatus, PastSwitch, SwitchStatus } from '../../src/core/ports/subscription-mode.ts'
+import type { ModeStatus, PastSwitch, SwitchStatus } from '../../core/ports/subscription-mode.ts'
 import { adminOptions, FakeControl } from '../admin/fake-node.ts'
 import { runCli } from './run-cli.ts'
 

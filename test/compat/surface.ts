@@ -9,7 +9,7 @@ import type { Argv, CommandModule, Options } from 'yargs'
 import { z } from 'zod'
 import { addCommands } from '../../src/cli/commands/all-commands.ts'
 import { configKeys, type ConfigKey } from '../../src/config/config-keys.ts'
-import { errorCodes } from '../../src/core/errors.ts'
+import { errorCodes } from '../../core/errors.ts'
 import { logEvents } from '../support/log-events.ts'
 import { describedMetrics } from '../support/metrics-document.ts'
 

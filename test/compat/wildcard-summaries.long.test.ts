@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { QueuesView } from '../../src/admin/routes/queue-routes.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { ClusterLab } from '../faults/cluster-lab.ts'
 import { LabClient } from '../faults/lab-client.ts'
 import { NetworkLab } from '../support/network-lab.ts'

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { configKeys } from '../../src/config/config-keys.ts'
 import { loadConfig, type ConfigSources } from '../../src/config/load-config.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 
 describe('loadConfig', () => {
   let directory: string

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { ConnectorMessage } from '../../src/core/ports/connectors.ts'
-import type { Delivery } from '../../src/core/ports/queues.ts'
+import type { ConnectorMessage } from '../../core/ports/connectors.ts'
+import type { Delivery } from '../../core/ports/queues.ts'
 import { Sender } from '../../src/mqtt/connectors/sender.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

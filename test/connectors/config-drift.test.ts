@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import type { NodeStatusView } from '../../src/admin/routes/status-schemas.ts'
 import type { NodeConfigInput } from '../../src/config/schema.ts'
-import type { LogFields, Logger } from '../../src/core/ports/logger.ts'
+import type { LogFields, Logger } from '../../core/ports/logger.ts'
 import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
 import { adminRequest, until } from '../data-tools/sample-data.ts'
 import { AnsweringServer } from '../support/answering-server.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import { connectorQueue } from '../../src/core/connector-queue.ts'
-import { ownFeatures, peerFeatures } from '../../src/core/ports/peer-transport.ts'
+import { connectorQueue } from '../../core/connector-queue.ts'
+import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import { defaults } from '../sim/support/queue-stage.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import { ownFeatures, peerFeatures } from '../../src/core/ports/peer-transport.ts'
+import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import { ConnectorStage } from './connector-stage.ts'
 
 describe('The client id of a publisher that is connected to a node other than the connector owner', function () {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { SendFailure, SendResult } from '../../src/core/ports/connectors.ts'
+import type { SendFailure, SendResult } from '../../core/ports/connectors.ts'
 import { PIPELINE, ScriptedSender, SINK, TIMEOUT_MS, type Numbered } from './scripted-sender.ts'
 
 const failure = (outcome: SendFailure['outcome'], rest = {}): SendFailure => ({

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { ByteStream, ByteStreamListener } from '../../src/core/ports/byte-stream.ts'
+import type { ByteStream, ByteStreamListener } from '../../core/ports/byte-stream.ts'
 
 /** The other end of a `ByteStream` under test. */
 export interface ByteStreamPeer {

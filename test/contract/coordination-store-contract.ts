@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { GrapevineError } from '../../src/core/errors.ts'
-import { limits } from '../../src/core/limits.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import { limits } from '../../core/limits.ts'
 import type {
   CoordinationCompare,
   CoordinationEntry,
@@ -9,7 +9,7 @@ import type {
   CoordinationStore,
   CoordinationTransaction,
   CoordinationTransactionResult,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { until, type Harness } from './harness.ts'
 
 const ROOT = '/contract/'

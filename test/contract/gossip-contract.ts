@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { decodeDelta, encodeDeltas, ExactChanges } from '../../gossip/wire/delta-codec.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { Gossip } from '../../src/core/ports/gossip.ts'
+import { limits } from '../../core/limits.ts'
+import type { Gossip } from '../../core/ports/gossip.ts'
 import { until } from './harness.ts'
 import type { Harness } from './harness.ts'
 

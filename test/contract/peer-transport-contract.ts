@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../src/core/limits.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import type { PeerAddress, PeerChannel, PeerTransport } from '../../src/core/ports/peer-transport.ts'
+import { limits } from '../../core/limits.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import type { PeerAddress, PeerChannel, PeerTransport } from '../../core/ports/peer-transport.ts'
 import { until } from './harness.ts'
 import type { Harness } from './harness.ts'
 

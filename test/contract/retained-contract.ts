@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { RetainedEntry, RetainedJournal } from '../../src/core/ports/retained.ts'
-import type { SessionJournal } from '../../src/core/ports/storage/session-journal.ts'
+import type { RetainedEntry, RetainedJournal } from '../../core/ports/retained.ts'
+import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import { until, type Harness } from './harness.ts'
 import { message, plain, session } from './session-journal-contract.ts'
 

@@ -6,8 +6,8 @@ import type {
   StoredSession,
   SubscriptionRecord,
   WillRecord,
-} from '../../src/core/ports/storage/session-journal.ts'
-import type { Publication } from '../../src/core/publication.ts'
+} from '../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../core/publication.ts'
 import { until, type Harness } from './harness.ts'
 
 /** A journal that can be closed and reopened on the same data. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Store, StoreOperation } from '../../src/core/ports/storage/store.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { until, type Harness } from './harness.ts'
 
 /** A store that can be closed and reopened on the same data. */

@@ -3,7 +3,7 @@ import { Bans } from '../../coordination/members/bans.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { CoordinationOperation } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { CutOffStore } from './support/cut-off-store.ts'
 
 describe('bans in a replaced coordination store', () => {

@@ -3,7 +3,7 @@ import { EmbeddedCoordinationStore } from '../../coordination/embedded/embedded-
 import { ObservedStore } from '../../coordination/store/observed-store.ts'
 import { decodeOwnership } from '../../coordination/records/session-record.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
-import type { FencingToken } from '../../src/core/ids.ts'
+import type { FencingToken } from '../../core/ids.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { Claimant, keys, Rig } from './support/claims-rig.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import { until } from '../contract/harness.ts'
 import { LEASE_MARGIN_MS, LEASE_TTL_MS, SimCluster, type SimNode } from './support/sim-cluster.ts'
 

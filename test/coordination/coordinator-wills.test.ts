@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { ClaimRequest } from '../../src/core/ports/session-ownership.ts'
-import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
+import type { ClaimRequest } from '../../core/ports/session-ownership.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from './support/sim-cluster.ts'
 
 const NOTICED_MS = LEASE_TTL_MS + 40_000

@@ -3,9 +3,9 @@ import { requestFailover } from '../../coordination/replication/failover-request
 import { decodeReplicaRecord } from '../../coordination/records/replica-record.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { ReplicaLedger } from '../../src/core/ports/replication/replica-ledger.ts'
-import type { HostedReplica } from '../../src/core/ports/replication/store-replication.ts'
+import { limits } from '../../core/limits.ts'
+import type { ReplicaLedger } from '../../core/ports/replication/replica-ledger.ts'
+import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
 import { LEASE_TTL_MS, SimCluster, SimDisk, type SimNode } from './support/sim-cluster.ts'
 
 const COPY = { nodeId: 'b', name: 'copy-1' }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { readAll } from '../../coordination/records/part-reader.ts'
 import { PartWriter } from '../../coordination/records/part-writer.ts'
-import type { SessionPart, SessionRecord } from '../../src/core/ports/storage/session-journal.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { SessionPart, SessionRecord } from '../../core/ports/storage/session-journal.ts'
+import type { QoS } from '../../core/qos.ts'
 
 const qos = fc.constantFrom<QoS>(0, 1, 2)
 const count = fc.maxSafeNat()

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SessionChannel } from '../../coordination/transfer/session-channel.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 
 describe('SessionChannel', () => {
   let clock: VirtualClock

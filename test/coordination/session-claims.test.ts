@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { StoredOwnership } from '../../coordination/records/session-record.ts'
 import { decodeWill } from '../../coordination/records/will-record.ts'
-import type { ClientId, FencingToken } from '../../src/core/ids.ts'
-import { compareTokens } from '../../src/core/ids.ts'
+import type { ClientId, FencingToken } from '../../core/ids.ts'
+import { compareTokens } from '../../core/ids.ts'
 import { Claimant, keys, Rig, willRecord } from './support/claims-rig.ts'
 
 describe('SessionClaims', () => {

@@ -5,13 +5,13 @@ import { StoreSize } from '../../coordination/store/store-size.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import type {
   CoordinationOperation,
   CoordinationOutcome,
   CoordinationStore,
   CoordinationStoreStatus,
-} from '../../src/core/ports/coordination-store.ts'
+} from '../../core/ports/coordination-store.ts'
 import { coordinationStoreContract } from '../contract/coordination-store-contract.ts'
 import { CutOffStore } from './support/cut-off-store.ts'
 import { RecordingLogger } from './support/recording-logger.ts'

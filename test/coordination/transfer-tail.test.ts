@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import type { MigrationOutcome } from '../../coordination/claims/session-outcome.ts'
 import { TransferTail, type TailPorts } from '../../coordination/transfer/session-transfer-tail.ts'
 import { TailTurns } from '../../coordination/transfer/tail-turns.ts'
-import type { FencingToken } from '../../src/core/ids.ts'
-import type { DepartingSessions } from '../../src/core/ports/session-ownership.ts'
+import type { FencingToken } from '../../core/ids.ts'
+import type { DepartingSessions } from '../../core/ports/session-ownership.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 
 const token = { epoch: 1, revision: 7 }

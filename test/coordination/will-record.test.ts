@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { decodeWill, encodeWill, WILL_BYTES_MAX } from '../../coordination/records/will-record.ts'
-import type { WillRecord } from '../../src/core/ports/storage/session-journal.ts'
+import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
 
 const id = { incarnation: 2 ** 41 + 7, number: 2 ** 48 + 1 }
 

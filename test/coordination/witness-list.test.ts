@@ -3,7 +3,7 @@ import { decodeWitnesses, WitnessList } from '../../coordination/peer-leases/wit
 import { CoordinationKeys, type IncarnationRef } from '../../coordination/records/keys.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { CoordinationStore, CoordinationTransaction } from '../../src/core/ports/coordination-store.ts'
+import type { CoordinationStore, CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 
 const refs = (names: string): IncarnationRef[] => Array.from(names, nodeId => ({ nodeId, incarnation: 1 }))
 const namesOf = (witnesses: readonly IncarnationRef[] = []): string =>

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { decimal } from '../../src/core/decimal.ts'
+import { decimal } from '../../core/decimal.ts'
 
 describe('decimal()', () => {
   it('equals String() around every power of ten, up to the largest safe integer', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { decodePem, decodeText } from '../../src/core/decode-text.ts'
+import { decodePem, decodeText } from '../../core/decode-text.ts'
 
 const text = 'näme: 1\nb: 2\n'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { filterOfShape, shapeOf, shapeOfSummary, summaryGroup } from '../../src/core/filter-shape.ts'
-import { isPartitionRoute, shareOfRoute } from '../../src/core/queue-partitions.ts'
-import { topicMatches } from '../../src/core/topic.ts'
+import { filterOfShape, shapeOf, shapeOfSummary, summaryGroup } from '../../core/filter-shape.ts'
+import { isPartitionRoute, shareOfRoute } from '../../core/queue-partitions.ts'
+import { topicMatches } from '../../core/topic.ts'
 import { filters, topics } from '../support/topic-arbitraries.ts'
 
 describe('filter shapes', () => {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { HASH_POSITIONS, positionsOf, TopicHasher } from '../../src/core/interest-hash.ts'
+import { HASH_POSITIONS, positionsOf, TopicHasher } from '../../core/interest-hash.ts'
 
 /** Yields 240,000 distinct strings that differ only slightly from each other, as real topics do. */
 function* texts(): Iterable<string> {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { BLOOM_BITS_MAX } from '../../src/core/interest-hash.ts'
-import { limits } from '../../src/core/limits.ts'
+import { BLOOM_BITS_MAX } from '../../core/interest-hash.ts'
+import { limits } from '../../core/limits.ts'
 
 /** The target workload: 20 machines with 4 workers each. A worker is one member, with 125,000 sessions of ten subscriptions. */
 const MEMBERS = 80

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { publisherKeyOf, RetainedOrigins } from '../../src/core/retained-origin.ts'
+import { publisherKeyOf, RetainedOrigins } from '../../core/retained-origin.ts'
 
 describe('RetainedOrigins', () => {
   const origins = new RetainedOrigins()

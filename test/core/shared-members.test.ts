@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { announcedMembers, filterOfOffline, offlineFilter } from '../../src/core/shared-members.ts'
-import { topicNameFault } from '../../src/core/topic.ts'
+import { announcedMembers, filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
+import { topicNameFault } from '../../core/topic.ts'
 
 describe('announcements of shared subscription members', () => {
   it('give the exact member count up to 16, and round larger counts down by at most an eighth', () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { TimelineMark, TimelineMemory } from '../../src/core/ports/storage/timeline-memory.ts'
-import { WALL_CLOCK_GAP_MS_MAX, Timeline } from '../../src/core/timeline.ts'
+import type { TimelineMark, TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
+import { WALL_CLOCK_GAP_MS_MAX, Timeline } from '../../core/timeline.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { topicFilterFault, topicNameFault } from '../../src/core/topic.ts'
+import { topicFilterFault, topicNameFault } from '../../core/topic.ts'
 
 describe('The length of a topic name or filter', () => {
   it('is limited to 65,535 bytes of UTF-8', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { NodeMessaging } from '../../src/embedding/node-messaging.ts'
 import type { OutgoingMessage, ReceivedMessage, SubscribeOptions, Subscription } from '../../src/grapevine.ts'
 import { ClientDirectory } from '../../src/mqtt/connection/client-directory.ts'

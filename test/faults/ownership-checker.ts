@@ -1,4 +1,4 @@
-import { compareTokens } from '../../src/core/ids.ts'
+import { compareTokens } from '../../core/ids.ts'
 import type { ConnectionHistory } from './lab-client.ts'
 
 /**

@@ -5,7 +5,7 @@ import { expectedFalsePositiveRate } from '../../sim/capacity/bloom-error.ts'
 import { bloomBitsAfter, bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { BloomRebuild } from '../../gossip/bloom-rebuild.ts'
 import { CountingBloom } from '../../gossip/counting-bloom.ts'
-import { HASH_POSITIONS, positionChecksum, positionsOf, TopicHasher } from '../../src/core/interest-hash.ts'
+import { HASH_POSITIONS, positionChecksum, positionsOf, TopicHasher } from '../../core/interest-hash.ts'
 
 const hasher = new TopicHasher('test')
 

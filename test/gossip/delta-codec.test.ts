@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { applyExactChanges, decodeDelta, encodeDeltas, ExactChanges } from '../../gossip/wire/delta-codec.ts'
 import type { InterestDelta } from '../../gossip/wire/delta-codec.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 
 type Exact = { low: number; high: number; fallen: number | undefined }
 

@@ -1,4 +1,4 @@
-import type { Gossip } from '../../src/core/ports/gossip.ts'
+import type { Gossip } from '../../core/ports/gossip.ts'
 import { gossipContract } from '../contract/gossip-contract.ts'
 import { linkAll, MeshHarness } from '../mesh/mesh-harness.ts'
 

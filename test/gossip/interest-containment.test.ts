@@ -10,7 +10,7 @@ import {
   encodeSegments,
   encodeStreamedDelta,
 } from '../../gossip/wire/interest-frame-codec.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { until } from '../contract/harness.ts'
 import { exactDelta as delta, InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { limits } from '../../src/core/limits.ts'
-import { topicMatches } from '../../src/core/topic.ts'
+import { limits } from '../../core/limits.ts'
+import { topicMatches } from '../../core/topic.ts'
 import { InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
 

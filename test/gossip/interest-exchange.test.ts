@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../src/core/limits.ts'
-import { announcedMembers } from '../../src/core/shared-members.ts'
+import { limits } from '../../core/limits.ts'
+import { announcedMembers } from '../../core/shared-members.ts'
 import { exactDelta as delta, InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
 

@@ -5,17 +5,12 @@ import { SimGossipBus } from '../support/simulated/sim-gossip.ts'
 import type { SimPeerTransport } from '../support/simulated/sim-peer-network.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { Incarnation, NodeId } from '../../src/core/ids.ts'
-import { TopicHasher } from '../../src/core/interest-hash.ts'
-import type { Gossip, GossipListener } from '../../src/core/ports/gossip.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
-import type {
-  LocalGroup,
-  RemoteGroup,
-  RemoteIndex,
-  RemoteNodeInterest,
-} from '../../src/core/ports/routing.ts'
-import { hasWildcard } from '../../src/core/topic.ts'
+import type { Incarnation, NodeId } from '../../core/ids.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
+import type { Gossip, GossipListener } from '../../core/ports/gossip.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import type { LocalGroup, RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../core/ports/routing.ts'
+import { hasWildcard } from '../../core/topic.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import { MemoryLogger } from '../mesh/mesh-harness.ts'
 

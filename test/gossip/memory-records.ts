@@ -1,10 +1,10 @@
-import type { Clock } from '../../src/core/ports/clock.ts'
+import type { Clock } from '../../core/ports/clock.ts'
 import type {
   InterestRecord,
   InterestRecordChange,
   InterestRecords,
   InterestRecordWatcher,
-} from '../../src/core/ports/interest-records.ts'
+} from '../../core/ports/interest-records.ts'
 
 /** In-memory interest records of one node incarnation. A write takes `delayMs`; set `next` to make the next one fail. */
 export class MemoryRecords implements InterestRecords {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { PROPAGATION_BUCKETS_MS } from '../../gossip/interest-stats.ts'
-import type { AppliedLevel } from '../../src/core/ports/routing.ts'
+import type { AppliedLevel } from '../../core/ports/routing.ts'
 import { InterestWorld } from './interest-harness.ts'
 import type { InterestNode } from './interest-harness.ts'
 

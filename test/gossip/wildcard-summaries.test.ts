@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { WildcardSummaries } from '../../gossip/wildcard-summaries.ts'
-import { shapeOfSummary } from '../../src/core/filter-shape.ts'
-import { limits } from '../../src/core/limits.ts'
-import { hasWildcard, topicMatches } from '../../src/core/topic.ts'
+import { shapeOfSummary } from '../../core/filter-shape.ts'
+import { limits } from '../../core/limits.ts'
+import { hasWildcard, topicMatches } from '../../core/topic.ts'
 import { filters, topics } from '../support/topic-arbitraries.ts'
 import { InterestWorld, type InterestNode } from './interest-harness.ts'
 

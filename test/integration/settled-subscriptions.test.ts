@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
 const SUBSCRIBERS = 8

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ByteStream } from '../../src/core/ports/byte-stream.ts'
+import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { listen } from '../../src/listeners/listen.ts'
 import type { ListenerOptions } from '../../src/listeners/listener.ts'
 import { byteStreamContract, type ByteStreamPair } from '../contract/byte-stream-contract.ts'

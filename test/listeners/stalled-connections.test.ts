@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { listen } from '../../src/listeners/listen.ts'
 import type { ListenerOptions } from '../../src/listeners/listener.ts'
 import { Certificates } from './support/certificates.ts'

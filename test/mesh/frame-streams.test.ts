@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { FrameReader } from '../../src/mesh/frame-reader.ts'
 import { FrameWriter } from '../../src/mesh/frame-writer.ts'
 

@@ -7,7 +7,7 @@ import type { PrivateKey, Stream } from '@libp2p/interface'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { encodeDeltas, ExactChanges } from '../../gossip/wire/delta-codec.ts'
 import { gossipTopic } from '../../gossip/gossipsub-adapter.ts'
-import type { PeerAddress } from '../../src/core/ports/peer-transport.ts'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import {
   channelProtocol,
   encodeHello,

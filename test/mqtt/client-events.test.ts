@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../../src/mqtt/session/slow-subscribers.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { connectFrame, field } from '../support/raw-packet.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 import type { MemoryClient } from './support/memory-stream.ts'

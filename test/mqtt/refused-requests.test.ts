@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { ClientRules } from '../../src/auth/client-rules.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
 /** Returns a harness whose ACL allows only the topics below `open/`. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { TopicTreeRetainedIndex } from '../../routing/retained/retained-index.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { LocalSubscription } from '../../src/core/ports/routing.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { LocalSubscription } from '../../core/ports/routing.ts'
+import type { Publication } from '../../core/publication.ts'
 import { RetainedDelivery } from '../../src/mqtt/retained/retained-delivery.ts'
 import { ScanBudget } from '../../src/mqtt/retained/scan-budget.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { IPublishPacket } from 'mqtt-packet'
-import type { RetainedCursor } from '../../src/core/ports/retained.ts'
+import type { RetainedCursor } from '../../core/ports/retained.ts'
 import { MigrationCluster, type MigrationNode } from '../support/migration-cluster.ts'
 import type { MemoryClient } from './support/memory-stream.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { decodePublish, encodePublish, stampPublish } from '../../routing/wire/forward-codec.ts'
-import type { RetainedEntry } from '../../src/core/ports/retained.ts'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { SubscriptionMode, SwitchPhase } from '../../src/core/ports/subscription-mode.ts'
+import type { SubscriptionMode, SwitchPhase } from '../../core/ports/subscription-mode.ts'
 import { ModeWorld, type ModeNode } from './support/mode-world.ts'
 
 const PHASES: readonly SwitchPhase[] = ['write-both', 'compare', 'cut-over', 'stop-old']

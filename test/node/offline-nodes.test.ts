@@ -4,7 +4,7 @@ import { SimClient } from '../../sim/clients/sim-client.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { World } from '../../sim/world/world.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { QoS } from '../../core/qos.ts'
 
 /** Time for the others to notice a killed node: its lease plus a margin. */
 const DEATH_MS = 15_000

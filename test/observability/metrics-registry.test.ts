@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Metric } from '../../src/core/ports/operator/node-status.ts'
+import type { Metric } from '../../core/ports/operator/node-status.ts'
 import { createMetricsRegistry, type MetricsRegistry } from '../../src/observability/metrics-registry.ts'
 
 describe('createMetricsRegistry', () => {

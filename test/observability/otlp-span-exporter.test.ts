@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { FinishedSpan } from '../../src/core/ports/tracing.ts'
+import type { FinishedSpan } from '../../core/ports/tracing.ts'
 import { createLogger } from '../../src/observability/logger.ts'
 import { OtlpSpanExporter } from '../../src/observability/otlp-span-exporter.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { ownFeatures, peerFeatures } from '../../src/core/ports/peer-transport.ts'
+import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
 import { defaults, Stage } from '../sim/support/queue-stage.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { Delivery, QueueConsumer, QueueDeclaration } from '../../src/core/ports/queues.ts'
+import type { Delivery, QueueConsumer, QueueDeclaration } from '../../core/ports/queues.ts'
 import { ConsumerAttachment } from '../../src/mqtt/queues/consumer-attachment.ts'
 
 describe('ConsumerAttachment', () => {

@@ -8,7 +8,7 @@ import type {
   RedriveView,
 } from '../../src/admin/routes/queue-routes.ts'
 import { configSchema } from '../../src/config/schema.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { Publication } from '../../core/publication.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/mqtt/queues/dead-letter.ts'
 import { withMetadata } from '../../src/mqtt/queues/message-metadata.ts'
 import { encodeUserProperty } from '../../src/mqtt/wire/properties.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Publication } from '../../src/core/publication.ts'
+import type { Publication } from '../../core/publication.ts'
 import { EnqueueTimes } from '../../src/mqtt/queues/enqueue-times.ts'
 import { metadataOf, withMetadata } from '../../src/mqtt/queues/message-metadata.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { sumCounters } from '../../src/core/queue-partitions.ts'
+import { sumCounters } from '../../core/queue-partitions.ts'
 import { PartitionMonitor } from '../../src/mqtt/queues/partition-monitor.ts'
 import { QueueSession } from '../../src/mqtt/queues/queue-session.ts'
 

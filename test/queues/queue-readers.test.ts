@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { LogFields } from '../../src/core/ports/logger.ts'
+import type { LogFields } from '../../core/ports/logger.ts'
 import { QueueReaders } from '../../src/mqtt/queues/queue-readers.ts'
 
 describe('a stream reader whose partition cannot be read', () => {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
-import { TopicHasher } from '../../src/core/interest-hash.ts'
-import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
-import { formatList, parseList } from '../../src/core/subscription-list.ts'
-import { topicMatches } from '../../src/core/topic.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
+import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
+import { formatList, parseList } from '../../core/subscription-list.ts'
+import { topicMatches } from '../../core/topic.ts'
 import { subscription } from '../contract/session-journal-contract.ts'
 
 const DEVICES = ['1', '2', '10', '+']

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import type { Publication } from '../../src/core/publication.ts'
-import { eligibility } from '../../src/core/shared-members.ts'
+import type { Publication } from '../../core/publication.ts'
+import { eligibility } from '../../core/shared-members.ts'
 import { everyGroup, everyGroupBut } from '../../routing/index/every-group.ts'
 import {
   decodePosition,

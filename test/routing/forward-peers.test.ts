@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { idOf } from '../../routing/wire/forward-codec.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'

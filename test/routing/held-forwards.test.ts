@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../src/core/limits.ts'
-import type { BackPressure, HeldPublisher } from '../../src/core/ports/routing.ts'
+import { limits } from '../../core/limits.ts'
+import type { BackPressure, HeldPublisher } from '../../core/ports/routing.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'

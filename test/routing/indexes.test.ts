@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
-import { topicMatches } from '../../src/core/topic.ts'
+import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
+import { topicMatches } from '../../core/topic.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
 import { TopicTrie } from '../../routing/index/topic-trie.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { NodeId } from '../../src/core/ids.ts'
+import type { NodeId } from '../../core/ids.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import { KeptInterest } from '../../routing/index/kept-interest.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { QoS } from '../../core/qos.ts'
 import { SimPeerNetwork } from '../support/simulated/sim-peer-network.ts'
 import { CountedAcceptance, ForwardingNode, publication } from './support/forwarding-node.ts'
 

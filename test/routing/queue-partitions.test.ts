@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { interestedIn } from '../../routing/interested-nodes.ts'
 import { TrieLocalIndex } from '../../routing/index/local-index.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
-import type { LocalDelivery, LocalSubscription } from '../../src/core/ports/routing.ts'
-import type { Publication } from '../../src/core/publication.ts'
+import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
+import type { Publication } from '../../core/publication.ts'
 
 const publication: Publication = {
   ...{ topic: 'a/b', payload: new Uint8Array(0), qos: 1, retain: false },

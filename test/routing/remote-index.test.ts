@@ -4,10 +4,10 @@ import { CountingBloom } from '../../gossip/counting-bloom.ts'
 import { groupPatterns } from '../../gossip/wire/pattern-codec.ts'
 import { bloomTableBytes } from '../../routing/index/bloom-table.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
-import { TopicHasher } from '../../src/core/interest-hash.ts'
-import { limits } from '../../src/core/limits.ts'
-import type { RemoteNodeInterest } from '../../src/core/ports/routing.ts'
-import { hasWildcard, topicMatches } from '../../src/core/topic.ts'
+import { TopicHasher } from '../../core/interest-hash.ts'
+import { limits } from '../../core/limits.ts'
+import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
+import { hasWildcard, topicMatches } from '../../core/topic.ts'
 
 const hasher = new TopicHasher('test')
 

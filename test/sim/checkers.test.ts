@@ -3,7 +3,7 @@ import { check } from '../../sim/checkers/all-checkers.ts'
 import type { FinalNodeState, Outcome } from '../../sim/checkers/checker.ts'
 import type { ConnectionRecord, PublishRecord } from '../../sim/clients/history.ts'
 import type { IncarnationLeases } from '../../sim/world/lease-log.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import type { QoS } from '../../core/qos.ts'
 import { OutcomeBuilder } from './support/outcome-builder.ts'
 
 /** Builds a correct run with a publisher on node-0 and a persistent subscriber to `t/+` on node-1. */

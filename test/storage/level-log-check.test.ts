@@ -3,7 +3,7 @@ import { mkdir, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promi
 import { join } from 'node:path'
 import { crc32c } from '@node-rs/crc32'
 import { Level } from 'level'
-import { GrapevineError } from '../../src/core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import { findLogDamage } from '../../src/storage/level-log-check.ts'
 import { parseLog } from '../../src/storage/level-log.ts'
 import { openLevelStore, temporaryDir } from './harnesses.ts'

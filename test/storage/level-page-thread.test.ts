@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Worker } from 'node:worker_threads'
-import type { Store } from '../../src/core/ports/storage/store.ts'
+import type { Store } from '../../core/ports/storage/store.ts'
 import { pagesOf } from '../../src/storage/pages.ts'
 import { openLevelStore, temporaryDir } from './harnesses.ts'
 

@@ -1,5 +1,5 @@
 import { writeSync } from 'node:fs'
-import type { StoreOperation } from '../../src/core/ports/storage/store.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { openLevelStore } from './harnesses.ts'
 import type { SyncMode } from '../../src/storage/level-store.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { Store, StoreOperation } from '../../src/core/ports/storage/store.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
 import { SimStore, type SimDisk } from '../support/simulated/sim-store.ts'

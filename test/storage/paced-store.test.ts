@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { StoreOperation } from '../../src/core/ports/storage/store.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { PacedStore, type WriteBudget } from '../../src/storage/paced-store.ts'
 import { SimStore, type SimDisk } from '../support/simulated/sim-store.ts'
 

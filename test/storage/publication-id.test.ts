@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
-import type { QueuedRecord } from '../../src/core/ports/storage/session-journal.ts'
-import type { MessageId } from '../../src/core/publication.ts'
+import type { QueuedRecord } from '../../core/ports/storage/session-journal.ts'
+import type { MessageId } from '../../core/publication.ts'
 import { decodeQueueEntry, encodeQueued } from '../../src/storage/session-record-codec.ts'
 
 function message(id: MessageId | undefined): QueuedRecord {

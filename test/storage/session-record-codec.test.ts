@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { crc32 } from 'node:zlib'
 import fc from 'fast-check'
-import { GrapevineError } from '../../src/core/errors.ts'
-import type { QueuedRecord, StoredQueueEntry } from '../../src/core/ports/storage/session-journal.ts'
-import type { QoS } from '../../src/core/qos.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { QueuedRecord, StoredQueueEntry } from '../../core/ports/storage/session-journal.ts'
+import type { QoS } from '../../core/qos.ts'
 import {
   decodeQueueEntry,
   decodeReceived,

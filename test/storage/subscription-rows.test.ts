@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import type { SubscriptionRecord } from '../../src/core/ports/storage/session-journal.ts'
+import type { SubscriptionRecord } from '../../core/ports/storage/session-journal.ts'
 import { MemoryStore } from '../../src/storage/memory-store.ts'
 import { encodeSubscription } from '../../src/storage/session-record-codec.ts'
-import { LIST_ENTRIES_MAX } from '../../src/core/subscription-list.ts'
+import { LIST_ENTRIES_MAX } from '../../core/subscription-list.ts'
 import { loaded, session, subscription } from '../contract/session-journal-contract.ts'
 import { sessionJournal } from './harnesses.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { StoreOperation } from '../../src/core/ports/storage/store.ts'
+import type { StoreOperation } from '../../core/ports/storage/store.ts'
 import { WriteCoalescer } from '../../src/storage/write-coalescer.ts'
 
 const put = (key: string, byte = 0, isNew = false): StoreOperation => ({

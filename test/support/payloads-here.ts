@@ -1,4 +1,4 @@
-import type { RetainedPayloads } from '../../src/core/ports/retained.ts'
+import type { RetainedPayloads } from '../../core/ports/retained.ts'
 
 /** Payload placement for a node that stores every retained payload locally, whatever its size. */
 export const payloadsHere: RetainedPayloads = {

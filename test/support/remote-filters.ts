@@ -1,6 +1,6 @@
-import { BLOOM_BITS_MIN, SEGMENT_POSITIONS } from '../../src/core/interest-hash.ts'
-import type { NodeId } from '../../src/core/ids.ts'
-import type { RemoteIndex } from '../../src/core/ports/routing.ts'
+import { BLOOM_BITS_MIN, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
+import type { NodeId } from '../../core/ids.ts'
+import type { RemoteIndex } from '../../core/ports/routing.ts'
 
 /** Registers `nodeId` in the index as a known node that subscribes to `filters`, with an empty Bloom filter. */
 export function wantRemotely(index: RemoteIndex, nodeId: NodeId, filters: readonly string[]): void {

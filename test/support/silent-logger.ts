@@ -1,4 +1,4 @@
-import type { Logger } from '../../src/core/ports/logger.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 
 export const silentLogger: Logger = {
   debug() {},

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
-import { limits } from '../../src/core/limits.ts'
+import { limits } from '../../core/limits.ts'
 import { WebhookTarget, type QueuedEvent } from '../../src/webhooks/webhook-target.ts'
 import { silentLogger } from '../support/silent-logger.ts'
 

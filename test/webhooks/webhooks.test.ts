@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { webhookEvents } from '../../src/core/ports/operator/node-events.ts'
+import { webhookEvents } from '../../core/ports/operator/node-events.ts'
 import { AnsweringServer } from '../support/answering-server.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 import { documentedWebhooks } from './documented-events.ts'

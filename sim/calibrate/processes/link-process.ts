@@ -4,8 +4,8 @@
  */
 import { encodeDeltas, ExactChanges, decodeDelta } from '../../../gossip/wire/delta-codec.ts'
 import { gossipsubService, GossipsubGossip } from '../../../gossip/gossipsub-adapter.ts'
-import type { Logger } from '../../../src/core/ports/logger.ts'
-import type { PeerAddress } from '../../../src/core/ports/peer-transport.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { PeerAddress } from '../../../core/ports/peer-transport.ts'
 import { generateHostKey, openHostKey } from '../../../src/mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../../src/mesh/libp2p-peer-transport.ts'
 import { createMeshHost } from '../../../src/mesh/mesh-host.ts'

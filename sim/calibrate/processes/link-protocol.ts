@@ -1,4 +1,4 @@
-import type { PeerAddress } from '../../../src/core/ports/peer-transport.ts'
+import type { PeerAddress } from '../../../core/ports/peer-transport.ts'
 
 /** Requests to a link process, sent one at a time. Each is answered when it completes. */
 export type LinkRequest =

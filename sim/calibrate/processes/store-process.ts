@@ -1,7 +1,7 @@
 /** A process with one production etcd client. store-readings.ts starts it with etcd's URL. */
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
-import type { CoordinationOperation } from '../../../src/core/ports/coordination-store.ts'
-import type { Logger } from '../../../src/core/ports/logger.ts'
+import type { CoordinationOperation } from '../../../core/ports/coordination-store.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
 import type { StoreResponse, StoreRequest } from './store-protocol.ts'

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { limits } from '../../core/limits.ts'
-import type { RebalanceStep, Rebalancing } from '../../core/ports/operator/rebalancing.ts'
+import { limits } from '../../../core/limits.ts'
+import type { RebalanceStep, Rebalancing } from '../../../core/ports/operator/rebalancing.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
 
 const loadSchema = z

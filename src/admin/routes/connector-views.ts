@@ -1,8 +1,8 @@
 /** The responses of the connector routes. */
 import { z } from 'zod'
-import type { ConnectorDefinition, ConnectorStatus } from '../../core/ports/connectors.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
-import { partsOf } from '../../core/queue-partitions.ts'
+import type { ConnectorDefinition, ConnectorStatus } from '../../../core/ports/connectors.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import { partsOf } from '../../../core/queue-partitions.ts'
 import { responderSchema } from './common-schemas.ts'
 
 const countersShape = {

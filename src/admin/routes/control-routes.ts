@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
-import type { NodeControl } from '../../core/ports/operator/node-control.ts'
-import type { NodeStatusSource } from '../../core/ports/operator/node-status.ts'
+import type { NodeControl } from '../../../core/ports/operator/node-control.ts'
+import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import {
   drainRequestSchema,
   drainStatusSchema,

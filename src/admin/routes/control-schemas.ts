@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { limits } from '../../core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import type {
   DrainStatus,
   LeaderCensus,
@@ -11,8 +11,8 @@ import type {
   SessionMessage,
   SessionOwner,
   SessionPage,
-} from '../../core/ports/operator/node-control.ts'
-import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
+} from '../../../core/ports/operator/node-control.ts'
+import type { ClusterStatus } from '../../../core/ports/operator/node-status.ts'
 import type { Caller } from '../callers.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 import { goneNodesSchema, memberSchema } from './status-schemas.ts'

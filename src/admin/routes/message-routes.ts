@@ -4,10 +4,10 @@ import type {
   MessageControl,
   OperatorMessage,
   PublishOutcome,
-} from '../../core/ports/operator/message-control.ts'
-import { limits } from '../../core/limits.ts'
-import type { RoutingControl } from '../../core/ports/operator/routing-control.ts'
-import { isReservedTopic } from '../../core/topic.ts'
+} from '../../../core/ports/operator/message-control.ts'
+import { limits } from '../../../core/limits.ts'
+import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import { isReservedTopic } from '../../../core/topic.ts'
 import {
   publishedSchema,
   publishRequestSchema,

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { RetainedMessage, RetainedPage } from '../../core/ports/operator/message-control.ts'
+import type { RetainedMessage, RetainedPage } from '../../../core/ports/operator/message-control.ts'
 import { qosSchema, responderSchema } from './common-schemas.ts'
 
 const TOPIC_LENGTH_MAX = 65_535

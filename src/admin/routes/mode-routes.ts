@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import type { NodeControl } from '../../core/ports/operator/node-control.ts'
+import type { NodeControl } from '../../../core/ports/operator/node-control.ts'
 import {
   modeAnswerSchema,
   modeRequestSchema,

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { ModeStatus } from '../../core/ports/subscription-mode.ts'
+import type { ModeStatus } from '../../../core/ports/subscription-mode.ts'
 import { responderSchema, timeSchema } from './common-schemas.ts'
 
 const modeSchema = z

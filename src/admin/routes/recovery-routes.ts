@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { GrapevineError } from '../../core/errors.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 import { responderSchema } from './common-schemas.ts'
 

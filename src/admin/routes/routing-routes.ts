@@ -1,10 +1,10 @@
 import type { FastifyInstance } from 'fastify'
-import type { Bounded, Explanation, RoutingControl } from '../../core/ports/operator/routing-control.ts'
-import type { QueueControl } from '../../core/ports/queues.ts'
-import type { QoS } from '../../core/qos.ts'
-import { queueBase, queueNameOf, queuePrefix } from '../../core/queue-names.ts'
-import { isPartitionRoute } from '../../core/queue-partitions.ts'
-import { topicMatches } from '../../core/topic.ts'
+import type { Bounded, Explanation, RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { QueueControl } from '../../../core/ports/queues.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { queueBase, queueNameOf, queuePrefix } from '../../../core/queue-names.ts'
+import { isPartitionRoute } from '../../../core/queue-partitions.ts'
+import { topicMatches } from '../../../core/topic.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
 import {
   explainQuerySchema,

@@ -5,7 +5,7 @@ import type {
   NodeRoutes,
   RecipientNode,
   RouteTable,
-} from '../../core/ports/operator/routing-control.ts'
+} from '../../../core/ports/operator/routing-control.ts'
 import { qosSchema, responderSchema } from './common-schemas.ts'
 
 const PAGE_PATTERNS_MAX = 1000

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import type { NodeStatusSource } from '../../core/ports/operator/node-status.ts'
+import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import { STATS_INTERVAL_MS, type StatsHistory } from '../../observability/stats-history.ts'
 import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
 import type { AskMember } from '../member-proxy.ts'

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { ClusterStatus, ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import type { ClusterStatus, ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import { responderSchema, timeSchema } from './common-schemas.ts'
 
 const readinessCheckSchema = z.object({

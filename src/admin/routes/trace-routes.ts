@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
-import type { RoutingControl } from '../../core/ports/operator/routing-control.ts'
-import type { TraceControl } from '../../core/ports/tracing.ts'
-import { isSharedFilter } from '../../core/topic.ts'
+import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { TraceControl } from '../../../core/ports/tracing.ts'
+import { isSharedFilter } from '../../../core/topic.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 import {
   tracePageSchema,

@@ -1,6 +1,6 @@
 import { z } from 'zod'
-import { limits } from '../../core/limits.ts'
-import type { TracePage } from '../../core/ports/tracing.ts'
+import { limits } from '../../../core/limits.ts'
+import type { TracePage } from '../../../core/ports/tracing.ts'
 
 const SECONDS_DEFAULT = 10
 const COUNT_DEFAULT = 100

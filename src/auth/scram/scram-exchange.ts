@@ -9,7 +9,7 @@ import { timingSafeEqual } from 'node:crypto'
 import type {
   AuthenticationExchange,
   AuthenticationOutcome,
-} from '../../core/ports/enhanced-authentication.ts'
+} from '../../../core/ports/enhanced-authentication.ts'
 import { saslPrepared } from './saslprep.ts'
 import { parseClientFinal, parseClientFirst } from './scram-messages.ts'
 import { hmacSha256, sha256, type ScramVerifier } from './scram-verifier.ts'

@@ -3,8 +3,8 @@ import { isDeepStrictEqual } from 'node:util'
 import type {
   AuthenticationExchange,
   AuthenticationMethod,
-} from '../../core/ports/enhanced-authentication.ts'
-import type { Random } from '../../core/ports/random.ts'
+} from '../../../core/ports/enhanced-authentication.ts'
+import type { Random } from '../../../core/ports/random.ts'
 import { ScramExchange, type FoundVerifier } from './scram-exchange.ts'
 import {
   SCRAM_ITERATIONS_MIN,

@@ -1,4 +1,4 @@
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
 
 const TIMEOUT_MS = 5000
 

@@ -14,8 +14,8 @@ import type { ExplanationView, HoldersView, RoutesView } from '../../admin/route
 import type { ClientHistoryView } from '../../admin/routes/history-routes.ts'
 import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 import type { TracePageView, TraceStart, TraceStartedView } from '../../admin/routes/trace-schemas.ts'
-import { GrapevineError } from '../../core/errors.ts'
-import type { BanTarget } from '../../core/ports/operator/bans.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+import type { BanTarget } from '../../../core/ports/operator/bans.ts'
 import type { AdminClient } from './admin-client.ts'
 
 /** Selects the sessions to list. An undefined field does not filter. */

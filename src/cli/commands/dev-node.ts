@@ -1,5 +1,5 @@
 import type { CommandModule } from 'yargs'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { NodeComponents } from '../../node/wiring/startup.ts'
 import { connectHostedCoordination } from '../../node/wiring/hosted-coordination.ts'
 import { createLogger } from '../../observability/logger.ts'

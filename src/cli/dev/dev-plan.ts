@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import { collide, labelOf, listenAddresses, type ListenAddress } from '../../config/listen-addresses.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorSchema } from '../../connectors/connector-types.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 
 const PORT_MAX = 65_535
 

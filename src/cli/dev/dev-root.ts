@@ -1,6 +1,6 @@
 import { mkdir, readdir } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
 import { readMarker, removeMarkedDir, writeMarker } from '../../node/data-dir.ts'
 import { lockDirectory, type DirectoryLock } from './directory-lock.ts'
 

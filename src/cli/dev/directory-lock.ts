@@ -4,7 +4,7 @@ import { realpath } from 'node:fs/promises'
 import { connect, createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { systemErrorCode } from '../../core/errors.ts'
+import { systemErrorCode } from '../../../core/errors.ts'
 
 export interface DirectoryLock {
   release(): Promise<void>

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net'
 import { labelOf, listenAddresses } from '../../config/listen-addresses.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { GrapevineError, systemErrorCode } from '../../../core/errors.ts'
 import { shortFlags } from './dev-plan.ts'
 
 /**

@@ -2,9 +2,9 @@
  * Runs a rebalance in rounds: count, plan, execute at the given rate, wait for disconnected clients, count again. A round
  * is limited in size, so that a rebalance that has no effect stops before it has disturbed many clients.
  */
-import { errorMessage } from '../../core/errors.ts'
-import { limits } from '../../core/limits.ts'
-import type { LoadKind } from '../../core/ports/operator/rebalancing.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { limits } from '../../../core/limits.ts'
+import type { LoadKind } from '../../../core/ports/operator/rebalancing.ts'
 import { planTransfers, sum, unevenKinds, type NodeLoad, type Transfer } from './plan.ts'
 
 const ROUND_SECONDS = 10

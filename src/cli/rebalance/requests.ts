@@ -1,6 +1,6 @@
 /** The admin requests of a rebalance. The node named by `--admin` proxies them to the other members. */
 import type { NodesView } from '../../admin/routes/control-schemas.ts'
-import type { RebalanceLoad } from '../../core/ports/operator/rebalancing.ts'
+import type { RebalanceLoad } from '../../../core/ports/operator/rebalancing.ts'
 import { UnknownRouteError, type AdminClient } from '../admin/admin-client.ts'
 import { fetchNodes } from '../admin/admin-requests.ts'
 import { sum, type NodeLoad, type Transfer } from './plan.ts'

@@ -1,4 +1,4 @@
-import { counted } from '../../core/plural.ts'
+import { counted } from '../../../core/plural.ts'
 import { printable, table } from '../views/table.ts'
 import type { Obstacle, RebalanceReport, SkippedNode } from './rebalancer.ts'
 

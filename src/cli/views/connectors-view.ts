@@ -1,5 +1,5 @@
 import type { ConnectorsView, ConnectorView } from '../../admin/routes/connector-views.ts'
-import { counted } from '../../core/plural.ts'
+import { counted } from '../../../core/plural.ts'
 import { dateTime, duration, indentedTable, table } from './table.ts'
 
 const HEADER = ['CONNECTOR', 'TYPE', 'STATE', 'BACKLOG', 'OLDEST', 'SENT', 'DROPPED', 'ERROR']

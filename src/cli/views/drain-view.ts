@@ -1,5 +1,5 @@
 import type { DrainStatusView } from '../../admin/routes/control-schemas.ts'
-import { counted } from '../../core/plural.ts'
+import { counted } from '../../../core/plural.ts'
 
 export function renderDrainProgress(status: DrainStatusView): string {
   const { nodeId, connections, sessions, waitingFor } = status

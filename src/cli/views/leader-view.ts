@@ -1,5 +1,5 @@
 import type { LeaderView } from '../../admin/routes/control-schemas.ts'
-import { counted } from '../../core/plural.ts'
+import { counted } from '../../../core/plural.ts'
 import { dateTime, duration, indentedTable, mebibytes } from './table.ts'
 
 type Census = NonNullable<LeaderView['census']>

@@ -1,7 +1,7 @@
 import type { PutBackView, QueuesView, QueueView, RedriveView } from '../../admin/routes/queue-routes.ts'
-import type { QueuePause } from '../../core/ports/queues.ts'
-import { sumCounters } from '../../core/queue-partitions.ts'
-import { counted } from '../../core/plural.ts'
+import type { QueuePause } from '../../../core/ports/queues.ts'
+import { sumCounters } from '../../../core/queue-partitions.ts'
+import { counted } from '../../../core/plural.ts'
 import { indentedTable, printableName, table } from './table.ts'
 
 const HEADER = ['QUEUE', 'MESSAGES', 'IN FLIGHT', 'TO RETRY', 'CONSUMERS', 'DONE', 'DEAD LETTERS', 'NODE']

@@ -1,5 +1,5 @@
 import type { ClusterStatusView } from '../../admin/routes/status-schemas.ts'
-import { counted } from '../../core/plural.ts'
+import { counted } from '../../../core/plural.ts'
 import { dateTime, duration } from './table.ts'
 
 type Members = ClusterStatusView['members']

@@ -1,5 +1,5 @@
-import { NEVER_EXPIRES } from '../../core/limits.ts'
-import { counted } from '../../core/plural.ts'
+import { NEVER_EXPIRES } from '../../../core/limits.ts'
+import { counted } from '../../../core/plural.ts'
 import type {
   LocalSessionView,
   SessionContentsView,

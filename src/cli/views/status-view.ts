@@ -1,5 +1,5 @@
 import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
-import { counted } from '../../core/plural.ts'
+import { counted } from '../../../core/plural.ts'
 import { replicationColumns, replicationLines, stateText } from './replication-view.ts'
 import { duration, indentedTable, markedNodeId, printable, table } from './table.ts'
 

@@ -1,8 +1,8 @@
 /** Converts `connection` blocks to connectors. An unconvertible bridge is safe to omit, so it causes a warning, not an error. */
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import { isStateTopic } from '../../connectors/mqtt-types.ts'
-import { errorMessage } from '../../core/errors.ts'
-import { bridgeStateTopic } from '../../core/ports/bridges.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { bridgeStateTopic } from '../../../core/ports/bridges.ts'
 import { bridgeTopics } from './bridge-topics.ts'
 import type { Values } from './listener-keys.ts'
 import type { Conf, ConfBridge, Directive } from './parse-conf.ts'

@@ -1,7 +1,7 @@
 /** Reads a `mosquitto.conf` and the files of its `include_dir` lines. */
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import { readBounded } from '../read-bounded.ts'
 
 /** Limit for the main file and all included files together. */

@@ -1,5 +1,5 @@
 /** Maps Mosquitto's limits to configuration keys. */
-import { limits, NEVER_EXPIRES } from '../../core/limits.ts'
+import { limits, NEVER_EXPIRES } from '../../../core/limits.ts'
 import type { Endpoint } from './endpoints.ts'
 import type { Values } from './listener-keys.ts'
 import type { Directive } from './parse-conf.ts'

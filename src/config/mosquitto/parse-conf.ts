@@ -1,5 +1,5 @@
 /** Assigns each directive of a `mosquitto.conf` to the broker, a listener, a bridge or a plugin, as Mosquitto does. */
-import { errorMessage } from '../../core/errors.ts'
+import { errorMessage } from '../../../core/errors.ts'
 import { nearestName } from '../nearest-name.ts'
 import type { ConfFile, ConfLine } from './conf-files.ts'
 import { DIRECTIVES, type Rule } from './directives.ts'

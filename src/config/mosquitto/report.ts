@@ -1,4 +1,4 @@
-import { GrapevineError } from '../../core/errors.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 
 const FAULTS_SHOWN_MAX = 50
 

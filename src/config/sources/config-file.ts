@@ -1,5 +1,5 @@
 import { isMap, isScalar } from 'yaml'
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { ConfigKey } from '../config-keys.ts'
 import { numbersAsText } from '../config-value.ts'
 import { readYamlFile } from './yaml-file.ts'

@@ -1,6 +1,6 @@
 import { LineCounter, parseDocument, type Document } from 'yaml'
-import { decodeText } from '../../core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { decodeText } from '../../../core/decode-text.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
 import { readBounded } from '../read-bounded.ts'
 import { sourceFault, treeFault, YAML_BYTES_MAX, type YamlFault } from './yaml-limits.ts'
 

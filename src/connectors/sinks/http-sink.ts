@@ -2,13 +2,13 @@
 import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'
-import { errorMessage } from '../../core/errors.ts'
+import { errorMessage } from '../../../core/errors.ts'
 import type {
   ConnectorMessage,
   Destination,
   DriverContext,
   SendFailure,
-} from '../../core/ports/connectors.ts'
+} from '../../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../read-tls.ts'

@@ -1,7 +1,7 @@
 /** The connections to a Kafka cluster, and the leaders of one topic's partitions. */
 import * as kafka from '@platformatic/kafka'
-import { pause } from '../../core/backoff.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import { pause } from '../../../core/backoff.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 import { encodeRequest, ENCODED_VERSIONS } from './kafka-encoder.ts'
 
 /** If a broker has not answered a metadata request within this time, the next one is asked too. */

@@ -7,10 +7,10 @@
  * is returned when the sender offers those messages again.
  */
 import * as kafka from '@platformatic/kafka'
-import { Backoff } from '../../core/backoff.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { SendFailure, SendVerdict } from '../../core/ports/connectors.ts'
-import type { Random } from '../../core/ports/random.ts'
+import { Backoff } from '../../../core/backoff.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { SendFailure, SendVerdict } from '../../../core/ports/connectors.ts'
+import type { Random } from '../../../core/ports/random.ts'
 import type { KafkaCluster, PartitionResponse } from './kafka-cluster.ts'
 import { causesOf, describeError, isLoginError } from './kafka-errors.ts'
 import { partitionHash } from './kafka-partitioner.ts'

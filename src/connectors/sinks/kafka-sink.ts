@@ -4,7 +4,7 @@ import type {
   Destination,
   DestinationEvents,
   DriverContext,
-} from '../../core/ports/connectors.ts'
+} from '../../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { readTls } from '../read-tls.ts'
 import { KafkaCluster } from './kafka-cluster.ts'

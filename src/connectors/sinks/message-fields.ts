@@ -1,6 +1,6 @@
 /** The parts of a message that all sinks record in the same way. */
-import { isInProcessId } from '../../core/in-process.ts'
-import type { ConnectorMessage } from '../../core/ports/connectors.ts'
+import { isInProcessId } from '../../../core/in-process.ts'
+import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import { packetType } from '../../mqtt/wire/packet-types.ts'
 import { property, uint16, walkProperties } from '../../mqtt/wire/properties.ts'
 import { asBuffer, decodeUtf8 } from '../../mqtt/wire/utf8.ts'

@@ -5,7 +5,7 @@
  * needs the SELECT privilege.
  */
 import pg from 'pg'
-import type { ConnectorMessage } from '../../core/ports/connectors.ts'
+import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
 import { isIdKey, readTable, replayKeyOf, type Table } from './postgres-table.ts'
 

@@ -1,12 +1,12 @@
 /** Connects to PostgreSQL, and translates its errors for the sender. */
 import pg from 'pg'
-import { errorMessage, systemErrorCode } from '../../core/errors.ts'
+import { errorMessage, systemErrorCode } from '../../../core/errors.ts'
 import type {
   Destination,
   DestinationEvents,
   DriverContext,
   SendResult,
-} from '../../core/ports/connectors.ts'
+} from '../../../core/ports/connectors.ts'
 import { readTls } from '../read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
 import { faultsOf } from './postgres-table.ts'

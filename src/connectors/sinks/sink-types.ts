@@ -5,7 +5,7 @@ import type {
   Destination,
   DestinationEvents,
   DriverContext,
-} from '../../core/ports/connectors.ts'
+} from '../../../core/ports/connectors.ts'
 import { commonKeys, defineConnectorType, passwordFile, secretFile, tlsFiles } from '../common-keys.ts'
 
 /** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */

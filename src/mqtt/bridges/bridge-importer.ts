@@ -4,12 +4,12 @@
  * Invariant: messages are acknowledged to the remote broker in order of arrival, after the local PUBACK or a drop.
  */
 import { isUtf8 } from 'node:buffer'
-import { limits } from '../../core/limits.ts'
-import { printable } from '../../core/logging/printable.ts'
-import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { DriverContext, ImportCounters } from '../../core/ports/connectors.ts'
-import type { Publication } from '../../core/publication.ts'
-import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
+import { limits } from '../../../core/limits.ts'
+import { printable } from '../../../core/logging/printable.ts'
+import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import type { DriverContext, ImportCounters } from '../../../core/ports/connectors.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { isReservedTopic, topicNameFault } from '../../../core/topic.ts'
 import { InProcessClient } from '../in-process/in-process-client.ts'
 import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'

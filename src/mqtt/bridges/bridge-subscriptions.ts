@@ -1,7 +1,7 @@
 /** Subscribes to a bridge's inbound topics. A filter that the remote broker refuses is retried later, and affects no other topic. */
-import type { Timer } from '../../core/ports/clock.ts'
-import type { DriverContext, SenderStatus } from '../../core/ports/connectors.ts'
-import { isSharedFilter, levelsMatch } from '../../core/topic.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { DriverContext, SenderStatus } from '../../../core/ports/connectors.ts'
+import { isSharedFilter, levelsMatch } from '../../../core/topic.ts'
 import { reason } from '../reason-codes.ts'
 import type { RemoteClient } from './remote-client.ts'
 import { describeReason, RemoteError } from './remote-error.ts'

@@ -1,6 +1,6 @@
 /** The driver of an MQTT bridge. It uses one connection for both outbound and inbound messages. */
-import { bridgeStateTopic, type BridgeDefinition, type Dial } from '../../core/ports/bridges.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import { bridgeStateTopic, type BridgeDefinition, type Dial } from '../../../core/ports/bridges.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   ConnectorDriver,
   ConnectorMessage,
@@ -8,9 +8,9 @@ import type {
   DestinationEvents,
   DriverContext,
   SenderStatus,
-} from '../../core/ports/connectors.ts'
-import type { Publication } from '../../core/publication.ts'
-import { topicNameFault } from '../../core/topic.ts'
+} from '../../../core/ports/connectors.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { topicNameFault } from '../../../core/topic.ts'
 import { reason } from '../reason-codes.ts'
 import { BridgeImporter } from './bridge-importer.ts'
 import { BridgeNotifier } from './bridge-notifier.ts'

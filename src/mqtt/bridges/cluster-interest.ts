@@ -4,8 +4,8 @@
  * A summary outlives its node's process, because offline sessions do. It is deleted `REMOVAL_DELAY_MS` after the node is retired, once all
  * other nodes are reachable.
  */
-import type { NodeId } from '../../core/ids.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { MqttBroker } from '../mqtt-broker.ts'
 import { brokerMessage } from '../own-publications.ts'
 import { InterestSummary } from './interest-summary.ts'

@@ -1,7 +1,7 @@
 /** Accepts links from other clusters and sends them this cluster's topic filters. Idle if no link is declared. */
-import { isLink, type LinkDefinition } from '../../core/ports/bridges.ts'
-import type { Timer } from '../../core/ports/clock.ts'
-import type { InterestListener } from '../../core/ports/routing.ts'
+import { isLink, type LinkDefinition } from '../../../core/ports/bridges.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { InterestListener } from '../../../core/ports/routing.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { effectiveUsername } from '../connection/credential-check.ts'
 import type { MqttBroker } from '../mqtt-broker.ts'

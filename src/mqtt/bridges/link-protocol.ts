@@ -8,7 +8,7 @@
  *
  * The accepting node sends its cluster's interest without a subscription: a JSON array of filters, at QoS 0 on `INTEREST_TOPIC`.
  */
-import type { RetainedStamp } from '../../core/publication.ts'
+import type { RetainedStamp } from '../../../core/publication.ts'
 import { asBuffer } from '../wire/utf8.ts'
 import { encodeUserProperty, LINK_PROPERTY, uint16 } from '../wire/properties.ts'
 

@@ -1,6 +1,6 @@
 /** The accepting end of one link connection: restores each message's QoS and retained timestamp, and reports this cluster's interest. */
-import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../core/hybrid-clock.ts'
-import type { Publication } from '../../core/publication.ts'
+import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { brokerMessage } from '../own-publications.ts'

@@ -2,16 +2,16 @@
  * A cluster link's driver. It sends messages that match the link's filters and, if one is in use, the remote cluster's subscription
  * summary. Retained messages are sent regardless of the summary, with their timestamps.
  */
-import type { Dial, LinkDefinition } from '../../core/ports/bridges.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import type { Dial, LinkDefinition } from '../../../core/ports/bridges.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   ConnectorDriver,
   ConnectorMessage,
   Destination,
   DestinationEvents,
   DriverContext,
-} from '../../core/ports/connectors.ts'
-import type { Publication } from '../../core/publication.ts'
+} from '../../../core/ports/connectors.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { LINK_PROPERTY } from '../wire/properties.ts'
 import { InterestSummary } from './interest-summary.ts'
 import { greeting, INTEREST_TOPIC, withHeader } from './link-protocol.ts'

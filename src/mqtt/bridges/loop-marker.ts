@@ -7,8 +7,8 @@
  * A bridge with `relay` does send messages that have crossed other bridges. It relies on a second property, the path, such as
  * `grapevine-via: 1a2b3c4d ID ID`: the same hash, and the id of each bridge that has recorded itself, oldest first.
  */
-import type { Publication } from '../../core/publication.ts'
-import { retainedHash } from '../../core/retained-buckets.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { retainedHash } from '../../../core/retained-buckets.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
 

@@ -6,11 +6,11 @@
  * current one. The replacement waits for `REMOVAL_DELAY_MS` and for all nodes to be reachable, so that the new owner of a migrated session
  * has announced its filters.
  */
-import type { Clock } from '../../core/ports/clock.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
-import type { LocalDelivery, LocalIndex } from '../../core/ports/routing.ts'
-import { queueNameOf } from '../../core/queue-names.ts'
-import { isPartitionRoute } from '../../core/queue-partitions.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { LocalDelivery, LocalIndex } from '../../../core/ports/routing.ts'
+import { queueNameOf } from '../../../core/queue-names.ts'
+import { isPartitionRoute } from '../../../core/queue-partitions.ts'
 import { InterestSummary } from './interest-summary.ts'
 
 export const REMOVAL_DELAY_MS = 60_000

@@ -1,14 +1,14 @@
 /** The part that bridges and links share: connecting to the remote broker, and sending batches to it. */
-import { errorMessage } from '../../core/errors.ts'
-import type { Dial, RemoteDefinition } from '../../core/ports/bridges.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import type { Dial, RemoteDefinition } from '../../../core/ports/bridges.ts'
 import type {
   ConnectorMessage,
   Destination,
   DriverContext,
   SendFailure,
   SendVerdict,
-} from '../../core/ports/connectors.ts'
-import type { Publication } from '../../core/publication.ts'
+} from '../../../core/ports/connectors.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { reason } from '../reason-codes.ts'
 import { RemoteClient, type RemoteListener, type RemoteOptions } from './remote-client.ts'
 import { describeReason, RemoteError } from './remote-error.ts'

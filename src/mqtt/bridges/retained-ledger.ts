@@ -4,9 +4,9 @@
  *
  * A change is identified by the time of its retained stamp.
  */
-import type { ConnectorMessage, DriverContext, SendFailure } from '../../core/ports/connectors.ts'
-import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { ConnectorMessage, DriverContext, SendFailure } from '../../../core/ports/connectors.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { lastBridgeOf, mayBridge } from './loop-marker.ts'
 import { hasResyncMark } from './retained-scan.ts'
 import type { TopicMap } from './topic-map.ts'

@@ -7,14 +7,14 @@
  *
  * If both brokers changed a two-way topic during an outage, the local value wins, and subscribers get the other without its retain flag.
  */
-import { pause } from '../../core/backoff.ts'
-import { wallMsOf } from '../../core/hybrid-clock.ts'
-import type { BridgeDefinition } from '../../core/ports/bridges.ts'
-import type { Timer } from '../../core/ports/clock.ts'
-import type { ConnectorMessage, DriverContext, SendVerdict } from '../../core/ports/connectors.ts'
-import type { RetainedEntry, TopicSet } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
-import { isTombstone, wholeOf } from '../../core/retained-entry.ts'
+import { pause } from '../../../core/backoff.ts'
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
+import type { BridgeDefinition } from '../../../core/ports/bridges.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { ConnectorMessage, DriverContext, SendVerdict } from '../../../core/ports/connectors.ts'
+import type { RetainedEntry, TopicSet } from '../../../core/ports/retained.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { isTombstone, wholeOf } from '../../../core/retained-entry.ts'
 import { reason } from '../reason-codes.ts'
 import type { BridgeImporter } from './bridge-importer.ts'
 import type { BridgeSubscriptions } from './bridge-subscriptions.ts'

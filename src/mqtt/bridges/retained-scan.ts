@@ -2,14 +2,14 @@
  * Enqueues the current retained messages of one connector partition, at a limited rate. To preserve order, they go through the partition's
  * queue, behind its earlier messages.
  */
-import { wallMsOf } from '../../core/hybrid-clock.ts'
-import { limits } from '../../core/limits.ts'
-import type { Timer } from '../../core/ports/clock.ts'
-import type { ConnectorDefinition, DriverContext } from '../../core/ports/connectors.ts'
-import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
-import { isTombstone, payloadBytesOf } from '../../core/retained-entry.ts'
-import { levelsMatch } from '../../core/topic.ts'
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { ConnectorDefinition, DriverContext } from '../../../core/ports/connectors.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
+import { levelsMatch } from '../../../core/topic.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
 import { hasCrossed } from './loop-marker.ts'

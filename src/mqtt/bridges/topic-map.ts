@@ -1,6 +1,6 @@
 /** Maps topics between this cluster and the remote broker, according to a bridge's `topics`. The first entry that matches applies. */
-import type { BridgeTopic } from '../../core/ports/bridges.ts'
-import { filtersOverlap, isSharedFilter, levelsMatch } from '../../core/topic.ts'
+import type { BridgeTopic } from '../../../core/ports/bridges.ts'
+import { filtersOverlap, isSharedFilter, levelsMatch } from '../../../core/topic.ts'
 
 /** One direction of a `BridgeTopic`: topics that match `filter` have the prefix `from` replaced with `to`. */
 export interface Mapping {

@@ -7,7 +7,7 @@
  *
  * PUBREL packets have an order of their own [MQTT-4.6.0-4]. They continue deliveries to the client, which must not wait for its publishes.
  */
-import type { Acceptance } from '../../core/ports/routing.ts'
+import type { Acceptance } from '../../../core/ports/routing.ts'
 import { packetType } from '../wire/packet-types.ts'
 
 const PUBACK = packetType.puback

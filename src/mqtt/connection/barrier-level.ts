@@ -1,4 +1,4 @@
-import type { AppliedLevel } from '../../core/ports/routing.ts'
+import type { AppliedLevel } from '../../../core/ports/routing.ts'
 
 /** How far a subscription must have propagated before SUBACK is sent (PROTOCOL 1.4). */
 export type BarrierLevel = 'local' | AppliedLevel

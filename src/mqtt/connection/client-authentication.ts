@@ -8,7 +8,7 @@ import type {
   AuthenticationExchange,
   AuthenticationMethod,
   AuthenticationOutcome,
-} from '../../core/ports/enhanced-authentication.ts'
+} from '../../../core/ports/enhanced-authentication.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'

@@ -6,12 +6,12 @@
  * in `Session`. Invariants: CONNECT is the first packet processed; acknowledgements and QoS 1 and 2 deliveries are sent
  * only in an event loop turn in which the node may acknowledge; nothing is sent after the connection has closed.
  */
-import type { EndCause } from '../../core/logging/connection-end-log.ts'
-import type { ClientId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { Grant } from '../../core/ports/access-policy.ts'
-import type { ByteStream, ByteStreamListener } from '../../core/ports/byte-stream.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import type { EndCause } from '../../../core/logging/connection-end-log.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Grant } from '../../../core/ports/access-policy.ts'
+import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
 import { AcknowledgementQueue, type AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ClientAuthentication } from './client-authentication.ts'

@@ -4,9 +4,9 @@
  * Disconnecting only closes the connection; the session registry handles the consequences. Invariant: only established
  * connections are disconnected, so an MQTT 5 client can be sent a DISCONNECT with the reason.
  */
-import type { ClientId } from '../../core/ids.ts'
-import type { LocalSession } from '../../core/ports/operator/node-control.ts'
-import type { Timeline } from '../../core/timeline.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { LocalSession } from '../../../core/ports/operator/node-control.ts'
+import type { Timeline } from '../../../core/timeline.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'

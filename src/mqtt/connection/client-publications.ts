@@ -5,9 +5,9 @@
  * It neither routes nor acknowledges. Invariant: for a journaled session, a receipt is appended to the journal before
  * PUBREC is sent.
  */
-import type { ClientId } from '../../core/ids.ts'
-import type { ReceivedRecord, SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import type { MessageId } from '../../core/publication.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { ReceivedRecord, SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { MessageId } from '../../../core/publication.ts'
 
 type PublicationsJournal = Pick<SessionJournal, 'putReceived' | 'deleteReceived'>
 

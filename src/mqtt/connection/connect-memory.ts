@@ -4,7 +4,7 @@
  * CONNECTs of ordinary size are not counted, so large ones cannot lock them out. Invariant: `#total` is the sum of
  * `#shares`.
  */
-import { limits } from '../../core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 

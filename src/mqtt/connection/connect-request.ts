@@ -1,5 +1,5 @@
-import type { ClientId } from '../../core/ids.ts'
-import type { ClaimRefusal } from '../../core/ports/session-ownership.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { ClaimRefusal } from '../../../core/ports/session-ownership.ts'
 import type { ClientConnection } from './client-connection.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'

@@ -1,6 +1,6 @@
 /** Closes connections on CONNECT or keep-alive timeout, expired authentication, or a long node suspension. */
-import { limits } from '../../core/limits.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type { ClientConnection } from './client-connection.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'

@@ -1,5 +1,5 @@
-import type { ClientId } from '../../core/ids.ts'
-import type { ListenerAuth, Grant, Verdict } from '../../core/ports/access-policy.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { ListenerAuth, Grant, Verdict } from '../../../core/ports/access-policy.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'

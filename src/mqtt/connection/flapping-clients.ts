@@ -5,11 +5,11 @@
  * A reconnect after a lost connection counts only within `PAUSE_MS_MIN` of the previous connect. A reconnect after
  * DISCONNECT counts only if `limits.clientConnectsPerMinute` is set.
  */
-import type { ClientId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import { RateLimit } from '../../core/rate-limit.ts'
-import { RecentMap } from '../../core/collections/recent-map.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import { RateLimit } from '../../../core/rate-limit.ts'
+import { RecentMap } from '../../../core/collections/recent-map.ts'
 import type { ClientLimits } from '../mqtt-services.ts'
 
 /** After a connection that ended without DISCONNECT, a connect at least this long after the previous one is not counted as flapping. */

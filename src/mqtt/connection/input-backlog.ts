@@ -5,7 +5,7 @@
  * would expire. It also finds the client's acknowledgements. Only fixed headers, packet identifiers and reason codes are parsed here; each
  * packet is validated when its turn comes.
  */
-import { limits } from '../../core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { acknowledgesDelivery, EarlyAcknowledgements } from './early-acknowledgements.ts'
 

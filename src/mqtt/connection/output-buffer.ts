@@ -1,4 +1,4 @@
-import type { ByteStream } from '../../core/ports/byte-stream.ts'
+import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { BufferPool } from './buffer-pool.ts'
 
 /** Output that reaches this size is flushed before the end of the tick, unless it is `guarded` and the node may not acknowledge. */

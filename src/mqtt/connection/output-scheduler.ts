@@ -4,7 +4,7 @@
  *
  * It is independent of MQTT.
  */
-import type { Clock } from '../../core/ports/clock.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 
 export interface Flushable {
   flush(): void

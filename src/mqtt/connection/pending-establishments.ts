@@ -3,8 +3,8 @@
  *
  * Invariant: there is at most one entry per client id, and each entry is removed exactly once, as ready or cancelled.
  */
-import type { ClientId } from '../../core/ids.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { ConnectRequest } from './connect-request.ts'
 import type { Session } from '../session/session.ts'
 

@@ -1,6 +1,6 @@
-import type { PacketPublication } from '../../core/ports/plain-packet-reader.ts'
-import type { PlainPacket } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+import type { PacketPublication } from '../../../core/ports/plain-packet-reader.ts'
+import type { PlainPacket } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 
 /**
  * A QoS 0 publication that stays in the packet it arrived in, from a client or another node. The payload is sliced only

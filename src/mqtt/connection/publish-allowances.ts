@@ -1,9 +1,9 @@
 /** Keeps the publish rate limit of a client id between its connections, so that reconnecting does not reset the limit. */
-import { RecentMap } from '../../core/collections/recent-map.ts'
-import type { ClientId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import { RateLimit } from '../../core/rate-limit.ts'
+import { RecentMap } from '../../../core/collections/recent-map.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import { RateLimit } from '../../../core/rate-limit.ts'
 import type { ClientLimits } from '../mqtt-services.ts'
 
 /** A client's token buckets; undefined for a limit that is not configured. */

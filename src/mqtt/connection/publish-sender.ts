@@ -4,10 +4,10 @@
  *
  * It makes no session decisions. Invariant: a topic alias maps to one topic for the lifetime of the connection.
  */
-import { limits } from '../../core/limits.ts'
-import type { LocalMatch } from '../../core/ports/routing.ts'
-import type { PlainPacket, Publication } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+import { limits } from '../../../core/limits.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { PlainPacket, Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'

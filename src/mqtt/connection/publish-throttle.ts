@@ -5,8 +5,8 @@
  * `publishExcess: refuse`). The wait is capped at ten seconds, so that the client does not assume that the node is down. Other packets
  * ahead of that PUBLISH are handled immediately.
  */
-import type { Timer } from '../../core/ports/clock.ts'
-import type { RateLimit } from '../../core/rate-limit.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { RateLimit } from '../../../core/rate-limit.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
 import type { ClientConnection } from './client-connection.ts'

@@ -6,10 +6,10 @@
  * a journaled session is sent only after its commit; Session Present is 1 only if the session is on this node or has migrated here
  * [MQTT-3.2.2-3].
  */
-import { NEVER_EXPIRES } from '../../core/limits.ts'
-import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
-import { queueNameOf } from '../../core/queue-names.ts'
-import type { ClaimAnswer, ClaimRequest } from '../../core/ports/session-ownership.ts'
+import { NEVER_EXPIRES } from '../../../core/limits.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
+import { queueNameOf } from '../../../core/queue-names.ts'
+import type { ClaimAnswer, ClaimRequest } from '../../../core/ports/session-ownership.ts'
 import {
   ConnackEncoder,
   refusalOf,

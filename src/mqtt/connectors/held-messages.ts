@@ -1,5 +1,5 @@
-import type { Delivery } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { Delivery } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
 
 /** A message that a sender has taken from its queue and not yet settled. */
 export interface Entry {

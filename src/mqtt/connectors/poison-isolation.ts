@@ -9,9 +9,9 @@
  * so it arrives out of order only if an outage ends between the two requests. After a timeout that gap would be long, so the suspect first
  * gets a *recheck*: one more attempt with a short timeout.
  */
-import { Backoff } from '../../core/backoff.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Random } from '../../core/ports/random.ts'
+import { Backoff } from '../../../core/backoff.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Random } from '../../../core/ports/random.ts'
 import { keyOf } from '../queues/key-order.ts'
 import { HeldMessages, type Entry } from './held-messages.ts'
 

@@ -1,16 +1,16 @@
 /** Runs a connector on one partition that is open on this node, by wiring up the queue, the sender and the driver. */
-import { SENDER_MESSAGES_MAX } from '../../core/connector-queue.ts'
-import { isBridge } from '../../core/ports/bridges.ts'
+import { SENDER_MESSAGES_MAX } from '../../../core/connector-queue.ts'
+import { isBridge } from '../../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
   ConnectorDefinition,
   ConnectorMessage,
   DriverContext,
-} from '../../core/ports/connectors.ts'
-import type { Delivery, QueueConsumer, QueueDeclaration } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
-import { publishedTopic } from '../../core/queue-names.ts'
-import type { Timeline } from '../../core/timeline.ts'
+} from '../../../core/ports/connectors.ts'
+import type { Delivery, QueueConsumer, QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { publishedTopic } from '../../../core/queue-names.ts'
+import type { Timeline } from '../../../core/timeline.ts'
 import { bridgeIdOf, hasCrossed, mayBridge } from '../bridges/loop-marker.ts'
 import { isInPartition } from '../queues/key-order.ts'
 import { publishedExpiryOf } from '../queues/message-metadata.ts'

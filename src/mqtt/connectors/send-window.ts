@@ -4,12 +4,12 @@
  * Invariant: messages with the same ordering key are sent in queue order. The exceptions are the probes of `PoisonIsolation`, and messages
  * that are held by topic because they were `refused`.
  */
-import { Backoff } from '../../core/backoff.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { SendFailure, SendLimits, SendResult, SendVerdict } from '../../core/ports/connectors.ts'
-import type { Delivery } from '../../core/ports/queues.ts'
-import type { Random } from '../../core/ports/random.ts'
-import { queuedBytes } from '../../core/publication.ts'
+import { Backoff } from '../../../core/backoff.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { SendFailure, SendLimits, SendResult, SendVerdict } from '../../../core/ports/connectors.ts'
+import type { Delivery } from '../../../core/ports/queues.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import { queuedBytes } from '../../../core/publication.ts'
 import { keyOf } from '../queues/key-order.ts'
 import { HeldMessages, type Entry } from './held-messages.ts'
 import { PoisonIsolation } from './poison-isolation.ts'

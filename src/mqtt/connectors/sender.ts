@@ -5,10 +5,10 @@
  * message, or `discards` applies. `SendWindow` decides what to send next and how to react to a failure; the sender has the connection and
  * the timers. Results of a closed connection are ignored.
  */
-import { Backoff } from '../../core/backoff.ts'
-import { errorMessage } from '../../core/errors.ts'
-import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import { Backoff } from '../../../core/backoff.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type {
   ConnectorMessage,
   Destination,
@@ -16,11 +16,11 @@ import type {
   SenderStatus,
   SendResult,
   SendFailure,
-} from '../../core/ports/connectors.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Delivery } from '../../core/ports/queues.ts'
-import type { Random } from '../../core/ports/random.ts'
-import { RateLimit } from '../../core/rate-limit.ts'
+} from '../../../core/ports/connectors.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { Delivery } from '../../../core/ports/queues.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import { RateLimit } from '../../../core/rate-limit.ts'
 import { isPerMessage, SendWindow, type Batch } from './send-window.ts'
 
 const BACKOFF_MS_MIN = 100

@@ -1,6 +1,6 @@
-import { IN_PROCESS_REMOTE } from '../../core/in-process.ts'
-import type { ByteStream, ByteStreamListener } from '../../core/ports/byte-stream.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import { IN_PROCESS_REMOTE } from '../../../core/in-process.ts'
+import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 
 /** Pending writes are joined into one chunk until it reaches this size. `write` returns false once this many bytes are pending. */
 const CHUNK_BYTES = 64 * 1024

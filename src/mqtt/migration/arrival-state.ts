@@ -5,11 +5,11 @@
  * Invariant: a message whose id is remembered here is not queued again, whichever path its copies take. Ids beyond the
  * per-session and per-node limits are not remembered, so duplicates are then possible.
  */
-import type { Incarnation, NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { Timer } from '../../core/ports/clock.ts'
-import type { KnownRecord } from '../../core/ports/storage/session-journal.ts'
-import type { MessageId, Publication } from '../../core/publication.ts'
+import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { KnownRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { MessageId, Publication } from '../../../core/publication.ts'
 import type { DedupWatermarks } from './dedup-watermarks.ts'
 import type { IngressGaps } from './ingress-gaps.ts'
 

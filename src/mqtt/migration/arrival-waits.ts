@@ -6,9 +6,9 @@
  * long queue is still arriving, or if `Session.waitsForTails` (but see `ORDERED_HOLD_MS`). Message ids are remembered until the last
  * tail has ended, and some for `REMEMBER_MS` longer.
  */
-import type { ClientId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { KnownRecord, StagedOrigin, TailMark } from '../../core/ports/storage/session-journal.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { KnownRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { Session } from '../session/session.ts'

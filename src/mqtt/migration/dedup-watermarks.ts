@@ -6,9 +6,9 @@
  * and shared subscriptions are unordered, so watermarks skip them. Invariant: watermarks only rise; beyond `limits.watermarksMax`
  * incarnations, the least recently raised are dropped.
  */
-import type { Incarnation } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import { RESERVED_FROM, type MessageId } from '../../core/publication.ts'
+import type { Incarnation } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import { RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
 
 export class DedupWatermarks {
   /** The watermark of each incarnation, least recently raised first. */

@@ -1,4 +1,4 @@
-import type { Acceptance } from '../../core/ports/routing.ts'
+import type { Acceptance } from '../../../core/ports/routing.ts'
 import type { Session } from '../session/session.ts'
 
 /** Blocks a session's next migration until the pending forwards that migrated with it are accepted or in an outbox. */

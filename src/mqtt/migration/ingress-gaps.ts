@@ -6,10 +6,10 @@
  * they arrive when the publisher retransmits. A message that is queued for a non-shared subscription is removed from its gap (`fill`).
  * Beyond `limits.gapsMax` gaps, those of the oldest incarnations are dropped.
  */
-import type { NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { IngressGap } from '../../core/ports/storage/session-journal.ts'
-import type { MessageId } from '../../core/publication.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { IngressGap } from '../../../core/ports/storage/session-journal.ts'
+import type { MessageId } from '../../../core/publication.ts'
 
 export class IngressGaps {
   #gaps: readonly IngressGap[]

@@ -5,15 +5,15 @@
  * `SessionTails` receives the migration tails and `ArrivalWaits` limits the wait for them. Invariant: a message that arrives both in a tail
  * and directly is queued once, as long as `SessionArrival` remembers its id.
  */
-import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../core/ids.ts'
-import type { PendingForward } from '../../core/ports/routing.ts'
+import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../../core/ids.ts'
+import type { PendingForward } from '../../../core/ports/routing.ts'
 import type {
   SessionPart,
   SessionRecord,
   StagedOrigin,
   StoredSession,
-} from '../../core/ports/storage/session-journal.ts'
-import type { ArrivingSessions } from '../../core/ports/session-ownership.ts'
+} from '../../../core/ports/storage/session-journal.ts'
+import type { ArrivingSessions } from '../../../core/ports/session-ownership.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'

@@ -6,17 +6,17 @@
  * `ROUTED_MS` for all nodes to route to the session here: otherwise a node could send early messages directly to the new owner and later
  * ones through the tail, which reorders them. Invariant: every message accepted for the session is on this node's disk or the new owner's.
  */
-import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../core/ids.ts'
-import type { PendingForward } from '../../core/ports/routing.ts'
-import { limits } from '../../core/limits.ts'
-import type { DepartureMark, QueuedRecord, SessionPart } from '../../core/ports/storage/session-journal.ts'
-import { RESERVED_FROM, type MessageId } from '../../core/publication.ts'
+import { compareTokens, type ClientId, type FencingToken, type NodeId } from '../../../core/ids.ts'
+import type { PendingForward } from '../../../core/ports/routing.ts'
+import { limits } from '../../../core/limits.ts'
+import type { DepartureMark, QueuedRecord, SessionPart } from '../../../core/ports/storage/session-journal.ts'
+import { RESERVED_FROM, type MessageId } from '../../../core/publication.ts'
 import type {
   DepartingSessions,
   FreezeAnswer,
   SessionSnapshot,
   TailPage,
-} from '../../core/ports/session-ownership.ts'
+} from '../../../core/ports/session-ownership.ts'
 import type { CommitWaiters } from '../session/commit-waiters.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'

@@ -5,11 +5,11 @@
  * Invariant: for a journaled session, a message that fills a gap is stored in the same atomic write as the change to `gaps`. Other
  * stored changes that a message causes are appended in the same event loop turn as the message.
  */
-import type { ClientId, NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { LocalMatch } from '../../core/ports/routing.ts'
-import type { DepartureMark, SessionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
-import { isReserved, type MessageId, type Publication } from '../../core/publication.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { DepartureMark, SessionRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import { isReserved, type MessageId, type Publication } from '../../../core/publication.ts'
 import type { DeliveryQueue, QueuedMessage } from '../session/delivery-queue.ts'
 import { DedupWatermarks } from './dedup-watermarks.ts'
 import { IngressGaps } from './ingress-gaps.ts'

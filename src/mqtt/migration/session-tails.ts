@@ -5,10 +5,10 @@
  * Each message keeps its original position if possible (`TailMerger`). Invariant: every message below the position that `take` returns is
  * on disk once the journal has committed, unless it was dropped (duplicate, unsubscribed, or queue full).
  */
-import type { ClientId, NodeId } from '../../core/ids.ts'
-import type { QueuedRecord, StagedOrigin, TailMark } from '../../core/ports/storage/session-journal.ts'
-import type { ArrivingTails, TailAnswer, TailFrame } from '../../core/ports/session-ownership.ts'
-import type { MessageId } from '../../core/publication.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { QueuedRecord, StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type { ArrivingTails, TailAnswer, TailFrame } from '../../../core/ports/session-ownership.ts'
+import type { MessageId } from '../../../core/publication.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import type { SessionEstablisher } from '../connection/session-establisher.ts'
 import type { MqttServices } from '../mqtt-services.ts'

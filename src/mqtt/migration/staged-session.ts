@@ -4,8 +4,8 @@
  *
  * Invariant: all parts are valid for a session, and the messages are sorted by position.
  */
-import { limits } from '../../core/limits.ts'
-import type { PendingForward } from '../../core/ports/routing.ts'
+import { limits } from '../../../core/limits.ts'
+import type { PendingForward } from '../../../core/ports/routing.ts'
 import type {
   KnownRecord,
   ReceivedRecord,
@@ -16,7 +16,7 @@ import type {
   StoredSession,
   SubscriptionRecord,
   WillRecord,
-} from '../../core/ports/storage/session-journal.ts'
+} from '../../../core/ports/storage/session-journal.ts'
 import { parseFilter } from '../session/shared-filter.ts'
 import { heldFrom } from './tail-marks.ts'
 

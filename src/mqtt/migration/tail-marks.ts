@@ -7,8 +7,8 @@
  * Invariant: the positions of one owner's messages precede those of the messages routed directly to the next. A message that arrives after
  * delivery has passed its position gets a later one (`Session.addTail`).
  */
-import { compareTokens } from '../../core/ids.ts'
-import type { StagedOrigin, TailMark } from '../../core/ports/storage/session-journal.ts'
+import { compareTokens } from '../../../core/ids.ts'
+import type { StagedOrigin, TailMark } from '../../../core/ports/storage/session-journal.ts'
 import type { DeliveryQueue } from '../session/delivery-queue.ts'
 
 type Tails = readonly TailMark[]

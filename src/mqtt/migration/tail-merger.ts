@@ -8,8 +8,8 @@
  *
  * Invariant: waiting messages of a tail are sent in the tail's order, unless delivery has passed their positions, as after a timeout.
  */
-import type { QueuedRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
-import type { MessageId } from '../../core/publication.ts'
+import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import type { MessageId } from '../../../core/publication.ts'
 import type { Session } from '../session/session.ts'
 import { gapFor } from './tail-marks.ts'
 

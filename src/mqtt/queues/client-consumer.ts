@@ -1,4 +1,4 @@
-import type { NodeId } from '../../core/ids.ts'
+import type { NodeId } from '../../../core/ids.ts'
 import type {
   StreamStart,
   Outcome,
@@ -7,9 +7,9 @@ import type {
   QueueAttachment,
   QueueConnector,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
-import { deliveredTopic, type QueueFilter } from '../../core/queue-names.ts'
+} from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { deliveredTopic, type QueueFilter } from '../../../core/queue-names.ts'
 import { reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import type { SessionClient } from '../session/session-client.ts'

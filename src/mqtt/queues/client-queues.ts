@@ -1,7 +1,7 @@
 /** The MQTT layer's port to durable queues. It attaches a consumer for each queue subscription of a connected client. */
-import type { ClientId } from '../../core/ids.ts'
-import type { QueueConnector, QueueDeclarations } from '../../core/ports/queues.ts'
-import { parseQueueFilter, queueNameOf } from '../../core/queue-names.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { QueueConnector, QueueDeclarations } from '../../../core/ports/queues.ts'
+import { parseQueueFilter, queueNameOf } from '../../../core/queue-names.ts'
 import type { QueuePort } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
 import type { SessionClient } from '../session/session-client.ts'

@@ -6,7 +6,7 @@
  * the shares and the unsettled messages of earlier attachments never add up to more than the consumer's credit, because
  * credit is revoked from one share before it is granted to another.
  */
-import type { Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   AttachmentPorts,
   QueueDeclaration,
@@ -15,7 +15,7 @@ import type {
   QueueAttachment,
   MessageRef,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
+} from '../../../core/ports/queues.ts'
 import { CreditShare } from './credit-share.ts'
 
 const REBALANCE_MS = 250

@@ -1,11 +1,11 @@
-import type { Clock } from '../../core/ports/clock.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 import type {
   PartitionAttachment,
   Delivery,
   Outcome,
   MessageRef,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
+} from '../../../core/ports/queues.ts'
 
 interface ShareEvents {
   /** Called when the partition has more messages than credit. */

@@ -3,9 +3,9 @@
  *
  * Invariant: times never decrease in queue order, even if the wall clock is set back, so a reader can seek by binary search.
  */
-import type { Clock } from '../../core/ports/clock.ts'
-import type { QueuedRecord, QueuePositionSample } from '../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { QueuedRecord, QueuePositionSample } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { metadataOf, withMetadata } from './message-metadata.ts'
 
 /** `watermark` subtracts this from the clock, in case the partition migrates to a node whose clock is behind. */

@@ -1,8 +1,8 @@
-import { mix32, TopicHasher } from '../../core/interest-hash.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
-import { isResizeMarkerTopic, orderingKeyOf } from '../../core/queue-names.ts'
-import { shareOfRoute, type PartitionShare } from '../../core/queue-partitions.ts'
+import { mix32, TopicHasher } from '../../../core/interest-hash.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { isResizeMarkerTopic, orderingKeyOf } from '../../../core/queue-names.ts'
+import { shareOfRoute, type PartitionShare } from '../../../core/queue-partitions.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { userPropertiesNamed } from '../wire/properties.ts'
 

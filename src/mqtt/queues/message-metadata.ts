@@ -8,8 +8,8 @@
  * Format: NUL, which no client id contains [MQTT-1.5.4-2], then comma-separated decimal fields in the order of `MessageMetadata`. Missing
  * fields are 0. In a connector's queue, a space and `origin` follow.
  */
-import { decimal } from '../../core/decimal.ts'
-import type { Publication } from '../../core/publication.ts'
+import { decimal } from '../../../core/decimal.ts'
+import type { Publication } from '../../../core/publication.ts'
 
 const MARK = '\u0000'
 

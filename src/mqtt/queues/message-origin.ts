@@ -5,11 +5,11 @@
  * The record is `MessageMetadata.origin`: comma-separated fields in the order of `encodeOrigin`. A message that leaves the partition, as a
  * dead letter or after a resize, carries it in a user property until it returns.
  */
-import { decimal } from '../../core/decimal.ts'
-import type { ConnectorMessage } from '../../core/ports/connectors.ts'
-import type { Delivery } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+import { decimal } from '../../../core/decimal.ts'
+import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
+import type { Delivery } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { isTransferred } from './dead-letter.ts'
 import { metadataOf } from './message-metadata.ts'
 

@@ -5,10 +5,10 @@
  * partition of its name, or another node owns that one (`QueueSession.disown`). Nobody deleted its messages, so it passes them on like a partition that a resize has replaced. Invariant: a message leaves only once
  * the queue's current partitions exist and have stored it.
  */
-import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { QueueCounters, QueueDeclaration, QueuePart } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { QueueCounters, QueueDeclaration, QueuePart } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionRegistry } from '../session/session-registry.ts'
 import { lateMessageOf } from './dead-letter.ts'

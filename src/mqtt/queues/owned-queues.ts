@@ -5,18 +5,18 @@
  * stays until it migrates or fails over. Invariant: a partition is opened only after this node has claimed its session, and is closed when
  * this node gives the session up.
  */
-import { NEVER_EXPIRES } from '../../core/limits.ts'
-import type { NodeId } from '../../core/ids.ts'
-import { mix32, TopicHasher } from '../../core/interest-hash.ts'
-import type { Timer } from '../../core/ports/clock.ts'
+import { NEVER_EXPIRES } from '../../../core/limits.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import { mix32, TopicHasher } from '../../../core/interest-hash.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   QueueCounters,
   QueueDeclaration,
   QueueDeclarations,
   QueueStatus,
-} from '../../core/ports/queues.ts'
-import { resizeMarkerTopic, queueClientId, queueFeeds, queueNameOf } from '../../core/queue-names.ts'
-import { queueOfPartition, sumCounters } from '../../core/queue-partitions.ts'
+} from '../../../core/ports/queues.ts'
+import { resizeMarkerTopic, queueClientId, queueFeeds, queueNameOf } from '../../../core/queue-names.ts'
+import { queueOfPartition, sumCounters } from '../../../core/queue-partitions.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { deadLetterOf, lateMessageOf } from './dead-letter.ts'
 import { OrphanedPartitions, type OrphanedPartitionsPorts } from './orphaned-partitions.ts'

@@ -5,11 +5,11 @@
  * unreachable. When a link fails, the partition redelivers the unacknowledged messages sent over it: a message may be
  * processed twice but is never skipped.
  */
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../core/publication.ts'
-import type { Timeline } from '../../core/timeline.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { Timeline } from '../../../core/timeline.ts'
 import type {
   StreamStart,
   Delivery,
@@ -21,7 +21,7 @@ import type {
   PartitionConnector,
   OpenPartition,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
+} from '../../../core/ports/queues.ts'
 import { PendingAcks } from './pending-acks.ts'
 
 const RETRY_MS = 1000

@@ -1,6 +1,6 @@
 /** Reports on one open partition for the admin API and metrics: its counters, consumers and first messages. */
-import type { QueueCounters, QueueMessage, QueuePause, QueueStatus } from '../../core/ports/queues.ts'
-import { sumCounters } from '../../core/queue-partitions.ts'
+import type { QueueCounters, QueueMessage, QueuePause, QueueStatus } from '../../../core/ports/queues.ts'
+import { sumCounters } from '../../../core/queue-partitions.ts'
 import { originOf } from './dead-letter.ts'
 import type { Item, QueueConsumers } from './queue-consumers.ts'
 import type { QueueReaders } from './queue-readers.ts'

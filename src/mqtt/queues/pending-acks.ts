@@ -1,6 +1,6 @@
-import { evictOldest } from '../../core/collections/evict-oldest.ts'
-import { limits } from '../../core/limits.ts'
-import type { MessageRef } from '../../core/ports/queues.ts'
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
+import { limits } from '../../../core/limits.ts'
+import type { MessageRef } from '../../../core/ports/queues.ts'
 
 /**
  * Acknowledgements from local consumers that the partition's owner has not confirmed. They are repeated to the current

@@ -5,7 +5,7 @@ import type {
   MessageRef,
   QueueConnector,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
+} from '../../../core/ports/queues.ts'
 import { ConsumerAttachment } from './consumer-attachment.ts'
 import { StreamAttachment } from './stream-attachment.ts'
 

@@ -4,9 +4,14 @@
  * The dispatcher decides what happens to returned and refused messages. Invariant: a consumer that has timed out receives nothing until it
  * responds. With `ackTopics`, messages time out individually and the consumer does not.
  */
-import type { NodeId } from '../../core/ids.ts'
-import type { DeadLetterReason, QueueDeclaration, Delivery, QueueConsumer } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type {
+  DeadLetterReason,
+  QueueDeclaration,
+  Delivery,
+  QueueConsumer,
+} from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { OrderedInflightTable } from '../session/inflight-table.ts'
 
 /** A message that the dispatcher has taken from the session and not yet finished. */

@@ -5,8 +5,8 @@
  * order (per key in an ordered queue), after retries that are due. Invariant: a message in flight is with one consumer, is parked for
  * transfer, is scheduled in `#retries`, or waits for an earlier message of its key or for the commit of its delivery count.
  */
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type {
   DeadLetterReason,
   QueueCounters,
@@ -16,8 +16,8 @@ import type {
   MessageRef,
   OpenPartition,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
+} from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { SessionClient } from '../session/session-client.ts'
 import { DeliveryCounter } from './delivery-counter.ts'

@@ -2,9 +2,9 @@
  * Handles PUBLISH to `$queue/…`: refusal by a full or unknown queue, and FluxMQ-style acknowledgements. Those go to `$queue/<name>/$ack`,
  * `$nack` or `$reject`, and repeat the message's user properties `message-id` and, in a consumer group, `group-id`.
  */
-import type { QueueConnector, QueueDeclarations, MessageRef } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
-import { isQueueFilter, topicAckOf, queueBase, queueOfTopic } from '../../core/queue-names.ts'
+import type { QueueConnector, QueueDeclarations, MessageRef } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { isQueueFilter, topicAckOf, queueBase, queueOfTopic } from '../../../core/queue-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { endRefusedExchange } from '../handlers/refused-exchange.ts'

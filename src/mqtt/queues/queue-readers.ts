@@ -5,11 +5,11 @@
  * Invariant: no message is inserted before one that a reader has read here. Readers stop at messages that wait for a migration tail, and
  * positions that were read are closed to late tail messages.
  */
-import { errorMessage } from '../../core/errors.ts'
-import { limits } from '../../core/limits.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { QueueDeclaration, StreamStart, QueueConsumer } from '../../core/ports/queues.ts'
-import type { QueuedRecord } from '../../core/ports/storage/session-journal.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { QueueDeclaration, StreamStart, QueueConsumer } from '../../../core/ports/queues.ts'
+import type { QueuedRecord } from '../../../core/ports/storage/session-journal.ts'
 import { metadataOf } from './message-metadata.ts'
 import type { QueueSession } from './queue-session.ts'
 

@@ -4,16 +4,16 @@ import {
   type FencingToken,
   type Incarnation,
   type NodeId,
-} from '../../core/ids.ts'
-import type { LocalMatch } from '../../core/ports/routing.ts'
-import type { QueueDeclaration, QueueDeclarations, QueuePause } from '../../core/ports/queues.ts'
+} from '../../../core/ids.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { QueueDeclaration, QueueDeclarations, QueuePause } from '../../../core/ports/queues.ts'
 import type {
   QueuedRecord,
   QueueMark,
   SessionRecord,
   StoredSession,
-} from '../../core/ports/storage/session-journal.ts'
-import { queuedBytes, type Publication } from '../../core/publication.ts'
+} from '../../../core/ports/storage/session-journal.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { Flushable } from '../connection/output-scheduler.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import {
@@ -23,8 +23,8 @@ import {
   isResizeMarkerTopic,
   queueNameOf,
   queuePrefix,
-} from '../../core/queue-names.ts'
-import { partitionRoute, queueOfPartition } from '../../core/queue-partitions.ts'
+} from '../../../core/queue-names.ts'
+import { partitionRoute, queueOfPartition } from '../../../core/queue-partitions.ts'
 import { releaseHeld } from '../migration/arrival-waits.ts'
 import { withoutWaits } from '../migration/tail-marks.ts'
 import { Session } from '../session/session.ts'

@@ -1,5 +1,5 @@
 /** Handles SUBSCRIBE and UNSUBSCRIBE for `$queue/…` and `$stream/…`. `QueuePort` describes the functions. */
-import type { QueueDeclarations } from '../../core/ports/queues.ts'
+import type { QueueDeclarations } from '../../../core/ports/queues.ts'
 import {
   isStreamFilter,
   isQueueFilter,
@@ -7,7 +7,7 @@ import {
   queueBase,
   withOption,
   withoutOption,
-} from '../../core/queue-names.ts'
+} from '../../../core/queue-names.ts'
 import { reason } from '../reason-codes.ts'
 import type { RequestedSubscription, SubscribePacket } from '../wire/control-decoder.ts'
 import type { Session } from '../session/session.ts'

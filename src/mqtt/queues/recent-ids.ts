@@ -1,6 +1,6 @@
-import { evictOldest } from '../../core/collections/evict-oldest.ts'
-import { limits } from '../../core/limits.ts'
-import type { MessageId } from '../../core/publication.ts'
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
+import { limits } from '../../../core/limits.ts'
+import type { MessageId } from '../../../core/publication.ts'
 
 /** A bounded set of message ids, with which a queue detects duplicates. The oldest are evicted. */
 export class RecentIds {

@@ -1,7 +1,7 @@
 /** Redrives or republishes a queue's messages. Each is removed only once it is stored on, or in the outbox for, each destination node. */
-import type { Delivery, QueueConsumer, RedriveResult } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
-import { publishedTopic } from '../../core/queue-names.ts'
+import type { Delivery, QueueConsumer, RedriveResult } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { publishedTopic } from '../../../core/queue-names.ts'
 import { originOf, redriveOf, withoutOrigin } from './dead-letter.ts'
 import type { QueueConnections } from './queue-connections.ts'
 

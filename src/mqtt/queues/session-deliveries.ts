@@ -1,5 +1,5 @@
-import type { MessageRef } from '../../core/ports/queues.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { MessageRef } from '../../../core/ports/queues.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { packetIdOf, type QueuedMessage } from '../session/delivery-queue.ts'
 import type { Session } from '../session/session.ts'
 import type { QueueDeliveries } from '../session/session-client.ts'

@@ -6,7 +6,7 @@
  * may see others again. The merge does not wait long for an unreachable partition; offsets stop advancing instead. They also stop while
  * `#partitions` may lack the new partitions of a resize that are already in use.
  */
-import type { Timer } from '../../core/ports/clock.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
 import type {
   PartitionAttachment,
   AttachmentPorts,
@@ -16,7 +16,7 @@ import type {
   QueueAttachment,
   MessageRef,
   QueueConsumer,
-} from '../../core/ports/queues.ts'
+} from '../../../core/ports/queues.ts'
 
 /** How long the merge waits for a partition that has neither sent a message nor reported that it has none. */
 const PARTITION_WAIT_MS = 1000

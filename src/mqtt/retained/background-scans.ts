@@ -1,4 +1,4 @@
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { ScanBudget } from './scan-budget.ts'
 
 type Journal = Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>

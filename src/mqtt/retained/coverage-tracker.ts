@@ -5,15 +5,15 @@
  * stamped at most `SAVE_INTERVAL_MS` after the period's end on disk. A node without changes therefore writes nothing, and `restore`
  * extends the period to the newest change. That would be wrong while batches are outstanding, so the saved period is then marked as final.
  */
-import type { Clock } from '../../core/ports/clock.ts'
-import type { OwnCoverage, RetainedJournal } from '../../core/ports/retained.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { OwnCoverage, RetainedJournal } from '../../../core/ports/retained.ts'
 import {
   coverageUntil,
   covers,
   NO_COVERAGE,
   union,
   type RetainedCoverage,
-} from '../../core/retained-coverage.ts'
+} from '../../../core/retained-coverage.ts'
 
 const SAVE_INTERVAL_MS = 5000
 const FINAL_SAVE_INTERVAL_MS = 1000

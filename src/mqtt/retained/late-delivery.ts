@@ -2,11 +2,11 @@
  * Delivers a retained message that reached this node only after a new subscription had read the index (PROTOCOL 10.8). An older
  * subscription needs nothing, because the publisher's node knew of it and forwards the message.
  */
-import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { LocalMatch, LocalSubscription } from '../../core/ports/routing.ts'
-import type { Publication } from '../../core/publication.ts'
-import { compareStamps, isTombstone, tombstoneOf } from '../../core/retained-entry.ts'
-import { topicMatches } from '../../core/topic.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { LocalMatch, LocalSubscription } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { compareStamps, isTombstone, tombstoneOf } from '../../../core/retained-entry.ts'
+import { topicMatches } from '../../../core/topic.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { Session } from '../session/session.ts'
 import type { RetainedMessages } from './retained-messages.ts'

@@ -1,4 +1,4 @@
-import { topicMatches } from '../../core/topic.ts'
+import { topicMatches } from '../../../core/topic.ts'
 
 /** Total length of the recorded topics. Beyond it every topic counts as received, which bounds both memory and the cost per message. */
 const LENGTH_MAX = 4096

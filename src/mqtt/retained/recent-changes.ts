@@ -4,9 +4,9 @@
  * A change is filed under the second of its new stamp, so the order of arrival does not matter. Topics are identified by their hash. A
  * collision only causes a needless comparison.
  */
-import type { RetainedStamp } from '../../core/publication.ts'
-import { entryChecksum, RETAINED_BUCKETS, retainedBucket, secondOf } from '../../core/retained-buckets.ts'
-import { compareStamps } from '../../core/retained-entry.ts'
+import type { RetainedStamp } from '../../../core/publication.ts'
+import { entryChecksum, RETAINED_BUCKETS, retainedBucket, secondOf } from '../../../core/retained-buckets.ts'
+import { compareStamps } from '../../../core/retained-entry.ts'
 
 interface Second {
   /** The stamp that each changed topic had before this second; undefined if it had no entry. */

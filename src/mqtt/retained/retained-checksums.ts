@@ -4,9 +4,14 @@
  * It holds no messages. Invariant: a bucket's checksum is the sum of `entryChecksum` over its entries, updated on every
  * change.
  */
-import type { SettledChecksums } from '../../core/ports/retained.ts'
-import type { RetainedStamp } from '../../core/publication.ts'
-import { entryChecksum, RETAINED_BUCKETS, retainedBucket, retainedHash } from '../../core/retained-buckets.ts'
+import type { SettledChecksums } from '../../../core/ports/retained.ts'
+import type { RetainedStamp } from '../../../core/publication.ts'
+import {
+  entryChecksum,
+  RETAINED_BUCKETS,
+  retainedBucket,
+  retainedHash,
+} from '../../../core/retained-buckets.ts'
 import { RecentChanges } from './recent-changes.ts'
 
 export class RetainedChecksums implements SettledChecksums {

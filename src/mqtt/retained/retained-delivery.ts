@@ -1,6 +1,6 @@
-import type { LocalSubscription } from '../../core/ports/routing.ts'
-import type { Publication } from '../../core/publication.ts'
-import { levelsMatch } from '../../core/topic.ts'
+import type { LocalSubscription } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { levelsMatch } from '../../../core/topic.ts'
 import type { Session } from '../session/session.ts'
 import { RetainedReplay, type ReplaySource } from './retained-replay.ts'
 

@@ -1,9 +1,9 @@
 /** Decides whether there is space for a retained message, and reports those for which there is none. */
-import { limits } from '../../core/limits.ts'
-import { printable } from '../../core/logging/printable.ts'
-import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { RetainedEntry, RetainedIndex } from '../../core/ports/retained.ts'
-import { payloadBytesOf } from '../../core/retained-entry.ts'
+import { limits } from '../../../core/limits.ts'
+import { printable } from '../../../core/logging/printable.ts'
+import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
+import { payloadBytesOf } from '../../../core/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 
 type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'>

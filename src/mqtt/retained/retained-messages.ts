@@ -6,10 +6,10 @@
  * (`RetainedDelivery`), propagation to peers and placement of large payloads are handled elsewhere. Invariant: memory and journal hold the
  * same entries once the journal has committed, apart from the messages of `announce`.
  */
-import { errorMessage } from '../../core/errors.ts'
-import { HybridClock, wallMsOf } from '../../core/hybrid-clock.ts'
-import type { ClientId, Incarnation } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { HybridClock, wallMsOf } from '../../../core/hybrid-clock.ts'
+import type { ClientId, Incarnation } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
 import type {
   EntrySelection,
   RetainedCursor,
@@ -20,12 +20,12 @@ import type {
   RetainedReplica,
   RetainedState,
   TopicSet,
-} from '../../core/ports/retained.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import type { Publication, RetainedStamp } from '../../core/publication.ts'
-import { RETAINED_BUCKETS } from '../../core/retained-buckets.ts'
-import { NO_COVERAGE, type RetainedCoverage } from '../../core/retained-coverage.ts'
-import { publisherKeyOf, RetainedOrigins } from '../../core/retained-origin.ts'
+} from '../../../core/ports/retained.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication, RetainedStamp } from '../../../core/publication.ts'
+import { RETAINED_BUCKETS } from '../../../core/retained-buckets.ts'
+import { NO_COVERAGE, type RetainedCoverage } from '../../../core/retained-coverage.ts'
+import { publisherKeyOf, RetainedOrigins } from '../../../core/retained-origin.ts'
 import {
   compareStamps,
   isAbsent,
@@ -36,7 +36,7 @@ import {
   wholeOf,
   withOwnPayload,
   withPayload,
-} from '../../core/retained-entry.ts'
+} from '../../../core/retained-entry.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { BackgroundScans } from './background-scans.ts'
 import { CoverageTracker, type Reception } from './coverage-tracker.ts'

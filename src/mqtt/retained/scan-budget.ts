@@ -1,4 +1,4 @@
-import type { Clock } from '../../core/ports/clock.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 
 /** A few milliseconds of work. */
 const STEPS_PER_TURN = 1000

@@ -4,12 +4,12 @@
  * The index entry has no payload, but refers to the whole message while it is cached. Invariants: a payload that the
  * journal has not committed is never evicted to make room; every read calls back once, unless the node stops.
  */
-import { errorMessage, GrapevineError } from '../../core/errors.ts'
-import { limits } from '../../core/limits.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { RetainedEntry, RetainedJournal } from '../../core/ports/retained.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../core/retained-entry.ts'
+import { errorMessage, GrapevineError } from '../../../core/errors.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { RetainedEntry, RetainedJournal } from '../../../core/ports/retained.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import { inJournal, isAbsent, isTombstone, withOwnPayload } from '../../../core/retained-entry.ts'
 
 interface StoredPayloadsComponents {
   readonly retainedJournal: Pick<RetainedJournal, 'read'>

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/ports/clock.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 
 /** Runs callbacks after a journal commit, always asynchronously. */
 export class CommitWaiters {

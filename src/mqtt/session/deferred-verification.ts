@@ -5,8 +5,8 @@
  * Until then a session has `mayBeStale` set. It is routed and queues messages, which are discarded with it if it was superseded. Invariant:
  * such a session is neither claimed here nor handed over under another token than its own.
  */
-import { pause } from '../../core/backoff.ts'
-import type { ClientId } from '../../core/ids.ts'
+import { pause } from '../../../core/backoff.ts'
+import type { ClientId } from '../../../core/ids.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { HeldSessions } from './held-sessions.ts'
 import type { Session } from './session.ts'

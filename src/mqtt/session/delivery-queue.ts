@@ -8,12 +8,12 @@
  * than 65,535. Invariants: a message is either in flight, waiting in memory or on disk only; a packet identifier in
  * flight is never reused [MQTT-2.2.1-4].
  */
-import { PositionSet } from '../../core/collections/position-set.ts'
-import { limits } from '../../core/limits.ts'
-import type { SharedTarget } from '../../core/ports/routing.ts'
-import type { StoredQueueEntry, UnloadedMessages } from '../../core/ports/storage/session-journal.ts'
-import { queuedBytes, type Publication } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+import { PositionSet } from '../../../core/collections/position-set.ts'
+import { limits } from '../../../core/limits.ts'
+import type { SharedTarget } from '../../../core/ports/routing.ts'
+import type { StoredQueueEntry, UnloadedMessages } from '../../../core/ports/storage/session-journal.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { BULK_SLOTS_MAX, InflightTable } from './inflight-table.ts'
 
 export interface QueuedMessage {

@@ -3,9 +3,9 @@
  *
  * Invariant: there is at most one session per client id, with at most one connection.
  */
-import type { ClientId, FencingToken } from '../../core/ids.ts'
-import type { SessionEnded } from '../../core/ports/operator/client-events.ts'
-import type { StoredWill, LeavingSession, SessionHolder } from '../../core/ports/session-ownership.ts'
+import type { ClientId, FencingToken } from '../../../core/ids.ts'
+import type { SessionEnded } from '../../../core/ports/operator/client-events.ts'
+import type { StoredWill, LeavingSession, SessionHolder } from '../../../core/ports/session-ownership.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'

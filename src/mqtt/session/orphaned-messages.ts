@@ -8,9 +8,9 @@
  * normal publish. A crash therefore loses no journaled message, but the page in flight is sent again and may be delivered twice,
  * even at QoS 2.
  */
-import { limits } from '../../core/limits.ts'
-import type { Acceptance } from '../../core/ports/routing.ts'
-import type { OrphanSetId, QueuedRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Acceptance } from '../../../core/ports/routing.ts'
+import type { OrphanSetId, QueuedRecord, StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OrphanedMessage, Session } from './session.ts'

@@ -4,11 +4,11 @@
  * This class has at most one read in progress per queue. The store returns only committed data, so a read that misses the next
  * message is retried after the commit. Invariant: messages are loaded in position order.
  */
-import { errorMessage } from '../../core/errors.ts'
-import type { ClientId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 

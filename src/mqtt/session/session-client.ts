@@ -1,5 +1,5 @@
-import type { LocalMatch } from '../../core/ports/routing.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { QueuedMessage } from './delivery-queue.ts'
 import type { LiveTopics } from '../retained/live-topics.ts'
 

@@ -4,8 +4,8 @@
  * All sessions are scanned once a minute for those that expire before the next scan; only these are checked every second.
  * Both passes run in slices.
  */
-import { NEVER_EXPIRES } from '../../core/limits.ts'
-import type { ClientId } from '../../core/ids.ts'
+import { NEVER_EXPIRES } from '../../../core/limits.ts'
+import type { ClientId } from '../../../core/ids.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { Session } from './session.ts'
 

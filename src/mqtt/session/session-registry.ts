@@ -4,12 +4,12 @@
  * Components are constructed in dependency order. `HeldSessions` ends sessions, `SessionEstablisher` handles CONNECT,
  * and `SessionDepartures`, `SessionArrivals` and `SessionTails` handle migration.
  */
-import type { ClientId, FencingToken } from '../../core/ids.ts'
-import type { BanCandidate } from '../../core/ports/operator/bans.ts'
-import type { ByteStream } from '../../core/ports/byte-stream.ts'
-import type { Timer } from '../../core/ports/clock.ts'
-import type { StoredSession, WillRecord } from '../../core/ports/storage/session-journal.ts'
-import type { SessionPorts } from '../../core/ports/session-ownership.ts'
+import type { ClientId, FencingToken } from '../../../core/ids.ts'
+import type { BanCandidate } from '../../../core/ports/operator/bans.ts'
+import type { ByteStream } from '../../../core/ports/byte-stream.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { StoredSession, WillRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { SessionPorts } from '../../../core/ports/session-ownership.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import { ClientConnection } from '../connection/client-connection.ts'
 import { isStillAuthenticated } from '../connection/credential-check.ts'

@@ -4,10 +4,10 @@
  * While the client is offline, the permissions of its last login apply, also after a restart, a migration or a failover. A session that
  * release 0.2.0 or earlier stored or handed over may have no identity; its queued messages are then checked when the client reconnects.
  */
-import type { ClientId } from '../../core/ids.ts'
-import type { AccessPolicy, ClientRights, Grant, PerClientAcl } from '../../core/ports/access-policy.ts'
-import type { StoredIdentity } from '../../core/ports/storage/session-journal.ts'
-import type { QoS } from '../../core/qos.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { AccessPolicy, ClientRights, Grant, PerClientAcl } from '../../../core/ports/access-policy.ts'
+import type { StoredIdentity } from '../../../core/ports/storage/session-journal.ts'
+import type { QoS } from '../../../core/qos.ts'
 
 /** A string is `any` for a superuser, or else a stored ACL that the node cannot evaluate and only passes on. */
 type OwnRules = PerClientAcl | string | undefined

@@ -5,13 +5,17 @@
  * or change. The caller validates filters. Invariants: a subscription (except to a durable queue) is in the index
  * exactly as long as it is here; a journaled session appends every change before the client is told.
  */
-import { limits } from '../../core/limits.ts'
-import type { LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
-import type { QueuedRecord, SubscriptionRecord, TailMark } from '../../core/ports/storage/session-journal.ts'
-import { isQueueFilter } from '../../core/queue-names.ts'
-import { ShortMap } from '../../core/collections/short-map.ts'
-import { listSize, parseList } from '../../core/subscription-list.ts'
-import { isSharedFilter, topicMatches } from '../../core/topic.ts'
+import { limits } from '../../../core/limits.ts'
+import type { LocalDelivery, LocalSubscription } from '../../../core/ports/routing.ts'
+import type {
+  QueuedRecord,
+  SubscriptionRecord,
+  TailMark,
+} from '../../../core/ports/storage/session-journal.ts'
+import { isQueueFilter } from '../../../core/queue-names.ts'
+import { ShortMap } from '../../../core/collections/short-map.ts'
+import { listSize, parseList } from '../../../core/subscription-list.ts'
+import { isSharedFilter, topicMatches } from '../../../core/topic.ts'
 import type { DeliveryQueue } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { SessionHistory } from '../migration/session-history.ts'

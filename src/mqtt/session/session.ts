@@ -5,19 +5,19 @@
  * to other nodes or encode packets. Invariant: a journaled session appends each queued message to the journal before
  * the message can be acknowledged.
  */
-import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { Grant } from '../../core/ports/access-policy.ts'
-import type { LocalDelivery, LocalMatch, SharedTarget } from '../../core/ports/routing.ts'
+import type { ClientId, FencingToken, Incarnation, NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Grant } from '../../../core/ports/access-policy.ts'
+import type { LocalDelivery, LocalMatch, SharedTarget } from '../../../core/ports/routing.ts'
 import type {
   DepartureMark,
   QueuedRecord,
   SessionRecord,
   StoredSession,
   TailMark,
-} from '../../core/ports/storage/session-journal.ts'
-import { isReserved, queuedBytes, type Publication } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+} from '../../../core/ports/storage/session-journal.ts'
+import { isReserved, queuedBytes, type Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { ClientPublications } from '../connection/client-publications.ts'
 import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
 import type { MqttServices } from '../mqtt-services.ts'

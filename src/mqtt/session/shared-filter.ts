@@ -1,4 +1,4 @@
-import { isSharedFilter, topicFilterFault } from '../../core/topic.ts'
+import { isSharedFilter, topicFilterFault } from '../../../core/topic.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 
 /** A parsed filter: `$share/<group>/<filter>`, or an ordinary one without a group (MQTT 5 section 4.8.2). */

@@ -8,15 +8,15 @@
  * or `sessionExcessBytesMax`, if its client is offline, or if it stores a durable queue. Invariant: each hold on a publisher is released
  * exactly once.
  */
-import type { ClientEvents } from '../../core/ports/operator/client-events.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { Capacity } from '../../core/ports/capacity.ts'
-import type { BackPressure, HeldPublisher } from '../../core/ports/routing.ts'
-import { limits } from '../../core/limits.ts'
-import { printable } from '../../core/logging/printable.ts'
-import { ThrottledLog } from '../../core/logging/throttled-log.ts'
-import type { ClientId } from '../../core/ids.ts'
+import type { ClientEvents } from '../../../core/ports/operator/client-events.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { Capacity } from '../../../core/ports/capacity.ts'
+import type { BackPressure, HeldPublisher } from '../../../core/ports/routing.ts'
+import { limits } from '../../../core/limits.ts'
+import { printable } from '../../../core/logging/printable.ts'
+import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import type { ClientId } from '../../../core/ids.ts'
 import type { SessionClient } from './session-client.ts'
 
 /** Total time for which one slow subscriber may pause publishers. It starts afresh once the subscriber has caught up. */

@@ -5,10 +5,10 @@
  * A will keeps the id it got at CONNECT, so nodes and sessions that remember the id drop a repeat. Invariant: each pending will fires once
  * or is cancelled. After it fires, its copy in the coordination store is removed lazily.
  */
-import type { ClientId, FencingToken } from '../../core/ids.ts'
-import type { Timer } from '../../core/ports/clock.ts'
-import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { ClientId, FencingToken } from '../../../core/ids.ts'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
 import type { SessionRights } from './session-rights.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import type { MqttServices } from '../mqtt-services.ts'

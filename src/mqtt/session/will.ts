@@ -1,5 +1,5 @@
-import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
 
 /** The message to publish when a connection closes without a DISCONNECT with 0x00 Normal disconnection (MQTT 5 section 3.1.2.5). */
 export interface Will {

@@ -4,8 +4,8 @@
  * Invariant: a returned packet was complete and well-formed, with no trailing bytes. It does not reference the input,
  * except that `password` is a view if the input is a Buffer.
  */
-import type { QoS } from '../../core/qos.ts'
-import { topicNameFault } from '../../core/topic.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { topicNameFault } from '../../../core/topic.ts'
 import { malformed, reason } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import {

@@ -4,7 +4,7 @@
  * Invariant: a returned packet was complete and well-formed, with no trailing bytes. The handler validates the syntax
  * of topic filters.
  */
-import type { QoS } from '../../core/qos.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { malformed, protocolError } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import {

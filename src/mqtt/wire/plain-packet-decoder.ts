@@ -1,5 +1,5 @@
 /** Decodes and revalidates plain PUBLISH packets (QoS 0, no flags or properties) that a peer forwarded verbatim. */
-import type { PacketPublication, PlainPacketReader } from '../../core/ports/plain-packet-reader.ts'
+import type { PacketPublication, PlainPacketReader } from '../../../core/ports/plain-packet-reader.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { packetType } from './packet-types.ts'
 import { PublishDecoder } from './publish-decoder.ts'

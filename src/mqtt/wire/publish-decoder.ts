@@ -5,8 +5,8 @@
  * `decode`. It validates only the packet itself; the handler checks what the connection is allowed to do.
  */
 import { Buffer } from 'node:buffer'
-import type { QoS } from '../../core/qos.ts'
-import type { TopicFault } from '../../core/topic.ts'
+import type { QoS } from '../../../core/qos.ts'
+import type { TopicFault } from '../../../core/topic.ts'
 import { malformed } from '../reason-codes.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 import {

@@ -7,8 +7,8 @@
  * Invariant: the returned bytes are valid until the next publication is encoded.
  */
 import { Buffer } from 'node:buffer'
-import type { Publication } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { packetType, type ProtocolVersion } from './packet-types.ts'
 import { property } from './properties.ts'
 

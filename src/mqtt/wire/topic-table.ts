@@ -5,7 +5,7 @@
  * The cache is direct-mapped. A topic is cached only when its slot sees the same hash twice in a row, so when topics outnumber the slots,
  * most strings stay short-lived and cheap to collect. Invariant: an entry matches only its exact bytes.
  */
-import { topicNameFault, type TopicFault } from '../../core/topic.ts'
+import { topicNameFault, type TopicFault } from '../../../core/topic.ts'
 import { decodeUtf8, isMqttString } from './utf8.ts'
 
 const SLOTS = 16_384

@@ -1,7 +1,7 @@
 /** First phase of a broker's assembly: its cluster membership. Replication depends only on this phase. */
 import { Coordinator } from '../../../coordination/coordinator.ts'
-import type { Member } from '../../core/ports/membership.ts'
-import { Timeline } from '../../core/timeline.ts'
+import type { Member } from '../../../core/ports/membership.ts'
+import { Timeline } from '../../../core/timeline.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { NodeEventReporter } from '../events/node-event-reporter.ts'

@@ -1,15 +1,15 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
-import { connectorFeature, connectorQueue } from '../../core/connector-queue.ts'
-import { errorMessage } from '../../core/errors.ts'
-import { isLink, LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
+import { connectorFeature, connectorQueue } from '../../../core/connector-queue.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { isLink, LINK_TO_ITSELF } from '../../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
   ConnectorControl,
   ConnectorDefinition,
   ConnectorRefusal,
   ConnectorStatus,
-} from '../../core/ports/connectors.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
+} from '../../../core/ports/connectors.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import { DriverLoader } from '../../mqtt/connectors/driver-loader.ts'
 import { RunningConnector, type ConnectorPorts } from '../../mqtt/connectors/running-connector.ts'
 import type { QueueDispatcher } from '../../mqtt/queues/queue-dispatcher.ts'

@@ -4,8 +4,8 @@
  * Every member that takes sessions broadcasts route updates to all others. Consecutive sessions therefore go to the same member: one large
  * update costs the cluster far less than a small one from each. The window shrinks while the node has more urgent work or slow targets.
  */
-import type { NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
 
 /** The lowest limit on session offers in flight; above 0, so that a drain ends even on a node that stays busy. */
 const WINDOW_MIN = 4

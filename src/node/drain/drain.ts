@@ -7,13 +7,13 @@
  * offered to one member at a time and never while its client is connected; without a target no client is disconnected,
  * unless the drain is forced.
  */
-import type { ClientId, NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { LoadShedding } from '../../core/ports/load-shedding.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { MemberState } from '../../core/ports/membership.ts'
-import type { DrainAnswer, DrainOptions, DrainStatus } from '../../core/ports/operator/node-control.ts'
-import { counted } from '../../core/plural.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { MemberState } from '../../../core/ports/membership.ts'
+import type { DrainAnswer, DrainOptions, DrainStatus } from '../../../core/ports/operator/node-control.ts'
+import { counted } from '../../../core/plural.ts'
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
 import { DrainPace } from './drain-pace.ts'
 

@@ -5,11 +5,11 @@
  * so that it postpones failover during the restart.
  */
 import type { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
-import { pause } from '../../core/backoff.ts'
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { MemberReplica } from '../../core/ports/membership.ts'
-import type { StoreReplication } from '../../core/ports/replication/store-replication.ts'
+import { pause } from '../../../core/backoff.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { MemberReplica } from '../../../core/ports/membership.ts'
+import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import type { BrokerControl } from '../operator/broker-control.ts'
 
 export interface RestartContext {

@@ -1,5 +1,5 @@
-import { IN_PROCESS_REMOTE, isInProcessId } from '../../core/in-process.ts'
-import type { ClientEvent, ClientEvents } from '../../core/ports/operator/client-events.ts'
+import { IN_PROCESS_REMOTE, isInProcessId } from '../../../core/in-process.ts'
+import type { ClientEvent, ClientEvents } from '../../../core/ports/operator/client-events.ts'
 import type { PresenceEvents } from '../../mqtt/presence-events.ts'
 
 /** Passes client events to the client history and, except for in-process clients, to webhooks and `node.on()`. */

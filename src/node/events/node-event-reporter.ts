@@ -1,7 +1,7 @@
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import { configuredIdOf, machineOf, type Member } from '../../core/ports/membership.ts'
-import type { NodeEvents } from '../../core/ports/operator/node-events.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import { configuredIdOf, machineOf, type Member } from '../../../core/ports/membership.ts'
+import type { NodeEvents } from '../../../core/ports/operator/node-events.ts'
 
 interface ReporterContext {
   readonly nodeId: NodeId

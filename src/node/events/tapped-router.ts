@@ -1,6 +1,6 @@
 import { MeshRouter } from '../../../routing/mesh-router.ts'
-import type { Acceptance } from '../../core/ports/routing.ts'
-import type { Publication } from '../../core/publication.ts'
+import type { Acceptance } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
 
 /**
  * A `MeshRouter` that first passes each message published on this node, except `$SYS` statistics, to `tap`. A subclass, so that untapped

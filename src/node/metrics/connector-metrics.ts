@@ -1,5 +1,5 @@
-import type { ConnectorStatus } from '../../core/ports/connectors.ts'
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { ConnectorStatus } from '../../../core/ports/connectors.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 
 export function connectorMetrics(status: ConnectorStatus): Metric[] {
   const { queue, maxBytes, state, inflight, failures, imported, importsDropped } = status

@@ -1,8 +1,8 @@
-import { ACCEPT_BOUNDS } from '../../core/latency-histogram.ts'
+import { ACCEPT_BOUNDS } from '../../../core/latency-histogram.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import type { PeerForwarder } from '../../../routing/forward/peer-forwarder.ts'
 import type { SharedGroups } from '../../../routing/index/shared-groups.ts'
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { OfflineNodes } from '../offline-nodes.ts'
 import { metricBuilders } from './metric-builders.ts'
 

@@ -1,4 +1,4 @@
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 
 interface Port {
   /** Wall-clock expiry time of a TLS listener's certificate. */

@@ -1,4 +1,4 @@
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 
 type Builder = (name: string, help: string, read: () => number) => Metric
 

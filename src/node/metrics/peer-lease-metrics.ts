@@ -1,5 +1,5 @@
 import type { PeerLeaseStats } from '../../../coordination/peer-leases/peer-leases.ts'
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 
 /** Metrics of peer leases requested and granted (PROTOCOL 3.6). */
 export function peerLeaseMetrics(stats: Readonly<PeerLeaseStats>): Metric[] {

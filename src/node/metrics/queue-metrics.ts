@@ -1,5 +1,5 @@
-import type { Metric } from '../../core/ports/operator/node-status.ts'
-import type { QueueCounters, QueueStatus } from '../../core/ports/queues.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
+import type { QueueCounters, QueueStatus } from '../../../core/ports/queues.ts'
 
 interface Queues {
   readonly totals: Readonly<QueueCounters>

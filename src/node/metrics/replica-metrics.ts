@@ -1,6 +1,6 @@
-import type { MemberReplica } from '../../core/ports/membership.ts'
-import type { Metric } from '../../core/ports/operator/node-status.ts'
-import type { StoreReplication } from '../../core/ports/replication/store-replication.ts'
+import type { MemberReplica } from '../../../core/ports/membership.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
+import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { metricBuilders } from './metric-builders.ts'
 
 const { gauge } = metricBuilders()

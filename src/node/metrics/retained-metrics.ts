@@ -1,4 +1,4 @@
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import { metricBuilders } from './metric-builders.ts'
 

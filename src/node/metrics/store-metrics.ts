@@ -1,8 +1,8 @@
-import { STORE_CALL_BOUNDS } from '../../core/latency-histogram.ts'
+import { STORE_CALL_BOUNDS } from '../../../core/latency-histogram.ts'
 import type { StoreGuard } from '../../../coordination/store/store-guard.ts'
 import type { StoreSize } from '../../../coordination/store/store-size.ts'
 import { storeCalls, storeFailures } from '../../../coordination/store/store-stats.ts'
-import type { Metric } from '../../core/ports/operator/node-status.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { metricBuilders } from './metric-builders.ts'
 
 const { counter, gauge } = metricBuilders('coordination_store_')

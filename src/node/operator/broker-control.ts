@@ -9,9 +9,9 @@ import { decodeOwnership } from '../../../coordination/records/session-record.ts
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
-import type { ClientId, NodeId } from '../../core/ids.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
-import { configuredIdOf, findConfigured, machineOf, type Member } from '../../core/ports/membership.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
+import { configuredIdOf, findConfigured, machineOf, type Member } from '../../../core/ports/membership.ts'
 import type {
   DrainAnswer,
   DrainOptions,
@@ -24,13 +24,13 @@ import type {
   SessionOwner,
   SessionPage,
   SessionQuery,
-} from '../../core/ports/operator/node-control.ts'
-import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { PromotedReplicas } from '../../core/ports/replication/store-replication.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../core/ports/subscription-mode.ts'
+} from '../../../core/ports/operator/node-control.ts'
+import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
+import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import type { PromotedReplicas } from '../../../core/ports/replication/store-replication.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../../../core/ports/subscription-mode.ts'
 import type { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import { Drain, type DrainPorts, type ForwardBacklog } from '../drain/drain.ts'
 import {

@@ -1,7 +1,7 @@
 import type { InterestExchange } from '../../../gossip/interest-exchange.ts'
 import type { RetainedSync } from '../../../routing/retained/retained-sync.ts'
-import { findConfigured, type Member, type MemberReplica } from '../../core/ports/membership.ts'
-import type { ReadinessCheck } from '../../core/ports/operator/node-status.ts'
+import { findConfigured, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
+import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 
 export type Phase = 'new' | 'joining' | 'serving' | 'stopping'

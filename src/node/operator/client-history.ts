@@ -1,8 +1,8 @@
-import { limits } from '../../core/limits.ts'
-import type { ClientId } from '../../core/ids.ts'
-import type { ClientEvent, ClientEvents } from '../../core/ports/operator/client-events.ts'
-import type { ClientHistoryEvent, ClientHistorySource } from '../../core/ports/operator/client-history.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import { limits } from '../../../core/limits.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { ClientEvent, ClientEvents } from '../../../core/ports/operator/client-events.ts'
+import type { ClientHistoryEvent, ClientHistorySource } from '../../../core/ports/operator/client-history.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 
 /**
  * Recent connection history of each client on this node, for finding out why a client disconnected.

@@ -1,11 +1,11 @@
-import { machineOf, type Member, type MemberReplica } from '../../core/ports/membership.ts'
+import { machineOf, type Member, type MemberReplica } from '../../../core/ports/membership.ts'
 import type {
   ClusterStatus,
   ReplicaStatus,
   LoadStatus,
   MemberStatus,
-} from '../../core/ports/operator/node-status.ts'
-import type { PeerTransport } from '../../core/ports/peer-transport.ts'
+} from '../../../core/ports/operator/node-status.ts'
+import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import type { ClusterEventLog } from '../events/cluster-event-log.ts'

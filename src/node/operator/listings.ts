@@ -4,8 +4,8 @@
  * A listing is a live iterator that is kept between pages, so the full result is never built or sorted. A page takes a limited number of
  * iterator steps and may be short. Only the most recent unfinished listings are kept.
  */
-import { limits } from '../../core/limits.ts'
-import type { Random } from '../../core/ports/random.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Random } from '../../../core/ports/random.ts'
 
 export interface Page<Item> {
   readonly items: readonly Item[]

@@ -1,9 +1,9 @@
 /** The operator's view of offline nodes that may return. The workers of an offline node share an entry if their replica status is equal. */
 import type { Coordinator } from '../../../coordination/coordinator.ts'
 import type { ForwardPeers } from '../../../routing/forward/forward-peers.ts'
-import type { NodeId } from '../../core/ids.ts'
-import { findConfigured, machineOf } from '../../core/ports/membership.ts'
-import type { OfflineNodeStatus } from '../../core/ports/operator/node-status.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import { findConfigured, machineOf } from '../../../core/ports/membership.ts'
+import type { OfflineNodeStatus } from '../../../core/ports/operator/node-status.ts'
 
 interface Cluster {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'members' | 'hasReplicaOnMember'> & {

@@ -1,5 +1,5 @@
-import { wallMsOf } from '../../core/hybrid-clock.ts'
-import type { Clock } from '../../core/ports/clock.ts'
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 import type {
   MessageControl,
   OperatorMessage,
@@ -8,13 +8,13 @@ import type {
   RetainedPage,
   RetainedQuery,
   WholeRetained,
-} from '../../core/ports/operator/message-control.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
-import { payloadBytesOf, wholeOf } from '../../core/retained-entry.ts'
-import type { Timeline } from '../../core/timeline.ts'
-import { levelsMatch } from '../../core/topic.ts'
+} from '../../../core/ports/operator/message-control.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { payloadBytesOf, wholeOf } from '../../../core/retained-entry.ts'
+import type { Timeline } from '../../../core/timeline.ts'
+import { levelsMatch } from '../../../core/topic.ts'
 import type { MqttOptions } from '../../mqtt/mqtt-services.ts'
 import type { OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'

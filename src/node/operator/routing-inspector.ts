@@ -11,9 +11,14 @@ import type { HashedRemoteIndex, RemoteMatch } from '../../../routing/index/remo
 import type { RemoteNode } from '../../../routing/index/remote-node.ts'
 import type { Prediction, MatchedGroup, SharedGroups } from '../../../routing/index/shared-groups.ts'
 import type { TrieLocalIndex } from '../../../routing/index/local-index.ts'
-import type { Incarnation, NodeId } from '../../core/ids.ts'
-import { limits } from '../../core/limits.ts'
-import type { LocalMatch, RemoteGroup, RemoteInterestStatus, SharedGroup } from '../../core/ports/routing.ts'
+import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type {
+  LocalMatch,
+  RemoteGroup,
+  RemoteInterestStatus,
+  SharedGroup,
+} from '../../../core/ports/routing.ts'
 import type {
   Bounded,
   ExplainQuery,
@@ -30,12 +35,12 @@ import type {
   RoutesQuery,
   RouteTable,
   RoutingControl,
-} from '../../core/ports/operator/routing-control.ts'
-import type { Publication } from '../../core/publication.ts'
-import type { RetainedEntry } from '../../core/ports/retained.ts'
-import { payloadBytesOf } from '../../core/retained-entry.ts'
-import type { Timeline } from '../../core/timeline.ts'
-import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../core/topic.ts'
+} from '../../../core/ports/operator/routing-control.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import { payloadBytesOf } from '../../../core/retained-entry.ts'
+import type { Timeline } from '../../../core/timeline.ts'
+import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
 
 export interface InspectedNode {
   readonly nodeId: NodeId

@@ -1,8 +1,8 @@
-import { limits } from '../../core/limits.ts'
-import type { SessionContents, SessionMessage } from '../../core/ports/operator/node-control.ts'
-import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
-import type { Publication } from '../../core/publication.ts'
-import type { QoS } from '../../core/qos.ts'
+import { limits } from '../../../core/limits.ts'
+import type { SessionContents, SessionMessage } from '../../../core/ports/operator/node-control.ts'
+import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 
 /** No further messages are read from disk once their payloads have reached this size. */

@@ -1,7 +1,7 @@
-import { queueNameOf } from '../../core/queue-names.ts'
-import type { ClientId } from '../../core/ids.ts'
-import type { LocalSession, SessionPage, SessionQuery } from '../../core/ports/operator/node-control.ts'
-import type { Random } from '../../core/ports/random.ts'
+import { queueNameOf } from '../../../core/queue-names.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { LocalSession, SessionPage, SessionQuery } from '../../../core/ports/operator/node-control.ts'
+import type { Random } from '../../../core/ports/random.ts'
 import { Listings, type Page } from './listings.ts'
 
 export interface ListableSessions {

@@ -5,15 +5,15 @@
  * publish path only while some filter has been read recently.
  */
 import type { TracePoint } from '../../../routing/trace/trace-point.ts'
-import { evictOldest } from '../../core/collections/evict-oldest.ts'
-import { wallMsOf } from '../../core/hybrid-clock.ts'
-import { limits } from '../../core/limits.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { TopicSample, TopicSamples, TopicSampling } from '../../core/ports/operator/topic-samples.ts'
-import type { RetainedEntry } from '../../core/ports/retained.ts'
-import type { Publication } from '../../core/publication.ts'
-import { payloadBytesOf, wholeOf } from '../../core/retained-entry.ts'
-import { levelsMatch } from '../../core/topic.ts'
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
+import { wallMsOf } from '../../../core/hybrid-clock.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { TopicSample, TopicSamples, TopicSampling } from '../../../core/ports/operator/topic-samples.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { payloadBytesOf, wholeOf } from '../../../core/retained-entry.ts'
+import { levelsMatch } from '../../../core/topic.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 
 /** Sampling for a filter ends when it has not been read for this long. */

@@ -1,9 +1,9 @@
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
-import type { LocalIndex, RemoteIndex } from '../../core/ports/routing.ts'
-import { resizeMarkerTopic } from '../../core/queue-names.ts'
-import { partitionRoute, partsOf } from '../../core/queue-partitions.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { LocalIndex, RemoteIndex } from '../../../core/ports/routing.ts'
+import { resizeMarkerTopic } from '../../../core/queue-names.ts'
+import { partitionRoute, partsOf } from '../../../core/queue-partitions.ts'
 
 export interface BalancerPorts {
   readonly nodeId: NodeId

@@ -1,8 +1,8 @@
-import type { NodeId } from '../../core/ids.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
-import type { RemoteIndex } from '../../core/ports/routing.ts'
-import { queueClientId, queuePrefix } from '../../core/queue-names.ts'
-import { partitionRoute, partsOf } from '../../core/queue-partitions.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { RemoteIndex } from '../../../core/ports/routing.ts'
+import { queueClientId, queuePrefix } from '../../../core/queue-names.ts'
+import { partitionRoute, partsOf } from '../../../core/queue-partitions.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 
 export interface PartitionRoutesPorts {

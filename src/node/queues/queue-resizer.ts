@@ -8,13 +8,13 @@
  * gets `OFFLINE_WAIT_MS` to switch.
  */
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
-import type { Incarnation } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Member } from '../../core/ports/membership.ts'
-import type { Forwarder, LocalIndex, RemoteIndex } from '../../core/ports/routing.ts'
-import type { QueueCounters, QueueDeclaration } from '../../core/ports/queues.ts'
-import { resizeMarkerTopic, queueClientId } from '../../core/queue-names.ts'
-import { partitionRoute, partsOf } from '../../core/queue-partitions.ts'
+import type { Incarnation } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Member } from '../../../core/ports/membership.ts'
+import type { Forwarder, LocalIndex, RemoteIndex } from '../../../core/ports/routing.ts'
+import type { QueueCounters, QueueDeclaration } from '../../../core/ports/queues.ts'
+import { resizeMarkerTopic, queueClientId } from '../../../core/queue-names.ts'
+import { partitionRoute, partsOf } from '../../../core/queue-partitions.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import { QueueSession } from '../../mqtt/queues/queue-session.ts'
 

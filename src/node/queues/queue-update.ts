@@ -1,6 +1,6 @@
 /** Decides which changes to an existing queue are safe. */
-import type { NodeId } from '../../core/ids.ts'
-import type { QueueChanges, QueueDeclaration, QueueUpdateRefusal } from '../../core/ports/queues.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { QueueChanges, QueueDeclaration, QueueUpdateRefusal } from '../../../core/ports/queues.ts'
 
 type Option = keyof QueueChanges
 

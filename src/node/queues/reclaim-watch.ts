@@ -5,8 +5,8 @@
  * that node returns with the higher token, it reclaims the record without telling anyone, and both would serve the partition.
  */
 import type { StoredOwnership } from '../../../coordination/records/session-record.ts'
-import { compareTokens, type ClientId, type NodeId } from '../../core/ids.ts'
-import type { Member } from '../../core/ports/membership.ts'
+import { compareTokens, type ClientId, type NodeId } from '../../../core/ids.ts'
+import type { Member } from '../../../core/ports/membership.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 
 interface ReclaimWatchPorts {

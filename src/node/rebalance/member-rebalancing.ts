@@ -1,15 +1,15 @@
 /** Executes the steps of a rebalance on one member, with the session offers and disconnects that a drain uses. */
 import type { ClusterOwnership } from '../../../coordination/cluster-ownership.ts'
-import type { ClientId, NodeId } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import { configuredIdOf, machineOf, workerNumberOf, type Member } from '../../core/ports/membership.ts'
+import type { ClientId, NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import { configuredIdOf, machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
 import type {
   RebalanceAnswer,
   RebalanceLoad,
   RebalanceStep,
   Rebalancing,
-} from '../../core/ports/operator/rebalancing.ts'
-import { queueNameOf } from '../../core/queue-names.ts'
+} from '../../../core/ports/operator/rebalancing.ts'
+import { queueNameOf } from '../../../core/queue-names.ts'
 import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
 import { preferredWorker } from '../../workers/preferred-worker.ts'
 

@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/ports/clock.ts'
-import { machineOf } from '../../core/ports/membership.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import { machineOf } from '../../../core/ports/membership.ts'
 import type { Placed } from './replica-placement.ts'
 
 /** A machine on which replication stalled is not chosen as replica host for this long, if there is an alternative. */

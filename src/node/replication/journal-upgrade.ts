@@ -3,12 +3,12 @@
  *
  * Subscriptions are converted to lists once all members support those, and back if a member of an older release joins.
  */
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import { JOURNAL_VERSION, type Member } from '../../core/ports/membership.ts'
-import type { StoreReplication } from '../../core/ports/replication/store-replication.ts'
-import type { SessionJournal, SubscriptionLayout } from '../../core/ports/storage/session-journal.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import { JOURNAL_VERSION, type Member } from '../../../core/ports/membership.ts'
+import type { StoreReplication } from '../../../core/ports/replication/store-replication.ts'
+import type { SessionJournal, SubscriptionLayout } from '../../../core/ports/storage/session-journal.ts'
 
 interface JournalUpgradePorts {
   readonly clock: Clock

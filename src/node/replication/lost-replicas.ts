@@ -2,8 +2,8 @@ import type { Coordinator } from '../../../coordination/coordinator.ts'
 import { decodeReplicaRecord, encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { isAtRevision, newNonce, resultOf } from '../../../coordination/store/store-calls.ts'
 import type { CoordinationContext } from '../../../coordination/coordination-context.ts'
-import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
-import type { PromotedReplicas, StoreReplication } from '../../core/ports/replication/store-replication.ts'
+import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
+import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 
 export interface LostReplicasContext extends Omit<CoordinationContext, 'clock'> {
   readonly coordinator: Pick<Coordinator, 'members' | 'knownNodes'>

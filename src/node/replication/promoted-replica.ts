@@ -1,10 +1,10 @@
-import type { Incarnation } from '../../core/ids.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
-import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
-import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
-import { pause } from '../../core/backoff.ts'
+import type { Incarnation } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
+import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
+import type { TimelineMemory } from '../../../core/ports/storage/timeline-memory.ts'
+import { pause } from '../../../core/backoff.ts'
 import type { BrokerNode } from '../broker-node.ts'
 
 /**

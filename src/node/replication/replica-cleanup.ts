@@ -7,12 +7,12 @@
 import { decodeReplicaRecord, encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { decodeIncarnation } from '../../../coordination/records/incarnation-record.ts'
 import { isAtRevision, newNonce, resultOf } from '../../../coordination/store/store-calls.ts'
-import { errorMessage } from '../../core/errors.ts'
-import type { NodeId } from '../../core/ids.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
-import type { Store } from '../../core/ports/storage/store.ts'
-import type { HostedReplica, StoreReplication } from '../../core/ports/replication/store-replication.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
+import type { Store } from '../../../core/ports/storage/store.ts'
+import type { HostedReplica, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { removeLostReplicas, type LostReplicasContext } from './lost-replicas.ts'
 
 interface ReplicaCleanupContext extends LostReplicasContext {

@@ -1,17 +1,17 @@
 import type { Coordinator } from '../../../coordination/coordinator.ts'
-import { pause } from '../../core/backoff.ts'
-import type { Incarnation, NodeId } from '../../core/ids.ts'
-import type { ReplicaLedger } from '../../core/ports/replication/replica-ledger.ts'
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Logger } from '../../core/ports/logger.ts'
+import { pause } from '../../../core/backoff.ts'
+import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import type { ReplicaLedger } from '../../../core/ports/replication/replica-ledger.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
 import {
   machineOf,
   supportsCurrentFailover,
   workerNumberOf,
   type Member,
   type MemberReplica,
-} from '../../core/ports/membership.ts'
-import type { PromotedReplicas, StoreReplication } from '../../core/ports/replication/store-replication.ts'
+} from '../../../core/ports/membership.ts'
+import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
 import { FailedHosts } from './failed-hosts.ts'
 import { isBetterHost, chooseReplicaHost, type Placed } from './replica-placement.ts'
 

@@ -2,7 +2,7 @@
  * Chooses the host for a member's replica. Each member decides independently. With uniform machines and zones, each member hosts one
  * replica. A machine's workers usually use different machines, so that the load of its failover is shared.
  */
-import { machineOf, workerNumberOf, type Member } from '../../core/ports/membership.ts'
+import { machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
 
 export type Placed = Pick<Member, 'nodeId' | 'machine' | 'zone'>
 

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Member } from '../../core/ports/membership.ts'
-import type { HostedReplica } from '../../core/ports/replication/store-replication.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import type { Member } from '../../../core/ports/membership.ts'
+import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 
 /** Silence after which a linked node is suspected; one without a link gets no such grace. Heartbeats normally arrive every second. */
 const SILENCE_MS = 1250

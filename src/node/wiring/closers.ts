@@ -1,4 +1,4 @@
-import type { Logger } from '../../core/ports/logger.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
 
 /** Closes components in the reverse order of their opening. */
 export class Closers {

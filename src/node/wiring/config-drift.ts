@@ -6,8 +6,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { queueOptions, queueSchema } from '../../config/queue-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorSchema } from '../../connectors/connector-types.ts'
-import type { Logger } from '../../core/ports/logger.ts'
-import type { QueueDeclaration } from '../../core/ports/queues.ts'
+import type { Logger } from '../../../core/ports/logger.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 

@@ -1,6 +1,6 @@
 import type { ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { limits } from '../../core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import type { ListenerOptions, TlsOptions } from '../../listeners/listener.ts'
 
 type ListenerSection = Pick<

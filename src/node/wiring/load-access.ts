@@ -13,14 +13,14 @@ import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
 import { entryFaults } from '../../config/listener-rules.ts'
 import type { CredentialSourceName, ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import { GrapevineError } from '../../core/errors.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 import type {
   AccessPolicy,
   CredentialSource,
   ListenerAuth,
   RuleSource,
-} from '../../core/ports/access-policy.ts'
-import type { AuthenticationMethod } from '../../core/ports/enhanced-authentication.ts'
+} from '../../../core/ports/access-policy.ts'
+import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import type { BasePorts } from '../broker-ports.ts'
 
 /**

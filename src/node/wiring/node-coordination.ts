@@ -5,9 +5,9 @@
 import { access } from 'node:fs/promises'
 import { join } from 'node:path'
 import { EmbeddedCoordinationStore } from '../../../coordination/embedded/embedded-coordination-store.ts'
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { openSharedCoordination, type SharedCoordination } from './shared-coordination.ts'
 

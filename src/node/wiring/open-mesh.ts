@@ -1,6 +1,6 @@
 import { GossipsubGossip, gossipsubService } from '../../../gossip/gossipsub-adapter.ts'
 import type { NodeConfig } from '../../config/schema.ts'
-import type { Store } from '../../core/ports/storage/store.ts'
+import type { Store } from '../../../core/ports/storage/store.ts'
 import { generateHostKey, openHostKey } from '../../mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../mesh/libp2p-peer-transport.ts'
 import { MeshRequests } from '../../mesh/member-requests.ts'

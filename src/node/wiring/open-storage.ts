@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { limits } from '../../core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { LingeringStore } from '../../storage/lingering-store.ts'
 import { PacedStore } from '../../storage/paced-store.ts'

@@ -1,6 +1,6 @@
 import type { NodeConfig } from '../../config/schema.ts'
-import { limits } from '../../core/limits.ts'
-import type { Random } from '../../core/ports/random.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Random } from '../../../core/ports/random.ts'
 import type { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
 import { machineRun } from '../../system/boot-id.ts'
 

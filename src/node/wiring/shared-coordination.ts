@@ -1,5 +1,5 @@
 import { EmbeddedCoordinationStore } from '../../../coordination/embedded/embedded-coordination-store.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { LevelStore } from '../../storage/level-store.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'

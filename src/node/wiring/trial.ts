@@ -7,8 +7,8 @@
 import { resolve } from 'node:path'
 import type { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { entryOf, isAbsent, resultOf } from '../../../coordination/store/store-calls.ts'
-import { GrapevineError } from '../../core/errors.ts'
-import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { readMarker } from '../data-dir.ts'
 
 interface Cluster {

@@ -6,7 +6,7 @@
  * the oldest of them. Whenever that is in doubt, the log starts again.
  */
 import { createHash } from 'node:crypto'
-import type { Store, StoreOpenings, StoreOperation } from '../../core/ports/storage/store.ts'
+import type { Store, StoreOpenings, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { pagesOf } from '../pages.ts'
 import { allocate, bodyEnd, hasValidChecksum, seal } from '../record-seal.ts'
 

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../core/ids.ts'
-import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
-import type { Store } from '../../core/ports/storage/store.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
+import type { Store } from '../../../core/ports/storage/store.ts'
 
 /** Wraps `ReplicaStores` so that `open` waits while `empty` is closing, and possibly deleting, that replica's store. */
 export class GuardedReplicaStores implements ReplicaStores {

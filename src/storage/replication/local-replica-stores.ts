@@ -1,8 +1,8 @@
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isNodeId, type NodeId } from '../../core/ids.ts'
-import type { ReplicaStores } from '../../core/ports/replication/replica-stores.ts'
-import type { Store } from '../../core/ports/storage/store.ts'
+import { isNodeId, type NodeId } from '../../../core/ids.ts'
+import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
+import type { Store } from '../../../core/ports/storage/store.ts'
 import { LevelStore, type LevelStoreOptions } from '../level-store.ts'
 
 /** Stores each replica in a subdirectory named after its node. */

@@ -1,4 +1,4 @@
-import type { StoreOperation } from '../../core/ports/storage/store.ts'
+import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 
 const GROUPS_MAX = 1024
 /** Limit on the total length of all keys, in characters. They must fit in one frame. */

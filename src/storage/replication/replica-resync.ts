@@ -1,4 +1,4 @@
-import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
+import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { compareUtf8 } from '../memory-store.ts'
 import { fingerprint, readReplicated } from './replicated-keys.ts'
 import type { IndexRow } from './replication-frames.ts'

@@ -1,7 +1,7 @@
-import { errorMessage } from '../../core/errors.ts'
-import type { Incarnation } from '../../core/ids.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import type { Incarnation } from '../../../core/ids.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
 import { RecentGroups } from './recent-groups.ts'
 import { ReplicaResync } from './replica-resync.ts'
 import {

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 import { crc32c } from '@node-rs/crc32'
-import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
+import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { pagesOf } from '../pages.ts'
 
 /**

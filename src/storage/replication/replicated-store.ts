@@ -1,5 +1,5 @@
-import type { Clock } from '../../core/ports/clock.ts'
-import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 import { SequencedStore } from '../commit-progress.ts'
 import { RETAINED_PREFIX } from '../store-retained-journal.ts'
 import { ChangeLog, type ChangeLogOptions } from './change-log.ts'

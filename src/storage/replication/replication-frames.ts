@@ -4,7 +4,7 @@
  * Keys and names are UTF-8 with a 4-byte length prefix; group numbers, incarnations and times are IEEE doubles, exact to 2^53. A long
  * write group or index is split into several frames, all but the last with the `hasMore` flag.
  */
-import type { StoreOperation } from '../../core/ports/storage/store.ts'
+import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 
 /** One row of a resync: a key of the owner's store and the fingerprint of its value. */
 export interface IndexRow {

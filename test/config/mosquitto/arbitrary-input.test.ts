@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { DIRECTIVES } from '../../../src/config/mosquitto/directives.ts'
 import { crossFieldFaults } from '../../../src/config/cross-field-rules.ts'
 import { configSchema } from '../../../src/config/schema.ts'
-import { GrapevineError } from '../../../src/core/errors.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 import { convertText, nested } from './conversion.ts'
 
 const value = fc.oneof(

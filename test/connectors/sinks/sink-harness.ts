@@ -1,7 +1,7 @@
 import { generate } from 'mqtt-packet'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { connectorSchema, connectorTypes } from '../../../src/connectors/connector-types.ts'
-import type { ConnectorMessage, Destination, DriverContext } from '../../../src/core/ports/connectors.ts'
+import type { ConnectorMessage, Destination, DriverContext } from '../../../core/ports/connectors.ts'
 import { propertyBlock } from '../../../src/mqtt/wire/properties.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { silentLogger } from '../../support/silent-logger.ts'

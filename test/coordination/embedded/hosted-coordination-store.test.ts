@@ -7,7 +7,7 @@ import { EmbeddedCoordinationStore } from '../../../coordination/embedded/embedd
 import { HostedCoordinationStore } from '../../../coordination/embedded/hosted-coordination-store.ts'
 import { hostStore } from '../../../coordination/embedded/store-host.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
-import type { CoordinationStore } from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { coordinationStoreContract } from '../../contract/coordination-store-contract.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { KeyValueState } from '../../../coordination/embedded/key-value-state.ts'
 import { WatchHub } from '../../../coordination/embedded/watch-hub.ts'
-import type { CoordinationEntry } from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry } from '../../../core/ports/coordination-store.ts'
 
 describe('KeyValueState', () => {
   const value = new Uint8Array()

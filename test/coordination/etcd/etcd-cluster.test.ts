@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
 import { EtcdEndpoint } from '../../../coordination/etcd/etcd-endpoints.ts'
-import type { CoordinationEvent } from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationEvent } from '../../../core/ports/coordination-store.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
 import { coordinationStoreContract } from '../../contract/coordination-store-contract.ts'

@@ -4,10 +4,7 @@ import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordinat
 import { EtcdEndpoint } from '../../../coordination/etcd/etcd-endpoints.ts'
 import { StoreGuard } from '../../../coordination/store/store-guard.ts'
 import { StoreSize } from '../../../coordination/store/store-size.ts'
-import type {
-  CoordinationOperation,
-  CoordinationOutcome,
-} from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationOperation, CoordinationOutcome } from '../../../core/ports/coordination-store.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
 import { until } from '../../contract/harness.ts'

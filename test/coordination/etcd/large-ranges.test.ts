@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
-import type { CoordinationEntry, CoordinationOperation } from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationEntry, CoordinationOperation } from '../../../core/ports/coordination-store.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'

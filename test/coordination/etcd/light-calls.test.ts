@@ -6,7 +6,7 @@ import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordinat
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { postponesFailover, RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import { configSchema } from '../../../src/config/schema.ts'
-import type { LeaseRenewal } from '../../../src/core/ports/lease-standby.ts'
+import type { LeaseRenewal } from '../../../core/ports/lease-standby.ts'
 import { writeEarlyRestartNotice } from '../../../src/node/wiring/early-restart-notice.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { encodeTxnRequest } from '../../../coordination/etcd/txn-request.ts'
-import type { CoordinationTransaction } from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationTransaction } from '../../../core/ports/coordination-store.ts'
 
 const nothing = { compare: [], success: [], failure: [] }
 

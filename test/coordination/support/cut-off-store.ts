@@ -1,5 +1,5 @@
-import { GrapevineError } from '../../../src/core/errors.ts'
-import type { Clock } from '../../../src/core/ports/clock.ts'
+import { GrapevineError } from '../../../core/errors.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 import type {
   CoordinationLease,
   CoordinationOutcome,
@@ -9,7 +9,7 @@ import type {
   CoordinationTransactionResult,
   CoordinationWatch,
   CoordinationWatcher,
-} from '../../../src/core/ports/coordination-store.ts'
+} from '../../../core/ports/coordination-store.ts'
 
 const TIMEOUT_MS = 1000
 

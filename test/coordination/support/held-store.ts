@@ -1,5 +1,5 @@
-import type { Clock } from '../../../src/core/ports/clock.ts'
-import type { Store, StoreOperation, StorePage } from '../../../src/core/ports/storage/store.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Store, StoreOperation, StorePage } from '../../../core/ports/storage/store.ts'
 
 /** An in-memory `Store` whose commits a test can hold back or fail. It commits once per tick. */
 export class HeldStore implements Store {

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../src/core/ports/clock.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
 
 /** The clock of one process, which a test can pause like SIGSTOP: time passes but no task runs. */
 export class PausableClock implements Clock {

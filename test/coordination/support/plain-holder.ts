@@ -1,5 +1,5 @@
-import type { ClientId } from '../../../src/core/ids.ts'
-import type { SessionPorts } from '../../../src/core/ports/session-ownership.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { SessionPorts } from '../../../core/ports/session-ownership.ts'
 
 type Overrides = { readonly [Port in keyof SessionPorts]?: Partial<SessionPorts[Port]> }
 

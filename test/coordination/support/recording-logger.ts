@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../../../src/core/ports/logger.ts'
+import type { LogFields, Logger } from '../../../core/ports/logger.ts'
 
 /** Records info, warn and error lines as `<level> <message> <fields as JSON>` for assertions. */
 export class RecordingLogger implements Logger {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { evictOldest } from '../../../src/core/collections/evict-oldest.ts'
+import { evictOldest } from '../../../core/collections/evict-oldest.ts'
 
 describe('evictOldest', () => {
   it('keeps the newest entries, and lets the size exceed the limit by at most 1/64 of it', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { PositionSet } from '../../../src/core/collections/position-set.ts'
+import { PositionSet } from '../../../core/collections/position-set.ts'
 
 describe('PositionSet', () => {
   it('behaves like a sorted set for any sequence of adds and deletes', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { ShortMap } from '../../../src/core/collections/short-map.ts'
+import { ShortMap } from '../../../core/collections/short-map.ts'
 
 describe('ShortMap', () => {
   it('behaves like a Map, including iteration order, at any size', () => {

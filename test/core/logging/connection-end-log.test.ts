@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { ConnectionEndLog } from '../../../src/core/logging/connection-end-log.ts'
-import { limits } from '../../../src/core/limits.ts'
+import { ConnectionEndLog } from '../../../core/logging/connection-end-log.ts'
+import { limits } from '../../../core/limits.ts'
 import { MemoryLogger } from '../../listeners/support/components.ts'
 
 describe('ConnectionEndLog', () => {

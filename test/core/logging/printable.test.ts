@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { printable } from '../../../src/core/logging/printable.ts'
+import { printable } from '../../../core/logging/printable.ts'
 
 describe('printable', () => {
   it('escapes invisible characters and truncates long text', () => {

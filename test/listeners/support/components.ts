@@ -1,5 +1,5 @@
-import { ConnectionEndLog } from '../../../src/core/logging/connection-end-log.ts'
-import type { LogFields, Logger } from '../../../src/core/ports/logger.ts'
+import { ConnectionEndLog } from '../../../core/logging/connection-end-log.ts'
+import type { LogFields, Logger } from '../../../core/ports/logger.ts'
 import type { ListenerComponents } from '../../../src/listeners/listener.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 

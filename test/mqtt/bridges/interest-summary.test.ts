@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import { topicMatches } from '../../../src/core/topic.ts'
+import { topicMatches } from '../../../core/topic.ts'
 import { InterestSummary } from '../../../src/mqtt/bridges/interest-summary.ts'
 
 function summaryOf(filters: readonly string[]): InterestSummary {

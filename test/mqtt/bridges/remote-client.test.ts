@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { generate, parser, type IConnackPacket, type IPublishPacket, type Packet } from 'mqtt-packet'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { Publication } from '../../../src/core/publication.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { RemoteClient } from '../../../src/mqtt/bridges/remote-client.ts'
 import type { RemoteError } from '../../../src/mqtt/bridges/remote-error.ts'
 import { MemoryStream } from '../../../src/mqtt/in-process/memory-stream.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { connectorSchema } from '../../../src/connectors/connector-types.ts'
-import { ownFeatures, peerFeatures } from '../../../src/core/ports/peer-transport.ts'
-import { wholeOf } from '../../../src/core/retained-entry.ts'
+import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
+import { wholeOf } from '../../../core/retained-entry.ts'
 import { Regions, type Region } from './regions.ts'
 
 const OUT = [{ filter: 'fleet/#' }]

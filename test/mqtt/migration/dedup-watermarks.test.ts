@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
-import type { MessageId } from '../../../src/core/publication.ts'
+import { limits } from '../../../core/limits.ts'
+import type { MessageId } from '../../../core/publication.ts'
 import { DedupWatermarks } from '../../../src/mqtt/migration/dedup-watermarks.ts'
 
 function watermarks(firstIncarnation: number, count: number): MessageId[] {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { IngressGaps } from '../../../src/mqtt/migration/ingress-gaps.ts'
 import { Session } from '../../../src/mqtt/session/session.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'

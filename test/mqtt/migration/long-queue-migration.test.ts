@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
-import { RESERVED_FROM } from '../../../src/core/publication.ts'
-import type { QoS } from '../../../src/core/qos.ts'
+import { limits } from '../../../core/limits.ts'
+import { RESERVED_FROM } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
-import type { QoS } from '../../../src/core/qos.ts'
+import { limits } from '../../../core/limits.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { until } from '../../contract/harness.ts'
 import {
   ACCEPT_TIMEOUT_MS,

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { ClientAcl } from '../../../src/auth/client-acl.ts'
 import { ClientRules } from '../../../src/auth/client-rules.ts'
-import type { AccessPolicy, Grant } from '../../../src/core/ports/access-policy.ts'
-import { ownFeatures, peerFeatures } from '../../../src/core/ports/peer-transport.ts'
-import type { QoS } from '../../../src/core/qos.ts'
+import type { AccessPolicy, Grant } from '../../../core/ports/access-policy.ts'
+import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
+import type { QoS } from '../../../core/qos.ts'
 import { MigrationCluster, textsOf, type MigrationNode } from '../../support/migration-cluster.ts'
 import type { MemoryClient } from '../support/memory-stream.ts'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import type { Packet } from 'mqtt-packet'
-import type { QoS } from '../../../src/core/qos.ts'
-import { limits } from '../../../src/core/limits.ts'
-import { RESERVED_FROM } from '../../../src/core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { limits } from '../../../core/limits.ts'
+import { RESERVED_FROM } from '../../../core/publication.ts'
 import {
   ACCEPT_TIMEOUT_MS,
   MigrationCluster,

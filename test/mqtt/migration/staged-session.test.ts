@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { StagedOrigin, StoredSession } from '../../../src/core/ports/storage/session-journal.ts'
+import type { StagedOrigin, StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import { StagedSession } from '../../../src/mqtt/migration/staged-session.ts'
 
 describe('A staged session (stored by its new owner before the migration is committed)', () => {

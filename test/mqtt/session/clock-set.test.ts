@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Store } from '../../../src/core/ports/storage/store.ts'
+import type { Store } from '../../../core/ports/storage/store.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { StoreTimelineMemory } from '../../../src/storage/store-timeline-memory.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { generate, type Packet } from 'mqtt-packet'
-import { limits } from '../../../src/core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { InputBacklog } from '../../../src/mqtt/connection/input-backlog.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../../../src/mqtt/session/slow-subscribers.ts'
 import { MigrationCluster, type MigrationNode } from '../../support/migration-cluster.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 import { PacedStore } from '../../../src/storage/paced-store.ts'
 import { MqttHarness } from '../support/mqtt-harness.ts'

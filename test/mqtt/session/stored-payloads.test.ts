@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { RetainedEntry } from '../../../src/core/ports/retained.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { StoredPayloads } from '../../../src/mqtt/retained/stored-payloads.ts'
 import { JournalWriter } from '../../../src/storage/journal-writer.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { Acceptance } from '../../../src/core/ports/routing.ts'
-import type { WillRecord } from '../../../src/core/ports/storage/session-journal.ts'
-import type { Publication } from '../../../src/core/publication.ts'
-import { Timeline } from '../../../src/core/timeline.ts'
+import type { Acceptance } from '../../../core/ports/routing.ts'
+import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { Timeline } from '../../../core/timeline.ts'
 import { WillScheduler } from '../../../src/mqtt/session/will-scheduler.ts'
 import { willRecord, type Will } from '../../../src/mqtt/session/will.ts'
 

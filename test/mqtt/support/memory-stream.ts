@@ -1,5 +1,5 @@
 import { generate, parser, type Packet } from 'mqtt-packet'
-import type { ByteStream, ByteStreamListener } from '../../../src/core/ports/byte-stream.ts'
+import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
 import type { ProtocolVersion } from '../../../src/mqtt/wire/packet-types.ts'
 
 /** The client end of an in-memory `ByteStream`. It sends packets or bytes and collects the packets it receives. */

@@ -1,17 +1,13 @@
 import type { IConnectPacket } from 'mqtt-packet'
-import type { LoadShedding } from '../../../src/core/ports/load-shedding.ts'
-import type { LogFields } from '../../../src/core/ports/logger.ts'
-import type { ClientId, FencingToken } from '../../../src/core/ids.ts'
-import type { Acceptance, AppliedLevel, Forwarder, RouteBarrier } from '../../../src/core/ports/routing.ts'
-import type {
-  ClaimAnswer,
-  ClaimRequest,
-  SessionOwnership,
-} from '../../../src/core/ports/session-ownership.ts'
-import type { ClientEvent } from '../../../src/core/ports/operator/client-events.ts'
-import type { Store } from '../../../src/core/ports/storage/store.ts'
-import { Timeline } from '../../../src/core/timeline.ts'
-import { unlimitedCapacity } from '../../../src/core/ports/capacity.ts'
+import type { LoadShedding } from '../../../core/ports/load-shedding.ts'
+import type { LogFields } from '../../../core/ports/logger.ts'
+import type { ClientId, FencingToken } from '../../../core/ids.ts'
+import type { Acceptance, AppliedLevel, Forwarder, RouteBarrier } from '../../../core/ports/routing.ts'
+import type { ClaimAnswer, ClaimRequest, SessionOwnership } from '../../../core/ports/session-ownership.ts'
+import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
+import type { Store } from '../../../core/ports/storage/store.ts'
+import { Timeline } from '../../../core/timeline.ts'
+import { unlimitedCapacity } from '../../../core/ports/capacity.ts'
 import { MqttBroker } from '../../../src/mqtt/mqtt-broker.ts'
 import type { MqttOptions } from '../../../src/mqtt/mqtt-services.ts'
 import type { ProtocolVersion } from '../../../src/mqtt/wire/packet-types.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { generate, parser, type IPublishPacket } from 'mqtt-packet'
-import type { QoS } from '../../../src/core/qos.ts'
+import type { QoS } from '../../../core/qos.ts'
 import type { ProtocolVersion } from '../../../src/mqtt/wire/packet-types.ts'
 import { PublishDecoder } from '../../../src/mqtt/wire/publish-decoder.ts'
 import { PublishEncoder } from '../../../src/mqtt/wire/publish-encoder.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { payloadOf } from '../../../sim/clients/history.ts'
-import { pause } from '../../../src/core/backoff.ts'
+import { pause } from '../../../core/backoff.ts'
 import { ClusterWorld, READY_MS } from '../support/cluster-world.ts'
 
 /** Longer than the lease and shorter than the restart grace period. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { Member, MemberState } from '../../../src/core/ports/membership.ts'
+import type { Member, MemberState } from '../../../core/ports/membership.ts'
 import { ClusterEventLog } from '../../../src/node/events/cluster-event-log.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { Member } from '../../../src/core/ports/membership.ts'
+import type { Member } from '../../../core/ports/membership.ts'
 import { NodeEventReporter } from '../../../src/node/events/node-event-reporter.ts'
 
 function member(nodeId: string, more: Partial<Member> = {}): Member {

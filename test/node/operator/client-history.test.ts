@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { limits } from '../../../src/core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { ClientHistory } from '../../../src/node/operator/client-history.ts'
 
 const { clientHistoryEventsMax, clientHistoryEventsPerClientMax } = limits

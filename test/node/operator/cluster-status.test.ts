@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { World } from '../../../sim/world/world.ts'
-import { unlimitedCapacity } from '../../../src/core/ports/capacity.ts'
+import { unlimitedCapacity } from '../../../core/ports/capacity.ts'
 
 describe('The cluster status', function () {
   this.timeout(30_000)

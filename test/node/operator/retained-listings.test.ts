@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
-import { limits } from '../../../src/core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 import { OperatorMessages } from '../../../src/node/operator/operator-messages.ts'
 import { MqttHarness } from '../../mqtt/support/mqtt-harness.ts'
 

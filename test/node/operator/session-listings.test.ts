@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
-import { limits } from '../../../src/core/limits.ts'
-import type { SessionPage, SessionQuery } from '../../../src/core/ports/operator/node-control.ts'
+import { limits } from '../../../core/limits.ts'
+import type { SessionPage, SessionQuery } from '../../../core/ports/operator/node-control.ts'
 import { SessionListings } from '../../../src/node/operator/session-listings.ts'
 
 const all: SessionQuery = { prefix: '', connected: undefined, limit: 10 }

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { limits } from '../../../src/core/limits.ts'
-import type { LogFields } from '../../../src/core/ports/logger.ts'
+import { limits } from '../../../core/limits.ts'
+import type { LogFields } from '../../../core/ports/logger.ts'
 import { BrokerQueues } from '../../../src/node/queues/broker-queues.ts'
 
 describe('BrokerQueues', () => {

@@ -4,7 +4,7 @@ import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { limits } from '../../../src/core/limits.ts'
+import { limits } from '../../../core/limits.ts'
 
 describe('QueueRecords', () => {
   const keys = new CoordinationKeys('test')

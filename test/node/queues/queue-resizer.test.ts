@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import type { QueueRecords } from '../../../coordination/members/queue-records.ts'
-import type { QueueDeclaration } from '../../../src/core/ports/queues.ts'
+import type { QueueDeclaration } from '../../../core/ports/queues.ts'
 import type { MqttBroker } from '../../../src/mqtt/mqtt-broker.ts'
 import { QueueResizer, type ResizerPorts } from '../../../src/node/queues/queue-resizer.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { encodeReplicaRecord } from '../../../coordination/records/replica-record.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { configSchema } from '../../../src/config/schema.ts'
-import type { CoordinationStore } from '../../../src/core/ports/coordination-store.ts'
+import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import { claimDataDir, dataDirId, lastJoinedName } from '../../../src/node/data-dir.ts'
 import { createNode } from '../../../src/node/wiring/create-node.ts'
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { JOURNAL_VERSION } from '../../../src/core/ports/membership.ts'
+import { JOURNAL_VERSION } from '../../../core/ports/membership.ts'
 import { JournalUpgrade } from '../../../src/node/replication/journal-upgrade.ts'
 import { createLogger } from '../../../src/observability/logger.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'

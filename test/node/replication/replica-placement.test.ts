@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { machineOf, workerNumberOf } from '../../../src/core/ports/membership.ts'
+import { machineOf, workerNumberOf } from '../../../core/ports/membership.ts'
 import { chooseReplicaHost, type Placed } from '../../../src/node/replication/replica-placement.ts'
 import { workerId } from '../../../src/workers/worker-plan.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { Member } from '../../../src/core/ports/membership.ts'
+import type { Member } from '../../../core/ports/membership.ts'
 import { watchSilentOwners } from '../../../src/node/replication/silent-owners.ts'
 
 describe('A replica host', () => {

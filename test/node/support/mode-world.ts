@@ -7,21 +7,18 @@ import { SimCoordinationService } from '../../../sim/ports/sim-coordination-stor
 import { SimGossipBus, type SimGossip } from '../../support/simulated/sim-gossip.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { NodeId } from '../../../src/core/ids.ts'
-import type {
-  CoordinationOutcome,
-  CoordinationTransaction,
-} from '../../../src/core/ports/coordination-store.ts'
-import type { Gossip, GossipListener } from '../../../src/core/ports/gossip.ts'
-import type { Member } from '../../../src/core/ports/membership.ts'
-import type { LocalGroup } from '../../../src/core/ports/routing.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import type { CoordinationOutcome, CoordinationTransaction } from '../../../core/ports/coordination-store.ts'
+import type { Gossip, GossipListener } from '../../../core/ports/gossip.ts'
+import type { Member } from '../../../core/ports/membership.ts'
+import type { LocalGroup } from '../../../core/ports/routing.ts'
 import type {
   ModeAnswer,
   ModeStatus,
   SubscriptionMode,
   SwitchPhase,
-} from '../../../src/core/ports/subscription-mode.ts'
-import { Timeline } from '../../../src/core/timeline.ts'
+} from '../../../core/ports/subscription-mode.ts'
+import { Timeline } from '../../../core/timeline.ts'
 import { until } from '../../contract/harness.ts'
 import { CutOffStore } from '../../coordination/support/cut-off-store.ts'
 import { plainHolder } from '../../coordination/support/plain-holder.ts'

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { RetainedFetches } from '../../../routing/retained/retained-fetches.ts'
 import { decodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { limits } from '../../../src/core/limits.ts'
-import type { RetainedEntry } from '../../../src/core/ports/retained.ts'
+import { limits } from '../../../core/limits.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { silentLogger } from '../../support/silent-logger.ts'
 
 const stamp = { time: 5, origin: 1 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Member } from '../../../src/core/ports/membership.ts'
+import type { Member } from '../../../core/ports/membership.ts'
 import {
   backupCandidates,
   eligibleHolders,

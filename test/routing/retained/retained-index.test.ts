@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
-import type { RetainedEntry } from '../../../src/core/ports/retained.ts'
-import type { Publication } from '../../../src/core/publication.ts'
-import { RETAINED_BUCKETS } from '../../../src/core/retained-buckets.ts'
-import { topicMatches } from '../../../src/core/topic.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { RETAINED_BUCKETS } from '../../../core/retained-buckets.ts'
+import { topicMatches } from '../../../core/topic.ts'
 
 const level = fc.constantFrom('a', 'b', '', '$SYS', '$', '__proto__', 'constructor', 'é')
 const topic = fc

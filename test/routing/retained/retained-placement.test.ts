@@ -4,8 +4,8 @@ import { encodeRetainedFrame } from '../../../routing/wire/retained-frame-codec.
 import { RetainedHolders } from '../../../routing/retained/retained-holders.ts'
 import { SimPeerNetwork } from '../../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import { limits } from '../../../src/core/limits.ts'
-import { withoutPayload } from '../../../src/core/retained-entry.ts'
+import { limits } from '../../../core/limits.ts'
+import { withoutPayload } from '../../../core/retained-entry.ts'
 import { until } from '../../contract/harness.ts'
 import { DIGEST_MS, INLINE_BYTES_MAX, meet, RetainedNode } from '../support/retained-node.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { shippedConstants, type Constants } from '../../../sim/constants/constants.ts'
 import { parseConstants } from '../../../sim/constants/parse-constants.ts'
-import { GrapevineError } from '../../../src/core/errors.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 
 interface Changed {
   measuredOn: unknown

@@ -1,4 +1,4 @@
-import type { QueueChanges, QueueOptions, QueueStatus } from '../../../src/core/ports/queues.ts'
+import type { QueueChanges, QueueOptions, QueueStatus } from '../../../core/ports/queues.ts'
 import type { ClientProfile, ConsumerResponse } from '../../../sim/clients/client-profile.ts'
 import { type DeliveryRecord, History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'

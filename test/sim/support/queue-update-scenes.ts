@@ -1,6 +1,6 @@
 /** Scenarios on three simulated nodes in which a queue's options change. */
-import { errorMessage } from '../../../src/core/errors.ts'
-import { ownFeatures, peerFeatures } from '../../../src/core/ports/peer-transport.ts'
+import { errorMessage } from '../../../core/errors.ts'
+import { ownFeatures, peerFeatures } from '../../../core/ports/peer-transport.ts'
 import type { SimClient } from '../../../sim/clients/sim-client.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import type { Stage } from './queue-stage.ts'

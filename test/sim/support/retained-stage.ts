@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
 import { World } from '../../../sim/world/world.ts'
-import type { Publication } from '../../../src/core/publication.ts'
+import type { Publication } from '../../../core/publication.ts'
 import { brokerMessage } from '../../../src/mqtt/own-publications.ts'
 import type { BrokerNode } from '../../../src/node/broker-node.ts'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
-import type { StoreOperation } from '../../../src/core/ports/storage/store.ts'
+import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 import {
   decodeReplicationFrame,
   encodeBare,

@@ -4,7 +4,7 @@ import type { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { CrashDisk, openingIds } from '../../../sim/world/crash-disk.ts'
 import { ProcessClock } from '../../../sim/world/process-clock.ts'
-import type { ReplicaLedger, NamedReplica } from '../../../src/core/ports/replication/replica-ledger.ts'
+import type { ReplicaLedger, NamedReplica } from '../../../core/ports/replication/replica-ledger.ts'
 import { isReplicated } from '../../../src/storage/replication/replicated-keys.ts'
 import { ReplicatedStore } from '../../../src/storage/replication/replicated-store.ts'
 import {

@@ -1,6 +1,6 @@
-import { limits } from '../../../src/core/limits.ts'
-import type { Clock } from '../../../src/core/ports/clock.ts'
-import type { Gossip, GossipListener } from '../../../src/core/ports/gossip.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { Gossip, GossipListener } from '../../../core/ports/gossip.ts'
 
 const LATENCY_MS = 1
 

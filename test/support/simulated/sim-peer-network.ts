@@ -1,13 +1,13 @@
-import { limits } from '../../../src/core/limits.ts'
-import type { Incarnation, NodeId } from '../../../src/core/ids.ts'
-import type { Clock } from '../../../src/core/ports/clock.ts'
+import { limits } from '../../../core/limits.ts'
+import type { Incarnation, NodeId } from '../../../core/ids.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 import {
   ownFeatures,
   type PeerAddress,
   type PeerChannel,
   type PeerListener,
   type PeerTransport,
-} from '../../../src/core/ports/peer-transport.ts'
+} from '../../../core/ports/peer-transport.ts'
 
 const LATENCY_MS = 1
 const RECONNECT_MS = 50

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../src/core/ports/clock.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
 import { MemoryStore } from '../../../src/storage/memory-store.ts'
 
 /** Time a simulated disk takes for a write, ms. */

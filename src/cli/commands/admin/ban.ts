@@ -1,6 +1,6 @@
 import type { Argv, CommandModule } from 'yargs'
 import { parseQuantity } from '../../../config/quantity.ts'
-import type { BanTarget } from '../../../core/ports/operator/bans.ts'
+import type { BanTarget } from '../../../../core/ports/operator/bans.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addBan, fetchBans, fetchSession, kick, liftBan } from '../../admin/admin-requests.ts'

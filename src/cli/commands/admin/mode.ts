@@ -1,6 +1,6 @@
 import type { CommandModule } from 'yargs'
 import type { ModeAnswerView, ModeStatusView } from '../../../admin/routes/mode-schemas.ts'
-import { GrapevineError } from '../../../core/errors.ts'
+import { GrapevineError } from '../../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchMemberClients } from '../../admin/admin-requests.ts'

@@ -11,7 +11,7 @@ import {
 import { say, UsageError } from '../../errors.ts'
 import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
 import { renderPutBack, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
-import { counted } from '../../../core/plural.ts'
+import { counted } from '../../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 

@@ -1,6 +1,6 @@
 import type { CommandModule } from 'yargs'
-import { errorMessage } from '../../../core/errors.ts'
-import { counted } from '../../../core/plural.ts'
+import { errorMessage } from '../../../../core/errors.ts'
+import { counted } from '../../../../core/plural.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { reloadAll, reloadFiles } from '../../admin/admin-requests.ts'
 import { say } from '../../errors.ts'

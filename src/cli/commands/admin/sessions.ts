@@ -4,7 +4,7 @@ import type {
   SessionDetailsView,
   SessionPageView,
 } from '../../../admin/routes/control-schemas.ts'
-import { errorMessage, GrapevineError } from '../../../core/errors.ts'
+import { errorMessage, GrapevineError } from '../../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
 import { clientOf, fetchSession, fetchSessions } from '../../admin/admin-requests.ts'

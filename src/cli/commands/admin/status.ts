@@ -1,7 +1,7 @@
 import type { CommandModule } from 'yargs'
 import type { ConnectorsView } from '../../../admin/routes/connector-views.ts'
 import type { NodeStatusView } from '../../../admin/routes/status-schemas.ts'
-import { errorMessage } from '../../../core/errors.ts'
+import { errorMessage } from '../../../../core/errors.ts'
 import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchStatus } from '../../admin/admin-requests.ts'

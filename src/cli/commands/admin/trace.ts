@@ -13,7 +13,7 @@ import { readTrace, startTrace, stopTrace } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
-import { counted } from '../../../core/plural.ts'
+import { counted } from '../../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
 
 interface TraceArguments extends AdminArguments {

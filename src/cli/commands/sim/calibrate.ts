@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { CommandModule } from 'yargs'
-import { GrapevineError } from '../../../core/errors.ts'
+import { GrapevineError } from '../../../../core/errors.ts'
 import { say, UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
 import { untilInterrupted } from '../../process-handlers.ts'

@@ -1,7 +1,7 @@
 import type { Constants } from '../../../../sim/constants/constants.ts'
 import { readBounded } from '../../../config/read-bounded.ts'
-import { decodeText } from '../../../core/decode-text.ts'
-import { errorMessage, GrapevineError, systemErrorCode } from '../../../core/errors.ts'
+import { decodeText } from '../../../../core/decode-text.ts'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../../../core/errors.ts'
 import { TEXT } from '../../common-options.ts'
 
 /** Option of every simulator command whose results depend on operation costs. */

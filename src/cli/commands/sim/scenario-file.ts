@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { readYamlFile } from '../../../config/sources/yaml-file.ts'
-import { GrapevineError } from '../../../core/errors.ts'
+import { GrapevineError } from '../../../../core/errors.ts'
 
 const shipped = fileURLToPath(new URL('../../../../sim/scenarios/', import.meta.url))
 

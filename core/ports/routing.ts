@@ -178,7 +178,7 @@ export interface RemoteGroup {
 /**
  * The known interest of one peer. Exact filters, and the wildcard filters that the peer hashes (PROTOCOL 8.5), are held in a Bloom filter
  * of 2^bits positions. The rest ("patterns") is held exactly: other wildcard filters, summaries of the hashed ones, shared subscriptions
- * and queue partition filters. The interest exchange is the writer and is responsible for ordering. See src/core/interest-hash.ts for
+ * and queue partition filters. The interest exchange is the writer and is responsible for ordering. See core/interest-hash.ts for
  * hashes, positions, segments and checksums.
  */
 export interface RemoteNodeInterest {
