@@ -1,6 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import Mocha from 'mocha'
 
+const REASON_CHARACTERS_MAX = 600
+
 export interface Results {
   passed: number
   readonly failed: string[]
@@ -18,7 +20,10 @@ export default class Reporter extends Mocha.reporters.Spec {
       if (file !== undefined) results.fileMs[file] = (results.fileMs[file] ?? 0) + duration
     }
     runner.on('pass', () => results.passed++)
-    runner.on('fail', test => results.failed.push(test.fullTitle()))
+    runner.on('fail', (test, error: Error) => {
+      // CI may keep only the end of the output, so the summary repeats the reason.
+      results.failed.push(`${test.fullTitle()}\n    ${error.message.slice(0, REASON_CHARACTERS_MAX)}`)
+    })
     runner.on('pending', test => results.skipped.push(test.fullTitle()))
     runner.on('test end', addTime)
     runner.on('hook end', addTime)

@@ -4,7 +4,7 @@ import { listenError } from '../listeners/listen.ts'
 import { listenerOptions } from '../node/wiring/listener-options.ts'
 import { Acceptor, type AcceptedConnection, type AcceptorPorts } from './acceptor.ts'
 import { affinityReader } from './affinity.ts'
-import { canSharePorts, reservePort } from './reserve-port.ts'
+import { canSharePorts, holdFreePort, reservePort } from './reserve-port.ts'
 
 export interface Acceptors {
   /** The configuration, with each client listener's port 0 replaced by the port that was chosen. */
@@ -22,9 +22,9 @@ export async function openAcceptors(
   components: AcceptorPorts,
   onArrival: (arrival: AcceptedConnection) => void,
 ): Promise<Acceptors> {
-  const acceptors: Acceptor[] = []
+  const opened: { close(): void }[] = []
   const close = (): void => {
-    for (const acceptor of acceptors) acceptor.close()
+    for (const each of opened) each.close()
   }
   /** The bound ports, by `listenerKey`. */
   const ports = new Map<string, number>()
@@ -38,8 +38,12 @@ export async function openAcceptors(
           components,
           onArrival,
         )
-        acceptors.push(acceptor)
+        opened.push(acceptor)
         ports.set(key, acceptor.address.port)
+      } else if (port === 0) {
+        const held = await holdFreePort(host)
+        opened.push(held)
+        ports.set(key, held.port)
       } else {
         ports.set(key, await reservePort(host, port))
       }
