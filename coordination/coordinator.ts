@@ -83,7 +83,7 @@ export class Coordinator implements SessionOwnership {
   /** Each incarnation's subscription filters in the coordination store, used in subscription mode `etcd`. */
   readonly routes: RouteRecords
   readonly duties: LeaderDuties
-  readonly copies: ReplicationCoordinator
+  readonly replication: ReplicationCoordinator
   readonly leadership: Leadership
   readonly renewIntervalMs: number
   readonly #ports: CoordinatorPorts
@@ -117,8 +117,13 @@ export class Coordinator implements SessionOwnership {
     const owners = (this.#owners = new AwaitedOwners(nodeId))
     const known = { memory, owners, key: keys.epoch, revision: () => store.revision }
     const epoch = (this.epoch = new ClusterEpoch({ ...context, ...known }))
-    const copies = (this.copies = new ReplicationCoordinator({ ...context, epoch, dataDirId, isRenamed }))
-    const { title } = copies
+    const replication = (this.replication = new ReplicationCoordinator({
+      ...context,
+      epoch,
+      dataDirId,
+      isRenamed,
+    }))
+    const { title } = replication
     const registration = (this.#registration = new Registration({ ...context, title, dataDirId }))
     const terms = { promiseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
     const isOver = (life: NodeId, incarnation: Incarnation): boolean =>
@@ -189,7 +194,7 @@ export class Coordinator implements SessionOwnership {
     // These listeners refer to components constructed after their event source, so they are attached last.
     store.onRegressed(() => epoch.onRegressed())
     epoch.onReplaced(reason => presence.onStoreReplaced(reason))
-    epoch.onClaimed(() => copies.epochChanged())
+    epoch.onClaimed(() => replication.epochChanged())
     promises.listen({
       onExtended: () => presence.onPeerLeasesExtended(),
       onLapsed: () => membership.dropLapsed(),
@@ -232,7 +237,7 @@ export class Coordinator implements SessionOwnership {
     // Known nodes are read after the members, so a node that joins between the two reads may briefly count as absent.
     if (!this.#hasLeft) await this.knownNodes.start()
     if (!this.#hasLeft) await this.mode.start()
-    if (!this.#hasLeft) await this.copies.records.start()
+    if (!this.#hasLeft) await this.replication.records.start()
     if (this.#hasLeft) throw leftMeanwhile()
     this.leadership.start({
       nodeId: this.#options.nodeId,
@@ -246,11 +251,11 @@ export class Coordinator implements SessionOwnership {
 
   /** Opens the record of this node's in-sync replicas; undefined without a data directory. Call after `join`. */
   openReplicaLedger(): Promise<ReplicaLedger | undefined> {
-    return this.copies.openReplicaLedger(this.#registration)
+    return this.replication.openReplicaLedger(this.#registration)
   }
 
   /** Starts failover monitoring for the replicas hosted here; see `Failover`. */
-  standIn(
+  startFailover(
     held: () => readonly HostedReplica[],
     onSucceeded: (copy: HostedReplica) => void,
     isThere: PromotedReplicas['isOwnerRunning'] = () => Promise.resolve(false),
@@ -264,10 +269,10 @@ export class Coordinator implements SessionOwnership {
         this.promises.mayTakeFrom(life, incarnation),
       isActive: (): boolean => this.presence.isActive(),
       isThere,
-      standInAfterMs,
+      failoverAfterMs: standInAfterMs,
       returnGraceMs: Math.max(leaseTtlMs, standInAfterMs),
     }
-    this.copies.standIn(checks, held, onSucceeded)
+    this.replication.startFailover(checks, held, onSucceeded)
   }
 
   /** Publishes this node's load to the other members: at most every 15 s, and only after a significant change. */
@@ -316,7 +321,7 @@ export class Coordinator implements SessionOwnership {
 
   /** True if that node's replica record lists an in-sync or promoted replica on a live member that is not itself a promoted replica. */
   hasReplicaOnMember(nodeId: NodeId): boolean {
-    const keepers = this.copies.records.replicaHostsOf(nodeId)
+    const keepers = this.replication.records.replicaHostsOf(nodeId)
     return this.members.some(member => member.standIn === undefined && keepers.includes(member.nodeId))
   }
 
@@ -370,7 +375,7 @@ export class Coordinator implements SessionOwnership {
     this.#membership.close()
     this.knownNodes.close()
     this.unseen.stop()
-    this.copies.stop()
+    this.replication.stop()
     this.epoch.close()
     this.promises.stop()
     this.#load.stop()

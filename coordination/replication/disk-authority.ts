@@ -74,7 +74,7 @@ export class DiskAuthority {
     // A failover happened after `isDiskStale` was called.
     if (this.#isElsewhere(record) && !this.#isCleared) throw elsewhere(nodeId, record?.standIn)
     const { generation = 1, disks = [], standIn, copies = [] } = record ?? {}
-    const [other = standIn] = copies.map(copy => copy.nodeId)
+    const [other = standIn] = copies.map(replica => replica.nodeId)
     if (other !== undefined && (await this.#lastIncarnation())?.isRetired !== true)
       throw elsewhere(nodeId, other)
     const next = {

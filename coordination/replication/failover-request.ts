@@ -45,14 +45,14 @@ async function askReplicaHost(
   disk: string,
 ): Promise<NodeId | undefined> {
   const { entry } = await store.get(keys.replicaRecord(nodeId))
-  const { entry: life } = await store.get(keys.incarnation(nodeId))
+  const { entry: last } = await store.get(keys.incarnation(nodeId))
   const record = entry && decodeReplicaRecord(entry)
-  if (entry === undefined || life === undefined || record?.disks.at(-1) !== disk) return undefined
+  if (entry === undefined || last === undefined || record?.disks.at(-1) !== disk) return undefined
   // The replica of a retired node is never promoted. The node may have drained just before its machine went down.
-  if (decodeIncarnation(life, 1)?.isRetired === true) return undefined
+  if (decodeIncarnation(last, 1)?.isRetired === true) return undefined
   const replicaHost = record.copies[0]?.nodeId
-  if (replicaHost !== undefined && record.leftAt !== life.modRevision) {
-    const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), leftAt: life.modRevision })
+  if (replicaHost !== undefined && record.leftAt !== last.modRevision) {
+    const value = encodeReplicaRecord({ ...record, nonce: newNonce(random), leftAt: last.modRevision })
     await store.transact({
       compare: [isAtRevision(entry.key, entry.modRevision)],
       success: [{ type: 'put', key: entry.key, value }],

@@ -23,7 +23,7 @@ export interface FailoverContext extends CoordinationContext {
   /** True if the node's machine has joined under another member id, and so will not return under this one. */
   readonly isReplaced: (nodeId: NodeId) => boolean
   /** Silence required before failover, unless the node itself requested it; a node heard from more recently may be alive. */
-  readonly standInAfterMs: number
+  readonly failoverAfterMs: number
   /** Time allowed for a cleanly stopped or paused node to return before failover begins, unless the node itself requested failover. */
   readonly returnGraceMs: number
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
@@ -43,7 +43,7 @@ const MIGRATED_RETURN_GRACE_MS = 600_000
 export class Failover {
   readonly #context: FailoverContext
   readonly #held: () => readonly HostedReplica[]
-  readonly #onPromoted: (copy: HostedReplica) => void
+  readonly #onPromoted: (replica: HostedReplica) => void
   readonly #checking = new Set<NodeId>()
   /** Per non-member: the revision of its incarnation key, and when that was seen to change. */
   readonly #incarnations = new Map<NodeId, { readonly revision: number; readonly begunMs: number }>()
@@ -53,7 +53,7 @@ export class Failover {
   constructor(
     context: FailoverContext,
     held: () => readonly HostedReplica[],
-    onSucceeded: (copy: HostedReplica) => void,
+    onSucceeded: (replica: HostedReplica) => void,
   ) {
     this.#context = context
     this.#held = held
@@ -70,10 +70,10 @@ export class Failover {
     this.#checkTimer?.cancel()
     this.#checkTimer = clock.repeat(intervalMs, () => {
       const held = this.#held()
-      for (const copy of held) {
-        const { nodeId, heardMs = startedMs } = copy
+      for (const replica of held) {
+        const { nodeId, heardMs = startedMs } = replica
         if (isMember(nodeId)) this.#incarnations.delete(nodeId)
-        else if (!this.#checking.has(nodeId)) void this.#check(copy, clock.now() - heardMs)
+        else if (!this.#checking.has(nodeId)) void this.#check(replica, clock.now() - heardMs)
       }
       const isIdle = held.every(({ nodeId }) => isMember(nodeId))
       const nextMs = isIdle ? IDLE_CHECK_INTERVAL_MS : FAILURE_CHECK_INTERVAL_MS
@@ -85,25 +85,25 @@ export class Failover {
     this.#checkTimer?.cancel()
   }
 
-  async #check(copy: HostedReplica, silentMs: number): Promise<void> {
-    this.#checking.add(copy.nodeId)
+  async #check(replica: HostedReplica, silentMs: number): Promise<void> {
+    this.#checking.add(replica.nodeId)
     try {
-      if (await this.#tryPromote(copy, silentMs)) this.#onPromoted(copy)
+      if (await this.#tryPromote(replica, silentMs)) this.#onPromoted(replica)
     } catch (error) {
       this.#context.logger.debug('failover check failed; retrying', {
         event: 'failover.check-failed',
-        for: copy.nodeId,
+        for: replica.nodeId,
         reason: errorMessage(error),
       })
     }
-    this.#checking.delete(copy.nodeId)
+    this.#checking.delete(replica.nodeId)
   }
 
-  async #tryPromote(copy: HostedReplica, silentMs: number): Promise<boolean> {
-    const { store, keys, epoch, standInAfterMs, returnGraceMs } = this.#context
-    const { nodeId } = copy
-    const isAsked = silentMs >= standInAfterMs && silentMs < returnGraceMs
-    const isThere = isAsked ? this.#context.isThere(copy) : Promise.resolve(false)
+  async #tryPromote(replica: HostedReplica, silentMs: number): Promise<boolean> {
+    const { store, keys, epoch, failoverAfterMs, returnGraceMs } = this.#context
+    const { nodeId } = replica
+    const isAsked = silentMs >= failoverAfterMs && silentMs < returnGraceMs
+    const isThere = isAsked ? this.#context.isThere(replica) : Promise.resolve(false)
     // Check the epoch first: a restored store may list replicas that have since fallen out of sync.
     if (!(await epoch.isCurrent())) return false
     const [{ entry }, { entry: last }, { entry: notice }] = await Promise.all([
@@ -113,37 +113,37 @@ export class Failover {
     ])
     const record = entry && decodeReplicaRecord(entry)
     if (entry === undefined || record === undefined || !this.#context.isActive()) return false
-    const life = last && decodeIncarnation(last, epoch.current)
+    const latest = last && decodeIncarnation(last, epoch.current)
     const isBeginning = last !== undefined && this.#isRestarting(nodeId, last.modRevision)
-    if (record.disks.includes(copy.disk)) {
+    if (record.disks.includes(replica.disk)) {
       // This replica was promoted earlier and may have lost writes if this host crashed, so give its own in-sync replica time to take over.
       const isReplicated = record.epoch === epoch.current && record.copies.length > 0
-      return life?.isRetired !== true && (!isReplicated || silentMs >= 2 * returnGraceMs)
+      return latest?.isRetired !== true && (!isReplicated || silentMs >= 2 * returnGraceMs)
     }
     const awayMs = last !== undefined && record.leftAt === last.modRevision ? Infinity : silentMs
     // Match by replica name only: the host's node id may have changed.
-    const isNamed = record.copies.some(({ name }) => name === copy.name)
-    if (!isNamed || record.epoch !== epoch.current || awayMs < standInAfterMs || isBeginning) return false
-    if (last === undefined || life === undefined || life.isRetired || !life.mindsCopies) return false
-    if (life.hasMoved && silentMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
+    const isNamed = record.copies.some(({ name }) => name === replica.name)
+    if (!isNamed || record.epoch !== epoch.current || awayMs < failoverAfterMs || isBeginning) return false
+    if (last === undefined || latest === undefined || latest.isRetired || !latest.mindsCopies) return false
+    if (latest.hasMoved && silentMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
       return false
     if (awayMs !== Infinity && postponesFailover(notice)) return false
     // Start this asynchronous check early; its result is read below.
-    this.#context.mayTakeFrom(nodeId, life.incarnation)
+    this.#context.mayTakeFrom(nodeId, latest.incarnation)
     // A node that stopped cleanly (it deleted its witness list) or whose process still runs gets `returnGraceMs` to come back.
-    const { entry: relied } = await store.get(keys.relies(nodeId, life.incarnation))
+    const { entry: relied } = await store.get(keys.relies(nodeId, latest.incarnation))
     if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
-    if (!this.#context.mayTakeFrom(nodeId, life.incarnation)) return false
-    return this.#write(copy, { entry, record }, { entry: last, life }, notice?.modRevision ?? 0)
+    if (!this.#context.mayTakeFrom(nodeId, latest.incarnation)) return false
+    return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)
   }
 
-  /** True if the incarnation key was seen to change within `standInAfterMs`: the node is restarting and has yet to register. */
+  /** True if the incarnation key was seen to change within `failoverAfterMs`: the node is restarting and has yet to register. */
   #isRestarting(nodeId: NodeId, revision: number): boolean {
-    const { clock, standInAfterMs } = this.#context
+    const { clock, failoverAfterMs } = this.#context
     const seen = this.#incarnations.get(nodeId)
     const begunMs = seen === undefined ? -Infinity : seen.revision === revision ? seen.begunMs : clock.now()
     this.#incarnations.set(nodeId, { revision, begunMs })
-    return clock.now() - begunMs < standInAfterMs
+    return clock.now() - begunMs < failoverAfterMs
   }
 
   async #write(
@@ -151,23 +151,23 @@ export class Failover {
     { entry, record }: { readonly entry: CoordinationEntry; readonly record: ReplicaRecord },
     last: {
       readonly entry: CoordinationEntry
-      readonly life: Readonly<Record<'incarnation' | 'sameDirSince' | 'overUpTo', Incarnation>>
+      readonly latest: Readonly<Record<'incarnation' | 'sameDirSince' | 'overUpTo', Incarnation>>
     },
     noticeRevision: number,
   ): Promise<boolean> {
-    const { store, random, keys, epoch, logger, nodeId: standIn } = this.#context
+    const { store, random, keys, epoch, logger, nodeId: host } = this.#context
     const nonce = newNonce(random)
     const next = {
       nonce,
       epoch: epoch.current,
       generation: record.generation + 1,
       disks: [disk],
-      standIn,
+      standIn: host,
       copies: [],
     }
     // Treat the failed disk's incarnations as having run on the replica's disk: they are fenced, and their sessions are here.
-    const { sameDirSince, incarnation, overUpTo } = last.life
-    const life = encodeIncarnation({ nonce, epoch: epoch.current, dataDirId: disk, sameDirSince, overUpTo })
+    const { sameDirSince, incarnation, overUpTo } = last.latest
+    const fence = encodeIncarnation({ nonce, epoch: epoch.current, dataDirId: disk, sameDirSince, overUpTo })
     const outcome = await store.transact({
       compare: [
         isAtRevision(entry.key, entry.modRevision),
@@ -177,7 +177,7 @@ export class Failover {
       ],
       success: [
         { type: 'put', key: entry.key, value: encodeReplicaRecord(next) },
-        { type: 'put', key: last.entry.key, value: life },
+        { type: 'put', key: last.entry.key, value: fence },
       ],
       failure: [],
     })

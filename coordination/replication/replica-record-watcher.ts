@@ -50,13 +50,13 @@ export class ReplicaRecordWatcher {
   /** Returns the hosts of that node's replicas that are eligible for failover. */
   inSyncHostsOf(nodeId: NodeId): readonly NodeId[] {
     const record = this.#records.get(nodeId)
-    return record?.epoch === this.#context.epoch.current ? record.copies.map(copy => copy.nodeId) : []
+    return record?.epoch === this.#context.epoch.current ? record.copies.map(replica => replica.nodeId) : []
   }
 
   /** Returns the host on which that node's replica was promoted, if any, then `inSyncHostsOf`. The failover may already be complete. */
   replicaHostsOf(nodeId: NodeId): readonly NodeId[] {
-    const standIn = this.#records.get(nodeId)?.standIn
-    return [...(standIn === undefined ? [] : [standIn]), ...this.inSyncHostsOf(nodeId)]
+    const promotedOn = this.#records.get(nodeId)?.standIn
+    return [...(promotedOn === undefined ? [] : [promotedOn]), ...this.inSyncHostsOf(nodeId)]
   }
 
   wasFailedOver(nodeId: NodeId): boolean {

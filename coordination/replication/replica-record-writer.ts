@@ -22,7 +22,7 @@ import type { CoordinationContext } from '../coordination-context.ts'
 interface ReplicaRecordWriterContext extends Omit<CoordinationContext, 'logger'> {
   readonly disk: string
   /** Set if this broker is a promoted replica: the member that hosts it. */
-  readonly standIn?: NodeId | undefined
+  readonly promotedOn?: NodeId | undefined
   readonly epoch: Pick<ClusterEpoch, 'current' | 'claimed'>
   /** Returns comparisons that hold while this incarnation is registered. */
   readonly registered: () => readonly CoordinationCompare[]
@@ -61,15 +61,15 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     // The usual case, which every commit reads several times.
     if (this.#unsettled.length === 0 && eligible[0] === this.#wanted) return eligible
     const named = [...eligible, ...this.#unsettled, ...(this.#wanted === undefined ? [] : [this.#wanted])]
-    return [...new Map(named.map(copy => [copy.name, copy])).values()]
+    return [...new Map(named.map(replica => [replica.name, replica])).values()]
   }
 
   get hasInSyncReplica(): boolean {
     return this.#eligible().length > 0
   }
 
-  want(copy: NamedReplica | undefined): void {
-    this.#wanted = copy
+  want(replica: NamedReplica | undefined): void {
+    this.#wanted = replica
     this.#notify()
     void this.#write()
   }
@@ -115,10 +115,16 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   }
 
   async #tryWrite(): Promise<boolean> {
-    const { store, random, keys, nodeId, standIn, epoch, registered } = this.#context
+    const { store, random, keys, nodeId, promotedOn, epoch, registered } = this.#context
     const key = keys.replicaRecord(nodeId)
     const copies = this.#wanted === undefined ? [] : [this.#wanted]
-    const record = { nonce: newNonce(random), epoch: epoch.current, ...this.#authority(), standIn, copies }
+    const record = {
+      nonce: newNonce(random),
+      epoch: epoch.current,
+      ...this.#authority(),
+      standIn: promotedOn,
+      copies,
+    }
     const unsettled = this.#unsettled
     this.#unsettled = [...unsettled, ...copies]
     const outcome = await store.transact({
@@ -150,10 +156,11 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   }
 
   #authority(): Pick<ReplicaRecord, 'generation' | 'disks'> {
-    const { disk, standIn } = this.#context
+    const { disk, promotedOn } = this.#context
     const { generation = 1, disks = [] } = this.#record ?? {}
     // A replaced store has lost the promotion. Record it again, so that the failed node's disks stay stale.
-    if (standIn !== undefined && !disks.includes(disk)) return { generation: generation + 1, disks: [disk] }
+    if (promotedOn !== undefined && !disks.includes(disk))
+      return { generation: generation + 1, disks: [disk] }
     return { generation, disks: withDisk(disks, disk) }
   }
 

@@ -20,7 +20,7 @@ interface ReplicationContext extends CoordinationContext {
 /** Liveness checks and timeouts for failover. */
 type FailoverChecks = Pick<
   FailoverContext,
-  'isMember' | 'isReplaced' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'standInAfterMs' | 'returnGraceMs'
+  'isMember' | 'isReplaced' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'failoverAfterMs' | 'returnGraceMs'
 >
 
 /** How long a starting node retries an unresponsive coordination store. */
@@ -51,18 +51,18 @@ export class ReplicationCoordinator {
   async openReplicaLedger(registration: Registration): Promise<ReplicaRecordWriter | undefined> {
     if (this.#disk === undefined) return undefined
     const registered = (): ReturnType<Registration['registered']> => registration.registered()
-    const standIn = registration.description?.standIn
-    const record = new ReplicaRecordWriter({ ...this.#context, disk: this.#disk, standIn, registered })
+    const promotedOn = registration.description?.standIn
+    const record = new ReplicaRecordWriter({ ...this.#context, disk: this.#disk, promotedOn, registered })
     await withRetries(this.#context, READ_TIMEOUT_MS, () => record.start())
     this.#record = record
     return record
   }
 
   /** Starts failover monitoring; see `Failover`. */
-  standIn(
+  startFailover(
     checks: FailoverChecks,
     held: () => readonly HostedReplica[],
-    onSucceeded: (copy: HostedReplica) => void,
+    onSucceeded: (replica: HostedReplica) => void,
   ): void {
     this.#failover = new Failover({ ...this.#context, ...checks }, held, onSucceeded)
     this.#failover.start()

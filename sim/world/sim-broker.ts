@@ -40,8 +40,8 @@ export interface SimBrokerOptions {
   readonly copy?: HostedReplica
   /** The transport's `nodeId` names the machine and may differ from the broker's. */
   readonly transport: MeshTransport
-  readonly copying?: StoreReplication | undefined
-  readonly standIns?: PromotedReplicas | undefined
+  readonly replication?: StoreReplication | undefined
+  readonly promotedReplicas?: PromotedReplicas | undefined
 }
 
 export class SimBroker {
@@ -61,14 +61,14 @@ export class SimBroker {
       logger,
       dataDirId,
       transport,
-      copying,
-      standIns,
+      replication,
+      promotedReplicas,
       isRenamed = false,
       configuredId,
       standIn,
       copy,
     } = options
-    const lingers = copying !== undefined && standIn === undefined
+    const lingers = replication !== undefined && standIn === undefined
     const store = new PacedStore(lingers ? new LingeringStore(options.store, clock) : options.store)
     const journals = storeJournals(store, logger)
     const random = world.processRandom()
@@ -82,11 +82,21 @@ export class SimBroker {
     storeSize.start()
     const gossip = world.gossip.member(transport.nodeId, transport.self.peerId, clock)
     const restartNotice =
-      standIns && new RestartNotice({ store: guard, clock, logger, keys }, RESTART_GRACE_MS)
+      promotedReplicas && new RestartNotice({ store: guard, clock, logger, keys }, RESTART_GRACE_MS)
     this.restartNotice = restartNotice
     this.broker = new BrokerNode(
       {
-        ...{ clock, random, logger, transport, gossip, storeSize, copying, standIns, restartNotice },
+        ...{
+          clock,
+          random,
+          logger,
+          transport,
+          gossip,
+          storeSize,
+          replication,
+          promotedReplicas,
+          restartNotice,
+        },
         ...journals,
         ...(copy && { timelineMemory: continuedTimeline(journals.timelineMemory, copy, clock) }),
         room: unlimitedCapacity,

@@ -44,7 +44,7 @@ interface SimProcess {
   readonly main: SimBroker
   readonly broker: BrokerNode
   /** Promoted replicas running in this process. */
-  readonly standIns: Set<SimBroker>
+  readonly promotedReplicas: Set<SimBroker>
   readonly sockets: Set<ClientSocket>
   isStopping: boolean
 }
@@ -199,8 +199,8 @@ export class SimNode {
     const logger = new TraceLogger(this.#world, this.nodeId, {})
     const transport = this.#world.mesh.transport(this.nodeId, clock)
     const own = { clock, logger, transport, dataDirId: this.diskId, isRenamed: name !== this.#lastName }
-    const standIns = new Set<SimBroker>()
-    const replication = replicated && this.#withReplication(own, replicated, standIns)
+    const promotedReplicas = new Set<SimBroker>()
+    const replication = replicated && this.#withReplication(own, replicated, promotedReplicas)
     const main = new SimBroker(this.#world, {
       ...own,
       nodeId: name,
@@ -208,7 +208,14 @@ export class SimNode {
       ...(replication ?? { store: this.#disk.open(clock) }),
     })
     const { broker, store } = main
-    const process = { clock, main, broker, standIns, sockets: new Set<ClientSocket>(), isStopping: false }
+    const process = {
+      clock,
+      main,
+      broker,
+      promotedReplicas,
+      sockets: new Set<ClientSocket>(),
+      isStopping: false,
+    }
     this.#process = process
     this.#world.onProcess(broker)
     const end = (why: string): void => {
@@ -231,11 +238,11 @@ export class SimNode {
     { clock, logger, transport }: Pick<SimBrokerOptions, 'clock' | 'logger' | 'transport'>,
     store: ReplicatedStore,
     running: Set<SimBroker>,
-  ): Pick<SimBrokerOptions, 'copying' | 'standIns'> & { readonly store: ReplicatedStore } {
+  ): Pick<SimBrokerOptions, 'replication' | 'promotedReplicas'> & { readonly store: ReplicatedStore } {
     const disks = this.#replicaDisks.places(clock)
     const places = new GuardedReplicaStores(disks)
     const context = { store, places, transport, clock, logger }
-    const copying = new LocalStoreReplication(context, {
+    const replication = new LocalStoreReplication(context, {
       ...REPLICATION,
       machineRun: this.#machineRun,
       isRequired: this.#world.copiesMin > 1,
@@ -249,7 +256,7 @@ export class SimNode {
       this.#noteStart(nodeId)
       const logger = new TraceLogger(this.#world, `${nodeId} at ${this.nodeId}`, {})
       const its = { clock, logger, store, transport: this.#world.mesh.transport(this.nodeId, clock) }
-      const copying = new LocalStoreReplication(
+      const replication = new LocalStoreReplication(
         { ...its, places: noReplicaStores },
         { ...REPLICATION, machineRun: this.#machineRun, random: this.#world.processRandom() },
       )
@@ -257,7 +264,7 @@ export class SimNode {
         ...its,
         nodeId,
         dataDirId,
-        copying,
+        replication,
         standIn: this.#name,
         copy,
       })
@@ -275,7 +282,7 @@ export class SimNode {
       await store.close()
       return last
     }
-    const standIns: PromotedReplicas = {
+    const promotedReplicas: PromotedReplicas = {
       isOwnerRunning: ({ nodeId }) => Promise.resolve(this.#world.acceptsConnections(this.nodeId, nodeId)),
       start: (copy, released, retire) => {
         const { nodeId } = copy
@@ -290,7 +297,7 @@ export class SimNode {
           )
       },
     }
-    return { store, copying, standIns }
+    return { store, replication, promotedReplicas }
   }
 
   /** If `name` is this node's current member name, records in `World.permanentEnds` that its sessions might not resume from its disk. */
@@ -341,7 +348,7 @@ export class SimNode {
     this.#endedAtMs = this.#world.clock.now()
     this.#endedWithOffsetMs = this.#world.wallOffsetOf(this.nodeId)
     process.clock.kill()
-    for (const part of [process.main, ...process.standIns]) part.crash()
+    for (const part of [process.main, ...process.promotedReplicas]) part.crash()
     this.#disk.crash()
     this.#replicaDisks.crash()
     for (const socket of process.sockets) socket.crash()

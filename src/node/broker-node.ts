@@ -147,7 +147,7 @@ export class BrokerNode implements NodeStatusSource {
     this.topics = operator.topics
     this.messages = operator.messages
 
-    const copyMetrics = ports.copying?.isReplicated === true ? ownReplicaMetrics(() => this.copy) : []
+    const copyMetrics = ports.replication?.isReplicated === true ? ownReplicaMetrics(() => this.copy) : []
     this.#metrics = [...nodeMetrics(this), ...copyMetrics, ...ports.portMetrics]
     this.#listen()
   }
@@ -157,7 +157,7 @@ export class BrokerNode implements NodeStatusSource {
     const { transport, clock, access } = this.#ports
     this.#phase = 'joining'
     await this.#timeline.resume(this.#ports.timelineMemory)
-    if (await this.coordinator.copies.isDiskStale()) await this.#discardStaleData()
+    if (await this.coordinator.replication.isDiskStale()) await this.#discardStaleData()
     const delivered = await this.mqtt.restore()
     this.mqtt.sessions.arrivals.outlived(await this.localRouter.restore())
     await this.forwarder.peers.restore()
@@ -297,10 +297,10 @@ export class BrokerNode implements NodeStatusSource {
 
   /** Prepares a stop that keeps offline sessions on this node's disk. Resolves with false if that is not safe or a drain is in progress. */
   async prepareRestart(options: RestartOptions): Promise<boolean> {
-    const { clock, copying, restartNotice } = this.#ports
-    if (copying === undefined || restartNotice === undefined) return false
+    const { clock, replication, restartNotice } = this.#ports
+    if (replication === undefined || restartNotice === undefined) return false
     const node = { nodeId: this.#options.nodeId, control: this.control, replica: () => this.copy }
-    return prepareRestart({ ...node, clock, copying, restartNotice }, options)
+    return prepareRestart({ ...node, clock, replication, restartNotice }, options)
   }
 
   /** Disconnects the clients and leaves the cluster. The caller closes the ports. */

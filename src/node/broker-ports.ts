@@ -40,8 +40,8 @@ export interface BrokerPorts {
   /** Deletes the stored sessions, outboxes and deduplication ids after a failover has made them obsolete. Retained messages stay. */
   clearJournals(): Promise<void>
   /** Absent on a standalone node. A node that is not replicated itself still has it, to host the replicas of others. */
-  readonly copying?: StoreReplication | undefined
-  readonly standIns?: PromotedReplicas | undefined
+  readonly replication?: StoreReplication | undefined
+  readonly promotedReplicas?: PromotedReplicas | undefined
   /**
    * Marks this node as restarting, which delays its failover. Withdrawn once the broker serves. Absent without replication, and on a
    * promoted replica.

@@ -61,7 +61,7 @@ describe('ClusterEpoch', () => {
       prefix.endsWith('/epoch') ? { close() {} } : watch(prefix, listener)
     await cluster.settled(host.join())
     const replica = { nodeId: 'down', name: 'replica', disk: 'disk' }
-    host.coordinator.standIn(
+    host.coordinator.startFailover(
       () => [replica],
       () => assert.fail('promoted'),
     )

@@ -37,7 +37,7 @@ describe('replica records and failover', () => {
     ledger = opened
     promotedNodes = []
     held = [HELD]
-    b.coordinator.standIn(
+    b.coordinator.startFailover(
       () => held,
       ({ nodeId }) => {
         held = []
@@ -91,7 +91,7 @@ describe('replica records and failover', () => {
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.deepEqual(promotedNodes, ['a'])
     const again = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
+    assert.equal(await cluster.settled(again.coordinator.replication.isDiskStale()), true)
     await assert.rejects(cluster.settled(again.join()), { code: 'NODE_ID_TAKEN' })
   })
 
@@ -159,7 +159,7 @@ describe('replica records and failover', () => {
       held = [{ ...HELD, heardMs: Infinity }]
       const again = await restartAndRequestFailover()
       assert.deepEqual(promotedNodes, ['a'])
-      assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
+      assert.equal(await cluster.settled(again.coordinator.replication.isDiskStale()), true)
     })
 
     it('does not wait for failover if the node had drained completely', async () => {
@@ -172,7 +172,7 @@ describe('replica records and failover', () => {
       held = [{ ...HELD, name: 'copy-1 after a power cut' }]
       const again = await restartAndRequestFailover()
       assert.match(again.logger.lines.join('\n'), /may lack the latest writes/)
-      assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), false)
+      assert.equal(await cluster.settled(again.coordinator.replication.isDiskStale()), false)
       await cluster.settled(again.join())
       held = [{ ...HELD, heardMs: Infinity }]
       await again.kill()
@@ -200,7 +200,7 @@ describe('replica records and failover', () => {
     await cluster.advance(60_000)
     assert.deepEqual(promotedNodes, [])
     const again = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), false)
+    assert.equal(await cluster.settled(again.coordinator.replication.isDiskStale()), false)
     await cluster.settled(again.join())
     await again.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
@@ -273,7 +273,7 @@ describe('replica records and failover', () => {
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.ok(b.coordinator.knownNodes.isOver('a', first))
     const again = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), true)
+    assert.equal(await cluster.settled(again.coordinator.replication.isDiskStale()), true)
   })
 
   it('treats the replacement of a lost disk as current, even if an earlier backup of the store is restored', async () => {
@@ -291,20 +291,20 @@ describe('replica records and failover', () => {
     assert.equal(await cluster.settled(b.coordinator.knownNodes.retire('a', last)), 'retired')
     const newDisk = new SimDisk('new disk')
     const replaced = cluster.create('a', newDisk)
-    assert.equal(await cluster.settled(replaced.coordinator.copies.isDiskStale()), true)
+    assert.equal(await cluster.settled(replaced.coordinator.replication.isDiskStale()), true)
     await cluster.settled(replaced.join())
     await replaced.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
     cluster.replaceStore(backup)
     await cluster.advance(FAILURE_DETECTED_MS)
     const again = cluster.create('a', newDisk)
-    assert.equal(await cluster.settled(again.coordinator.copies.isDiskStale()), false)
+    assert.equal(await cluster.settled(again.coordinator.replication.isDiskStale()), false)
     await cluster.settled(again.join())
     const entry = cluster.service.state.get('/grapevine/test/copies/a')
     assert.deepEqual((entry && decodeReplicaRecord(entry))?.disks, ['new disk'])
     // If the lost disk turns up again, its data is stale.
     const onLostDisk = cluster.create('a', diskOfA)
-    assert.equal(await cluster.settled(onLostDisk.coordinator.copies.isDiskStale()), true)
+    assert.equal(await cluster.settled(onLostDisk.coordinator.replication.isDiskStale()), true)
   })
 
   it('does not promote a replica listed in a restored store, because the replica may have fallen out of sync', async () => {

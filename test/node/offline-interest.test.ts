@@ -203,7 +203,7 @@ describe('The subscription interest of an offline node, as other nodes remember 
     const [dead] = nodes
     await subscriber(dead, 'wanted/exact', 'wanted/+/wild')
     const hostsOfDead = (): readonly string[] =>
-      at(dead).coordinator.copies.records.replicaHostsOf(dead.nodeId)
+      at(dead).coordinator.replication.records.replicaHostsOf(dead.nodeId)
     await until(() => hostsOfDead().length > 0)
     const [hostId = ''] = hostsOfDead()
     const peer = nodes.find(({ nodeId }) => nodeId !== dead.nodeId && nodeId !== hostId) as SimNode

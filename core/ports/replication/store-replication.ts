@@ -29,7 +29,7 @@ export interface StoreReplication {
   /** Opens the hosted replicas that are not open yet. Call before links come up; it may be called again later. */
   restore(): Promise<void>
   /** Makes commits wait for every replica that the ledger may name. Call once, before links come up. */
-  begin(life: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
+  begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
   replicateTo(nodeId: NodeId | undefined): void
   /** Sends none of this node's rows over new links to these nodes, until a later call omits them. */
   withholdFrom(nodeIds: readonly NodeId[]): void
@@ -39,7 +39,7 @@ export interface StoreReplication {
   honorsRestartNotice(nodeId: NodeId): boolean
   held(): readonly HostedReplica[]
   /** Stops hosting the replica and returns its store, or undefined if it is no longer open under that name. */
-  release(copy: HostedReplica): Store | undefined
+  release(replica: HostedReplica): Store | undefined
   stop(): void
 }
 
@@ -48,16 +48,16 @@ export interface PromotedReplicas {
   /** The nodes whose promoted replicas run here; absent if the implementation does not list them. */
   readonly nodes?: readonly NodeId[]
   /**
-   * True if the replicated node accepts a TCP connection on one of `copy.addresses`, as a paused or overloaded process does. False if they
+   * True if the replicated node accepts a TCP connection on one of `replica.addresses`, as a paused or overloaded process does. False if they
    * are unknown. Never rejects.
    */
-  isOwnerRunning(copy: HostedReplica): Promise<boolean>
+  isOwnerRunning(replica: HostedReplica): Promise<boolean>
   /**
    * Promotes the replica. Once its data has migrated, calls `retire` with the promoted replica's last incarnation, then deletes the store.
    * `isGivenUp` is checked before each retry and returns true if the failed node has been retired; the store is then deleted too.
    */
   start(
-    copy: HostedReplica,
+    replica: HostedReplica,
     store: Store,
     retire: (last: Incarnation) => Promise<void>,
     isGivenUp: () => boolean,

@@ -24,7 +24,7 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
     {
       ...options.coordination,
       // A promoted replica gets the longer lease of an unreplicated node: it is busy, and a second failover would reload every session.
-      isCopied: ports.copying?.isReplicated === true && options.standIn === undefined,
+      isCopied: ports.replication?.isReplicated === true && options.standIn === undefined,
       cluster: options.cluster,
       nodeId,
       dataDirId: options.dataDirId,
@@ -43,14 +43,14 @@ export function assembleCluster(ports: BrokerPorts, options: BrokerOptions): Clu
 
 /** Creates the replica manager. Returns undefined if the node can neither have nor host a replica. */
 export function assembleReplication(
-  { clock, logger, copying, standIns }: BrokerPorts,
+  { clock, logger, replication, promotedReplicas }: BrokerPorts,
   options: BrokerOptions,
   { timeline, coordinator }: ClusterParts,
 ): ReplicaManager | undefined {
-  if (copying === undefined) return undefined
+  if (replication === undefined) return undefined
   const { nodeId, standIn, standInMachine } = options
   return new ReplicaManager(
-    { clock, logger, timeline, copying, standIns, coordinator },
+    { clock, logger, timeline, replication, promotedReplicas, coordinator },
     { nodeId, ...placeOf(options) },
     standIn === undefined ? undefined : { nodeId: standIn, machine: standInMachine ?? standIn },
   )

@@ -16,7 +16,7 @@ export interface RestartContext {
   readonly nodeId: NodeId
   readonly clock: Clock
   readonly control: Pick<BrokerControl, 'drainWithin' | 'drainStatus'>
-  readonly copying: Pick<StoreReplication, 'honorsRestartNotice'>
+  readonly replication: Pick<StoreReplication, 'honorsRestartNotice'>
   readonly restartNotice: Pick<RestartNotice, 'announceStop'>
   replica(): MemberReplica | undefined
 }
@@ -47,10 +47,10 @@ export async function prepareRestart(
 
 /** Waits for an in-sync replica. In a rolling restart it is often still catching up, as its host just restarted. */
 async function awaitReplica(context: RestartContext, patienceMs: number): Promise<boolean> {
-  const { clock, copying } = context
+  const { clock, replication } = context
   for (const endMs = clock.now() + patienceMs; ; await pause(clock, POLL_MS)) {
     const { at, behindSinceMs } = context.replica() ?? {}
-    if (at === undefined || !copying.honorsRestartNotice(at)) return false
+    if (at === undefined || !replication.honorsRestartNotice(at)) return false
     if (behindSinceMs === undefined) return true
     if (clock.now() >= endMs) return false
   }

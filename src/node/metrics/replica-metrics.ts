@@ -20,24 +20,24 @@ export function ownReplicaMetrics(copy: () => MemberReplica | undefined): Metric
 }
 
 export function hostedReplicaMetrics(
-  copying: Pick<StoreReplication, 'held'>,
-  standIns: { readonly nodes: readonly unknown[]; readonly sessionCount: number },
+  replication: Pick<StoreReplication, 'held'>,
+  promotedReplicas: { readonly nodes: readonly unknown[]; readonly sessionCount: number },
 ): Metric[] {
   return [
     gauge(
       'store_copies_kept',
       'Complete replicas of other nodes that this node hosts.',
-      () => copying.held().length,
+      () => replication.held().length,
     ),
     gauge(
       'stand_ins',
       'Failovers in progress: promoted replicas that this node runs.',
-      () => standIns.nodes.length,
+      () => promotedReplicas.nodes.length,
     ),
     gauge(
       'stand_in_sessions',
       'Sessions of promoted replicas that have not migrated yet.',
-      () => standIns.sessionCount,
+      () => promotedReplicas.sessionCount,
     ),
   ]
 }

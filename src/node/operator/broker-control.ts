@@ -53,7 +53,7 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
   readonly coordinationStore: CoordinationStore
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly coordinator: Coordinator
-  readonly standIns?: Pick<PromotedReplicas, 'nodes'> | undefined
+  readonly promotedReplicas?: Pick<PromotedReplicas, 'nodes'> | undefined
   readonly clients: ClientDirectory
   readonly journal: Pick<SessionJournal, 'readQueue'>
   readonly forwarder: {
@@ -104,7 +104,7 @@ export class BrokerControl implements NodeControl {
             .map(member => member.nodeId)
         },
         absent: () => coordinator.absentNodes,
-        promotedNodes: () => context.standIns?.nodes ?? [],
+        promotedNodes: () => context.promotedReplicas?.nodes ?? [],
         setState: state => coordinator.presence.describe({ state }),
         resign: () => coordinator.leadership.resign(),
         stand: () => coordinator.leadership.stand(),
@@ -194,7 +194,7 @@ export class BrokerControl implements NodeControl {
     const names = isRunning ? replacedNamesOf(nodeId, cluster) : spooledNamesOf(nodeId, cluster)
     if (isRunning && names.length === 0) return 'member'
     if (names.length === 0) return coordinator.knownNodes.retired.has(nodeId) ? 'over' : 'unknown'
-    const hasCopy = names.some(name => coordinator.copies.records.replicaHostsOf(name).length > 0)
+    const hasCopy = names.some(name => coordinator.replication.records.replicaHostsOf(name).length > 0)
     if (!isForced && hasCopy) return 'goes-on'
     for (const name of names) if ((await coordinator.knownNodes.retire(name)) === 'member') return 'member'
     logger.info('node forgotten by an operator: messages are no longer spooled for it', {

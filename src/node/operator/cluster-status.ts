@@ -82,8 +82,8 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
 /** Merges the workers of each machine into one node. A promoted replica stays separate, after any node with the same id. */
 function nodesOf(members: readonly (readonly [machine: string, member: MemberStatus])[]): MemberStatus[] {
   const own = members.filter(([, { standIn }]) => standIn === undefined)
-  const standIns = members.filter(([, { standIn }]) => standIn !== undefined)
-  const nodes = [...mergeWorkers(own), ...standIns.map(([, member]) => member)]
+  const promotedReplicas = members.filter(([, { standIn }]) => standIn !== undefined)
+  const nodes = [...mergeWorkers(own), ...promotedReplicas.map(([, member]) => member)]
   return nodes.sort((one, other) => Number(one.nodeId > other.nodeId) - Number(one.nodeId < other.nodeId))
 }
 

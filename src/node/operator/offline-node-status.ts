@@ -8,8 +8,8 @@ import type { OfflineNodeStatus } from '../../../core/ports/operator/node-status
 interface Cluster {
   readonly coordinator: Pick<Coordinator, 'absentNodes' | 'members' | 'hasReplicaOnMember'> & {
     readonly knownNodes: Pick<Coordinator['knownNodes'], 'retired' | 'incarnationOf'>
-    readonly copies: {
-      readonly records: Pick<Coordinator['copies']['records'], 'replicaHostsOf' | 'wasFailedOver'>
+    readonly replication: {
+      readonly records: Pick<Coordinator['replication']['records'], 'replicaHostsOf' | 'wasFailedOver'>
     }
   }
   readonly peers: Pick<ForwardPeers, 'awayNodes'>
@@ -32,7 +32,7 @@ export function offlineNodeStatus(cluster: Cluster): readonly OfflineNodeStatus[
   const { coordinator } = cluster
   const gone = spooledNames(cluster).map((name): OfflineNodeStatus => {
     const node = nodeOfWorker(name, cluster)
-    const hosts = coordinator.copies.records.replicaHostsOf(name)
+    const hosts = coordinator.replication.records.replicaHostsOf(name)
     const replicaHost =
       hosts.find(host =>
         coordinator.members.some(member => member.nodeId === host && member.standIn === undefined),
@@ -76,5 +76,5 @@ export function nodeOfMember(name: NodeId, cluster: Pick<Cluster, 'coordinator'>
 /** Strips the `.<number>` suffix from a member id, but only if the id without that suffix has been failed over. */
 export function withoutFailoverSuffix(name: NodeId, { coordinator }: Pick<Cluster, 'coordinator'>): NodeId {
   const configured = name.replace(/\.\d+$/, '')
-  return coordinator.copies.records.wasFailedOver(configured) ? configured : name
+  return coordinator.replication.records.wasFailedOver(configured) ? configured : name
 }

@@ -14,7 +14,7 @@ interface JournalUpgradePorts {
   readonly clock: Clock
   readonly logger: Logger
   readonly journal: Pick<SessionJournal, 'setLayout' | 'mayHaveLists' | 'appended' | 'committed'>
-  readonly copying?: Pick<StoreReplication, 'isRequired' | 'withholdFrom'> | undefined
+  readonly replication?: Pick<StoreReplication, 'isRequired' | 'withholdFrom'> | undefined
 }
 
 /** The conversion to lists is not urgent, so it does not compete with the clients that return after a start. */
@@ -83,8 +83,8 @@ export class JournalUpgrade {
 
   /** A required replica is never withheld, because the conversion could not commit without it. */
   #withhold(): void {
-    const { copying } = this.#ports
-    if (copying?.isRequired === false)
-      copying.withholdFrom(this.#nextSlice === undefined ? [] : [...this.#outdated])
+    const { replication } = this.#ports
+    if (replication?.isRequired === false)
+      replication.withholdFrom(this.#nextSlice === undefined ? [] : [...this.#outdated])
   }
 }

@@ -7,8 +7,8 @@ import type { PromotedReplicas, StoreReplication } from '../../../core/ports/rep
 
 export interface LostReplicasContext extends Omit<CoordinationContext, 'clock'> {
   readonly coordinator: Pick<Coordinator, 'members' | 'knownNodes'>
-  readonly copying: Pick<StoreReplication, 'held'>
-  readonly standIns: Pick<PromotedReplicas, 'nodes'>
+  readonly replication: Pick<StoreReplication, 'held'>
+  readonly promotedReplicas: Pick<PromotedReplicas, 'nodes'>
   readonly places: Pick<ReplicaStores, 'list'>
 }
 
@@ -18,7 +18,7 @@ export interface LostReplicasContext extends Omit<CoordinationContext, 'clock'> 
  * COORDINATION_UNAVAILABLE.
  */
 export async function removeLostReplicas(context: LostReplicasContext): Promise<void> {
-  const { nodeId, random, logger, store, keys, coordinator, copying, standIns, places } = context
+  const { nodeId, random, logger, store, keys, coordinator, replication, promotedReplicas, places } = context
   const { entries } = await store.range(keys.copies)
   const there = await places.list()
   for (const entry of entries) {
@@ -26,9 +26,9 @@ export async function removeLostReplicas(context: LostReplicasContext): Promise<
     const owner = entry.key.slice(keys.copies.length)
     if (record === undefined || coordinator.knownNodes.retired.has(owner)) continue
     if (coordinator.members.some(member => member.nodeId === owner)) continue
-    const isHere = record.standIn === nodeId || record.copies.some(copy => copy.nodeId === nodeId)
-    if (!isHere || standIns.nodes?.includes(owner) === true) continue
-    const held = copying.held().find(copy => copy.nodeId === owner)
+    const isHere = record.standIn === nodeId || record.copies.some(replica => replica.nodeId === nodeId)
+    if (!isHere || promotedReplicas.nodes?.includes(owner) === true) continue
+    const held = replication.held().find(replica => replica.nodeId === owner)
     // A replica that cannot be opened right now may still be intact.
     if (held === undefined && there.includes(owner)) continue
     if (held !== undefined && record.disks.includes(held.disk)) continue
@@ -37,7 +37,7 @@ export async function removeLostReplicas(context: LostReplicasContext): Promise<
     const next = {
       ...{ ...rest, nonce: newNonce(random) },
       ...(standIn === nodeId ? {} : { standIn }),
-      copies: record.copies.filter(copy => copy.nodeId !== nodeId),
+      copies: record.copies.filter(replica => replica.nodeId !== nodeId),
     }
     const outcome = await store.transact({
       compare: [isAtRevision(entry.key, entry.modRevision)],

@@ -17,7 +17,7 @@ import { removeLostReplicas, type LostReplicasContext } from './lost-replicas.ts
 
 interface ReplicaCleanupContext extends LostReplicasContext {
   readonly clock: Clock
-  readonly copying: Pick<StoreReplication, 'held' | 'release'>
+  readonly replication: Pick<StoreReplication, 'held' | 'release'>
   readonly places: Pick<ReplicaStores, 'list'> & {
     /** Closes the store and deletes it if `mayGo` resolves to true. Concurrent opens wait. */
     empty(nodeId: NodeId, store: Store, mayGo: () => Promise<boolean>): Promise<boolean>
@@ -76,13 +76,13 @@ export class ReplicaCleanup {
   }
 
   async #delete(nodeId: NodeId): Promise<void> {
-    const { copying, places, logger } = this.#context
-    const copy = copying.held().find(held => held.nodeId === nodeId) ?? { nodeId, name: '', disk: '' }
-    if (!(await this.#isUnreferenced(copy))) return
-    const store = copying.release(copy)
+    const { replication, places, logger } = this.#context
+    const replica = replication.held().find(held => held.nodeId === nodeId) ?? { nodeId, name: '', disk: '' }
+    if (!(await this.#isUnreferenced(replica))) return
+    const store = replication.release(replica)
     // Keep a replica that cannot be opened or has been promoted.
     if (store === undefined) return
-    const isGone = await places.empty(nodeId, store, () => this.#isUnreferenced(copy))
+    const isGone = await places.empty(nodeId, store, () => this.#isUnreferenced(replica))
     if (isGone)
       logger.info(
         'deleted an unneeded replica: its node is no longer replicated here or has left permanently',
@@ -100,7 +100,9 @@ export class ReplicaCleanup {
     if (entry === undefined) return true
     const record = decodeReplicaRecord(entry)
     if (record === undefined) return false
-    const isNamed = record.copies.some(copy => copy.nodeId === this.#context.nodeId || copy.name === name)
+    const isNamed = record.copies.some(
+      replica => replica.nodeId === this.#context.nodeId || replica.name === name,
+    )
     if (!isNamed && !record.disks.includes(disk)) return true
     const { entry: last } = await store.get(keys.incarnation(nodeId))
     if (last === undefined || decodeIncarnation(last, 1)?.isRetired !== true) return false

@@ -19,9 +19,9 @@ interface ReplicaManagerPorts {
   readonly clock: Clock
   readonly logger: Logger
   readonly timeline: { now(): number }
-  readonly copying: StoreReplication
+  readonly replication: StoreReplication
   /** Absent on a promoted replica, which never promotes other replicas. */
-  readonly standIns: PromotedReplicas | undefined
+  readonly promotedReplicas: PromotedReplicas | undefined
   readonly coordinator: Coordinator
 }
 
@@ -65,38 +65,38 @@ export class ReplicaManager {
     this.#nodeId = self.nodeId
     this.#self = { ...self, ...promotedOn }
     this.#isPromoted = promotedOn !== undefined
-    const patienceMs = ports.copying.isRequired ? REQUIRED_HOST_STALL_MS : HOST_OFFLINE_MS
+    const patienceMs = ports.replication.isRequired ? REQUIRED_HOST_STALL_MS : HOST_OFFLINE_MS
     this.#failed = new FailedHosts(ports.clock, patienceMs / CHECK_INTERVAL_MS)
   }
 
   /** Starts replication and failover detection. Call after registering, before links come up. Rejects with COORDINATION_UNAVAILABLE. */
   async begin(incarnation: Incarnation): Promise<void> {
-    const { clock, timeline, coordinator, copying, standIns } = this.#ports
-    await copying.restore()
+    const { clock, timeline, coordinator, replication, promotedReplicas } = this.#ports
+    await replication.restore()
     const ledger = await coordinator.openReplicaLedger()
     if (ledger === undefined) return
-    if (copying.isReplicated) {
+    if (replication.isReplicated) {
       this.#behindSinceMs = clock.wallNow()
       ledger.onChanged(() => this.#inSyncHost())
-      copying.begin(incarnation, ledger, timeline)
+      replication.begin(incarnation, ledger, timeline)
       this.#host = ledger.possible[0]?.nodeId
       this.#hostSeenMs = this.#hostPreferredMs = clock.now()
-      copying.replicateTo(this.#host)
+      replication.replicateTo(this.#host)
       this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
         this.#choose(this.#hasHostFailed(ledger))
         this.#publishStatus()
       })
     } else await withdrawReplica(ledger)
-    if (standIns === undefined) return
-    coordinator.standIn(
-      () => copying.held(),
-      copy => {
-        const store = copying.release(copy)
+    if (promotedReplicas === undefined) return
+    coordinator.startFailover(
+      () => replication.held(),
+      replica => {
+        const store = replication.release(replica)
         if (store === undefined) return
-        const isGivenUp = (): boolean => coordinator.knownNodes.retired.has(copy.nodeId)
-        standIns.start(copy, store, last => this.#retire(copy.nodeId, last), isGivenUp)
+        const isGivenUp = (): boolean => coordinator.knownNodes.retired.has(replica.nodeId)
+        promotedReplicas.start(replica, store, last => this.#retire(replica.nodeId, last), isGivenUp)
       },
-      copy => standIns.isOwnerRunning(copy),
+      replica => promotedReplicas.isOwnerRunning(replica),
     )
   }
 
@@ -109,7 +109,7 @@ export class ReplicaManager {
     return {
       ...(this.#host === undefined ? {} : { at: this.#host }),
       behindSinceMs,
-      ...(this.#ports.copying.isRequired && { isAwaited: true }),
+      ...(this.#ports.replication.isRequired && { isAwaited: true }),
     }
   }
 
@@ -128,7 +128,7 @@ export class ReplicaManager {
   stop(): void {
     this.#checkTimer?.cancel()
     this.#replacing?.cancel()
-    this.#ports.copying.stop()
+    this.#ports.replication.stop()
   }
 
   /**
@@ -146,8 +146,8 @@ export class ReplicaManager {
 
   /** Updates the lag start time, and returns the host of the in-sync replica if the replica record names one. */
   #inSyncHost(): NodeId | undefined {
-    const { clock, copying, coordinator } = this.#ports
-    const [named] = copying.isInSync ? coordinator.copies.records.inSyncHostsOf(this.#nodeId) : []
+    const { clock, replication, coordinator } = this.#ports
+    const [named] = replication.isInSync ? coordinator.replication.records.inSyncHostsOf(this.#nodeId) : []
     if (named !== undefined) this.#behindSinceMs = undefined
     else this.#behindSinceMs ??= clock.wallNow()
     return named
@@ -162,13 +162,16 @@ export class ReplicaManager {
   }
 
   #hasHostFailed({ possible }: ReplicaLedger): boolean {
-    const { copying, logger } = this.#ports
+    const { replication, logger } = this.#ports
     const host = this.#members.find(({ nodeId }) => nodeId === this.#host)
-    if (host === undefined || (copying.isInSync && possible.some(({ nodeId }) => nodeId === host.nodeId))) {
+    if (
+      host === undefined ||
+      (replication.isInSync && possible.some(({ nodeId }) => nodeId === host.nodeId))
+    ) {
       this.#failed.reset()
       return false
     }
-    if (!this.#failed.recordLag(host, copying.rowsCompared)) return false
+    if (!this.#failed.recordLag(host, replication.rowsCompared)) return false
     logger.warn(
       'replication is making no progress; moving the replica to another machine if one is available',
       {
@@ -180,12 +183,12 @@ export class ReplicaManager {
   }
 
   #choose(isGivenUp = false): void {
-    const { clock, copying } = this.#ports
+    const { clock, replication } = this.#ports
     const able = this.#members.filter(
       member =>
         member.standIn === undefined &&
         machineOf(member) !== machineOf(this.#self) &&
-        !copying.lacksReplication(member.nodeId),
+        !replication.lacksReplication(member.nodeId),
     )
     const isMixed = !this.#members.every(supportsCurrentFailover)
     const candidates = this.#failed.without(this.#isPromoted && isMixed ? [] : able)
@@ -197,7 +200,7 @@ export class ReplicaManager {
     const nowMs = clock.now()
     if (present !== undefined) this.#hostSeenMs = nowMs
     if (next === undefined || next.nodeId === this.#host) this.#hostPreferredMs = nowMs
-    const isWaitedFor = !copying.isRequired && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
+    const isWaitedFor = !replication.isRequired && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
     const mayStay = !isGivenUp && (present !== undefined || isWaitedFor)
     const isUrgent = next !== undefined && present !== undefined && isBetterHost(this.#self, next, present)
     const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS
@@ -205,7 +208,7 @@ export class ReplicaManager {
     this.#host = next?.nodeId
     this.#failed.reset()
     this.#hostSeenMs = this.#hostPreferredMs = nowMs
-    copying.replicateTo(this.#host)
+    replication.replicateTo(this.#host)
   }
 }
 

@@ -77,7 +77,7 @@ export async function openBroker(
   const broker: BrokerNode = new BrokerNode(
     {
       ...{ ...shared, ...journals, restartNotice, leaseStandby, events, access },
-      ...{ copying: replication?.copying, standIns: replication?.standIns },
+      ...{ replication: replication?.storeReplication, promotedReplicas: replication?.promotedReplicas },
       ...{ transport: mesh.transport, gossip: mesh.gossip },
       ...(spanExporter && { spanExporter }),
       connectors: {

@@ -22,8 +22,8 @@ import { replicationOptions } from './replication-options.ts'
 const LOCKED_RETRY_MS = 1000
 
 export interface NodeReplication {
-  readonly copying: StoreReplication
-  readonly standIns: PromotedReplicas
+  readonly storeReplication: StoreReplication
+  readonly promotedReplicas: PromotedReplicas
   readonly metrics: readonly Metric[]
   /**
    * Starts replica cleanup. If promotions run in child processes, it also watches the nodes whose replicas are hosted here, to start a
@@ -45,7 +45,7 @@ export async function openReplication(
   const places = new GuardedReplicaStores(openReplicaStores(config, clock))
   let isClosed = false
   const hosted: ReplicaStores = {
-    list: async () => (await places.list()).filter(nodeId => !standIns.nodes.includes(nodeId)),
+    list: async () => (await places.list()).filter(nodeId => !promotedReplicas.nodes.includes(nodeId)),
     open: nodeId =>
       places.open(nodeId).catch((error: unknown) => {
         // Retry later: a promoted replica that this node started before it crashed may not have exited yet, and still holds the lock.
@@ -55,15 +55,15 @@ export async function openReplication(
     delete: nodeId => places.delete(nodeId),
   }
   const reopen = (): void => {
-    if (!isClosed) copying.restore().catch(() => undefined)
+    if (!isClosed) replication.restore().catch(() => undefined)
   }
-  const copying = new LocalStoreReplication(
+  const replication = new LocalStoreReplication(
     { ...ports, store, places: hosted, transport },
     await replicationOptions(config, ports.random),
   )
   const host = { config, options }
   const children = promotionCommand && new PromotionProcesses(promotionCommand, host, ports)
-  const standIns = new LocalPromotedReplicas({
+  const promotedReplicas = new LocalPromotedReplicas({
     ...{ ...ports, places },
     addresses: () => transport.self.addresses,
     promote: replica => children?.promote(replica) ?? new PromotedBroker(host, replica, ports),
@@ -72,19 +72,19 @@ export async function openReplication(
   let unneeded: ReplicaCleanup | undefined
   let suspicion: Timer | undefined
   return {
-    copying,
-    standIns,
+    storeReplication: replication,
+    promotedReplicas,
     // Exported even if this node is not replicated itself, because it can still host and promote the replicas of others.
-    metrics: hostedReplicaMetrics(copying, standIns),
+    metrics: hostedReplicaMetrics(replication, promotedReplicas),
     begin: coordinator => {
       const { nodeId, cluster } = options
       const keys = new CoordinationKeys(cluster)
       unneeded = new ReplicaCleanup({
-        ...{ ...ports, nodeId, keys, coordinator, copying, standIns, places },
+        ...{ ...ports, nodeId, keys, coordinator, replication, promotedReplicas, places },
         store: ports.coordinationStore,
       })
       if (children === undefined) return
-      const owners = { nodeId, clock, held: () => copying.held(), members: () => coordinator.members }
+      const owners = { nodeId, clock, held: () => replication.held(), members: () => coordinator.members }
       const isLinked = (owner: string): boolean => transport.isUp(owner)
       suspicion = watchSilentOwners({ ...owners, isLinked }, () => children.prepare())
     },
@@ -93,8 +93,8 @@ export async function openReplication(
       unneeded?.stop()
       suspicion?.cancel()
       children?.dismissSpare()
-      await standIns.close()
-      await copying.close()
+      await promotedReplicas.close()
+      await replication.close()
     },
   }
 }

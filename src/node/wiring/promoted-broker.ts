@@ -109,7 +109,7 @@ async function openBroker(
   closers.add(() => mesh.close())
   const { transport, gossip } = mesh
   const journals = storeJournals(store, logger)
-  const copying = new LocalStoreReplication(
+  const replication = new LocalStoreReplication(
     { clock, logger, shedding, store: replicated, transport, places: noReplicaStores },
     // Requiring a replica would stop the failover when the host is the only machine left.
     { ...(await replicationOptions(config, ports.random)), isRequired: false },
@@ -118,7 +118,7 @@ async function openBroker(
   const rules = ports.accessRules()
   const broker = new BrokerNode(
     {
-      ...{ ...ports, ...journals, transport, gossip, copying },
+      ...{ ...ports, ...journals, transport, gossip, replication },
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
       portMetrics: [],

@@ -19,7 +19,7 @@ type LocalStoreReplicationContext = ReplicaHostContext &
 /** Dispatches replication frames to `ReplicaHost` (other nodes' replicas) or `ReplicaSet` (this node's replicas). */
 export class LocalStoreReplication implements StoreReplication {
   readonly #context: LocalStoreReplicationContext
-  readonly #options: Omit<ReplicaSetOptions, 'life'>
+  readonly #options: Omit<ReplicaSetOptions, 'incarnation'>
   readonly #host: ReplicaHost
   /** Nodes that did not support replication when their link last came up. */
   readonly #withoutReplication = new Set<NodeId>()
@@ -31,7 +31,7 @@ export class LocalStoreReplication implements StoreReplication {
 
   constructor(
     context: LocalStoreReplicationContext,
-    options: Omit<ReplicaSetOptions, 'life'> & ReplicaOptions,
+    options: Omit<ReplicaSetOptions, 'incarnation'> & ReplicaOptions,
   ) {
     const { transport } = context
     this.#context = context
@@ -82,10 +82,13 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#host.restore()
   }
 
-  begin(life: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void {
+  begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void {
     const { store } = this.#context
     if (store === undefined) return
-    this.#own = new ReplicaSet({ ...this.#context, store, ledger, timeline }, { ...this.#options, life })
+    this.#own = new ReplicaSet(
+      { ...this.#context, store, ledger, timeline },
+      { ...this.#options, incarnation },
+    )
   }
 
   replicateTo(nodeId: NodeId | undefined): void {
@@ -113,8 +116,8 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#host.held()
   }
 
-  release(copy: HostedReplica): Store | undefined {
-    return this.#host.release(copy)
+  release(replica: HostedReplica): Store | undefined {
+    return this.#host.release(replica)
   }
 
   stop(): void {

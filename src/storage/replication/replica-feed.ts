@@ -31,8 +31,7 @@ interface FeedContext {
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
   /** True if replicated writes cannot commit without an in-sync replica. A resync then does not pause when the node is overloaded. */
   readonly isRequired?: boolean
-  /** This node's incarnation. */
-  readonly life: number
+  readonly incarnation: number
   /** Maximum bytes of write groups that are kept until the replica confirms them. */
   readonly backlogBytesMax: number
   /** Called when the replica is complete and has every group up to `state.number`. */
@@ -121,7 +120,9 @@ export class ReplicaFeed {
 
   onState(state: ReplicaState, origin: ReplicaOrigin | undefined): void {
     const isOurs =
-      state.name !== '' && state.life === this.#context.life && state.number <= (this.#offered ?? -1)
+      state.name !== '' &&
+      state.incarnation === this.#context.incarnation &&
+      state.number <= (this.#offered ?? -1)
     if (this.#phase === 'down') return
     if (this.#phase === 'comparing') {
       if (!isOurs || state.number < (this.#syncedAt ?? Infinity)) return

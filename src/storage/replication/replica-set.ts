@@ -20,8 +20,7 @@ export interface ReplicaSetContext {
 }
 
 export interface ReplicaSetOptions {
-  /** This node's incarnation. */
-  readonly life: number
+  readonly incarnation: number
   /** A replica that lags by more than this is out of sync. Unless `isRequired`, commits stop waiting for it once the ledger omits it. */
   readonly lagMs: number
   /** True if commits require a replica. A lagging one is then waited for until it catches up or another replaces it. */
@@ -58,7 +57,7 @@ export class ReplicaSet implements ReplicationTarget {
   #markedAtMs = 0
   #hostId: NodeId | undefined
   /** A replica that is not in the ledger yet, although commits already wait for it. It is added once it confirms batches up to `from`. */
-  #joining: { readonly copy: NamedReplica; readonly from: number } | undefined
+  #joining: { readonly replica: NamedReplica; readonly from: number } | undefined
   #lagCheck: Timer | undefined
   /** True from when a lagging replica's removal from the ledger is requested until a replica rejoins (`#join`). */
   #isRemoving = false
@@ -147,7 +146,7 @@ export class ReplicaSet implements ReplicationTarget {
 
   get confirmed(): number {
     const { ledger, store } = this.#context
-    let least = this.#joining === undefined ? Infinity : this.#confirmedBy(this.#joining.copy.name)
+    let least = this.#joining === undefined ? Infinity : this.#confirmedBy(this.#joining.replica.name)
     if (this.#options.isRequired === true && !ledger.hasInSyncReplica)
       least = Math.min(least, Math.max(this.#beganAt, store.committed))
     for (const { name } of ledger.possible) least = Math.min(least, this.#confirmedBy(name))
@@ -192,23 +191,23 @@ export class ReplicaSet implements ReplicationTarget {
     const { name, number } = state
     const { ledger, store } = this.#context
     this.#confirmed.set(name, number)
-    const isNamed = ledger.possible.some(copy => copy.name === name)
+    const isNamed = ledger.possible.some(replica => replica.name === name)
     if (nodeId === this.#hostId)
       this.#confirmedDuringRemoval = isNamed && this.#isRemoving ? { nodeId, state } : undefined
     if (!isNamed && nodeId === this.#hostId && number >= this.#due) {
       // Committed batches after the last group have no replicated rows, so they are never sent to a replica.
       const from = Math.min(store.committed, this.#lastGroup)
-      if (this.#joining?.copy.name !== name) this.#joining = { copy: { nodeId, name }, from }
-      if (number >= this.#joining.from) this.#join(this.#joining.copy)
+      if (this.#joining?.replica.name !== name) this.#joining = { replica: { nodeId, name }, from }
+      if (number >= this.#joining.from) this.#join(this.#joining.replica)
     }
     store.settle()
   }
 
-  #join(copy: NamedReplica): void {
+  #join(replica: NamedReplica): void {
     this.#joining = undefined
     this.#isRemoving = false
     this.#confirmedDuringRemoval = undefined
-    this.#context.ledger.want(copy)
+    this.#context.ledger.want(replica)
   }
 
   #ledgerChanged(): void {
@@ -223,7 +222,7 @@ export class ReplicaSet implements ReplicationTarget {
   #dropFeeds(): void {
     const { possible } = this.#context.ledger
     for (const [nodeId, feed] of this.#feeds) {
-      if (nodeId === this.#hostId || possible.some(copy => copy.nodeId === nodeId)) continue
+      if (nodeId === this.#hostId || possible.some(replica => replica.nodeId === nodeId)) continue
       feed.linkDown()
       this.#feeds.delete(nodeId)
       this.#downSinceMs.delete(nodeId)
@@ -237,7 +236,7 @@ export class ReplicaSet implements ReplicationTarget {
     const number = this.#lastGroup
     this.#lagCheck = clock.schedule(this.#lagTimeoutMs(), () => {
       this.#lagCheck = undefined
-      if (this.#joining !== undefined && this.#confirmedBy(this.#joining.copy.name) < number)
+      if (this.#joining !== undefined && this.#confirmedBy(this.#joining.replica.name) < number)
         this.#joining = undefined
       if (this.#options.isRequired === true) this.#noteOverdue(number)
       else this.#removeLagging(number)

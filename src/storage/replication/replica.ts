@@ -16,7 +16,7 @@ import {
 const STATE_KEY = 'copy'
 const DISK_KEY = 'copy-disk'
 const NAME_BYTES = 8
-const INCOMPLETE: ReplicaState = { name: '', life: 0, number: 0 }
+const INCOMPLETE: ReplicaState = { name: '', incarnation: 0, number: 0 }
 
 interface StoredState extends ReplicaState {
   /** The owner's `ChangeLog.run` that `number` refers to. Absent if the owner sent none, or the rows may have been altered. */
@@ -76,11 +76,11 @@ export class Replica {
     const found = value && decodeState(value)
     const disk = await diskOf(store, options)
     if (found === undefined) return new Replica(store, disk, INCOMPLETE, options)
-    const { machineRun, opening, life, number } = found
+    const { machineRun, opening, incarnation, number } = found
     const isSameBoot = machineRun === options.machineRun
     const isUntouched = isSameBoot && opening !== undefined && opening === store.openings?.previous
     const name = isSameBoot ? found.name : newName(options)
-    const state = { name, life, number, run: isUntouched ? found.run : undefined }
+    const state = { name, incarnation, number, run: isUntouched ? found.run : undefined }
     if (!isSameBoot || state.run !== undefined) {
       store.append([stateRow(state, store, options)])
       await store.flush()
@@ -108,11 +108,11 @@ export class Replica {
   /** Makes the next resync compare all rows, and refuses groups until then. The replica keeps its name. */
   distrust(): void {
     if (this.#state.name === '') return
-    this.#write({ name: this.#state.name, life: 0, number: 0 }, [])
+    this.#write({ name: this.#state.name, incarnation: 0, number: 0 }, [])
   }
 
-  /** Handles a frame from owner incarnation `life`. Returns false if the frame is unexpected in the current state. */
-  take(life: Incarnation, frame: ReplicationFrame): boolean {
+  /** Handles a frame from that incarnation of the owner. Returns false if the frame is unexpected in the current state. */
+  take(incarnation: Incarnation, frame: ReplicationFrame): boolean {
     const resync = this.#resync
     switch (frame.type) {
       case 'ask':
@@ -127,7 +127,8 @@ export class Replica {
         this.#link?.reply(encodeNeed(this.#recent.keysAbove(frame.number)))
         return true
       case 'group':
-        if (resync === undefined && (this.#state.name === '' || life !== this.#state.life)) return false
+        if (resync === undefined && (this.#state.name === '' || incarnation !== this.#state.incarnation))
+          return false
         this.#parts.push(...frame.operations)
         if (!frame.hasMore) this.#takeGroup(frame.number, this.#parts.splice(0))
         return true
@@ -146,7 +147,7 @@ export class Replica {
         const name = this.#state.name === '' ? newName(this.#options) : this.#state.name
         // Later write groups may have overtaken this end-of-resync frame, so the replica can already be past its number.
         const number = Math.max(frame.number, resync.lastGroup)
-        this.#write({ name, life, number, run: frame.run }, resync.changes())
+        this.#write({ name, incarnation, number, run: frame.run }, resync.changes())
         this.#recent = new RecentGroups(number)
         resync.close()
         if (this.#isResuming) this.#link?.onResumed?.()
@@ -230,7 +231,10 @@ function newName({ random }: ReplicaOptions): string {
 }
 
 function stateRow(state: StoredState, { openings }: Store, { machineRun }: ReplicaOptions): StoreOperation {
-  const value = Buffer.from(JSON.stringify({ ...state, machineRun, opening: openings?.current }))
+  const { name, incarnation, number, run } = state
+  // The stored format calls the incarnation `life`.
+  const fields = { name, life: incarnation, number, run, machineRun, opening: openings?.current }
+  const value = Buffer.from(JSON.stringify(fields))
   return { type: 'put', key: STATE_KEY, value }
 }
 
@@ -239,14 +243,19 @@ function decodeState(
   value: Uint8Array,
 ): (StoredState & { readonly machineRun: string; readonly opening: unknown }) | undefined {
   try {
-    const { name, life, number, run, machineRun, opening } = JSON.parse(
-      Buffer.from(value).toString(),
-    ) as Record<string, unknown>
+    const {
+      name,
+      life: incarnation,
+      number,
+      run,
+      machineRun,
+      opening,
+    } = JSON.parse(Buffer.from(value).toString()) as Record<string, unknown>
     const isState = typeof name === 'string' && typeof machineRun === 'string'
-    return isState && Number.isSafeInteger(life) && Number.isSafeInteger(number)
+    return isState && Number.isSafeInteger(incarnation) && Number.isSafeInteger(number)
       ? {
           name,
-          life: life as number,
+          incarnation: incarnation as number,
           number: number as number,
           run: typeof run === 'string' ? run : undefined,
           machineRun,

@@ -16,7 +16,7 @@ export interface IndexRow {
 export interface ReplicaState {
   readonly name: string
   /** The owner incarnation whose groups the replica has, up to `number`; 0 if the replica is incomplete, or to force a full comparison. */
-  readonly life: number
+  readonly incarnation: number
   readonly number: number
 }
 
@@ -117,12 +117,12 @@ export function encodeNeed(keys: readonly string[]): Uint8Array {
   return frame
 }
 
-export function encodeState({ name, life, number }: ReplicaState, origin?: ReplicaOrigin): Uint8Array {
+export function encodeState({ name, incarnation, number }: ReplicaState, origin?: ReplicaOrigin): Uint8Array {
   const frame = begin(
     'state',
     2 + 16 + textBytes(name) + (origin === undefined ? 0 : 8 + textBytes(origin.run)),
   )
-  const at = writeText(frame, name, frame.writeDoubleBE(number, frame.writeDoubleBE(life, 2)))
+  const at = writeText(frame, name, frame.writeDoubleBE(number, frame.writeDoubleBE(incarnation, 2)))
   if (origin !== undefined) writeText(frame, origin.run, frame.writeDoubleBE(origin.keysKnownAbove, at))
   return frame
 }
@@ -188,7 +188,7 @@ function decode(frame: Buffer): ReplicationFrame | undefined {
     case 'beat':
       return { type, lineMs: reader.number() }
     case 'state': {
-      const state = { life: reader.count(), number: reader.count(), name: reader.text() }
+      const state = { incarnation: reader.count(), number: reader.count(), name: reader.text() }
       const origin = reader.isAtEnd ? undefined : { keysKnownAbove: reader.count(), run: reader.text() }
       return { type, ...state, origin }
     }

@@ -25,7 +25,9 @@ function clusterOf(
       })),
       hasReplicaOnMember: () => false,
       knownNodes: { retired: new Set(), incarnationOf: nodeId => (known.has(nodeId) ? 1 : undefined) },
-      copies: { records: { replicaHostsOf: () => [], wasFailedOver: nodeId => failedOver.includes(nodeId) } },
+      replication: {
+        records: { replicaHostsOf: () => [], wasFailedOver: nodeId => failedOver.includes(nodeId) },
+      },
     },
     peers: { awayNodes: absentNodes },
   }

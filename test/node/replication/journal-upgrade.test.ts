@@ -14,8 +14,8 @@ const UPGRADED = { ...OLD, journalVersion: JOURNAL_VERSION }
 
 describe('JournalUpgrade', () => {
   it('converts to lists only when the last older member has upgraded, not while it is offline', async () => {
-    const { upgrade, listsAfter, copying } = start([SELF, OLD])
-    assert.deepEqual(copying.withheld, [])
+    const { upgrade, listsAfter, replication } = start([SELF, OLD])
+    assert.deepEqual(replication.withheld, [])
     upgrade.update([SELF], [])
     assert.equal(await listsAfter(60_000), 0)
     upgrade.update([SELF, UPGRADED], [])
@@ -29,19 +29,20 @@ describe('JournalUpgrade', () => {
   })
 
   it('withholds the replica from an older member that joins, until no list is left', async () => {
-    const { upgrade, listsAfter, copying } = start([SELF])
+    const { upgrade, listsAfter, replication } = start([SELF])
     assert.equal(await listsAfter(1), SESSIONS)
     upgrade.update([SELF, OLD], [])
-    for (let ms = 0; ms < 1000 && (await listsAfter(1)) > 0; ms++) assert.deepEqual(copying.withheld, ['b'])
+    for (let ms = 0; ms < 1000 && (await listsAfter(1)) > 0; ms++)
+      assert.deepEqual(replication.withheld, ['b'])
     assert.equal(await listsAfter(100), 0)
-    assert.deepEqual(copying.withheld, [])
+    assert.deepEqual(replication.withheld, [])
   })
 
   it('does not withhold a replica that commits require', () => {
-    const { upgrade, copying } = start([SELF])
-    copying.isRequired = true
+    const { upgrade, replication } = start([SELF])
+    replication.isRequired = true
     upgrade.update([SELF, OLD], [])
-    assert.deepEqual(copying.withheld, [])
+    assert.deepEqual(replication.withheld, [])
   })
 })
 
@@ -50,7 +51,7 @@ function start(members: Parameters<JournalUpgrade['update']>[0]) {
   const clock = new VirtualClock()
   const store = new MemoryStore({ clock })
   const journal = sessionJournal(store)
-  const copying = {
+  const replication = {
     isRequired: false,
     withheld: [] as readonly string[],
     withholdFrom(nodeIds: readonly string[]) {
@@ -58,7 +59,7 @@ function start(members: Parameters<JournalUpgrade['update']>[0]) {
     },
   }
   const logger = createLogger({ level: 'error', format: 'json' })
-  const upgrade = new JournalUpgrade({ clock, logger, journal, copying }, false)
+  const upgrade = new JournalUpgrade({ clock, logger, journal, replication }, false)
   upgrade.update(members, [])
   for (let i = 0; i < SESSIONS; i++) {
     journal.putSession(session(`c${i}`))
@@ -68,5 +69,5 @@ function start(members: Parameters<JournalUpgrade['update']>[0]) {
     await clock.advance(ms)
     return (await store.page('session/', 'session0', 1000)).filter(([key]) => key.endsWith('##')).length
   }
-  return { upgrade, listsAfter, copying }
+  return { upgrade, listsAfter, replication }
 }

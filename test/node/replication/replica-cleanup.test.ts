@@ -32,14 +32,14 @@ describe('A hosted replica', () => {
     unneeded = new ReplicaCleanup({
       ...{ nodeId: 'b', clock: cluster.clock, random: new SeededRandom(1), logger: silentLogger },
       ...{ store: b.store, keys: new CoordinationKeys('test'), coordinator: b.coordinator },
-      copying: {
+      replication: {
         held: () => kept.filter(copy => !released.has(copy)),
         release: copy => {
           released.add(copy)
           return new MemoryStore(cluster)
         },
       },
-      standIns: {},
+      promotedReplicas: {},
       places: {
         list: () => Promise.resolve(kept.map(({ nodeId }) => nodeId)),
         empty: async (_nodeId, store, mayGo) => {

@@ -45,7 +45,7 @@ describe('The replica of a node', () => {
   let cluster: SimCluster
   let a: SimNode
   let b: SimNode
-  let copying: FakeReplication
+  let replication: FakeReplication
   let copies: ReplicaManager
 
   beforeEach(async () => {
@@ -56,9 +56,16 @@ describe('The replica of a node', () => {
     ]
     await cluster.settled(Promise.all([a.join(), b.join()]))
     for (const { coordinator } of [a, b]) await cluster.settled(coordinator.ownership.verifyStored([]))
-    copying = new FakeReplication()
+    replication = new FakeReplication()
     const { clock } = cluster
-    const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
+    const ports = {
+      clock,
+      logger,
+      timeline: clock,
+      replication,
+      promotedReplicas: undefined,
+      coordinator: b.coordinator,
+    }
     copies = new ReplicaManager(ports, { nodeId: 'b', zone: 'east' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
   })
@@ -74,11 +81,11 @@ describe('The replica of a node', () => {
   it('is announced to the other members with its host and the start of any lag', async () => {
     meet(member('c'))
     const told = (): unknown => a.coordinator.members.find(({ nodeId }) => nodeId === 'b')?.copy
-    copying.setInSync(true)
+    replication.setInSync(true)
     await cluster.advance(10_000)
     assert.deepEqual([copies.status, told()], [{ at: 'c' }, { at: 'c' }])
     const behindSinceMs = cluster.clock.wallNow()
-    copying.setInSync(false)
+    replication.setInSync(false)
     await cluster.advance(10_000)
     assert.deepEqual(
       [copies.status, told()],
@@ -92,7 +99,7 @@ describe('The replica of a node', () => {
   it('is not in sync until the replica record names it', async () => {
     meet(member('c'))
     b.store.setContact('cut')
-    copying.setInSync(true)
+    replication.setInSync(true)
     assert.equal(copies.status?.at, 'c')
     assert.notEqual(copies.status.behindSinceMs, undefined)
     b.store.setContact('open')
@@ -102,109 +109,123 @@ describe('The replica of a node', () => {
 
   it('stays assigned to a host that is briefly offline, and moves after the host has been offline for a minute', async () => {
     meet(member('a'), member('c'))
-    assert.equal(copying.replicaHost, 'c')
+    assert.equal(replication.replicaHost, 'c')
     meet(member('a'))
     await cluster.advance(MINUTE_MS / 2)
-    assert.equal(copying.replicaHost, 'c')
+    assert.equal(replication.replicaHost, 'c')
     await cluster.advance(MINUTE_MS)
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
   })
 
   it('moves soon after its host is failed over, since a promoted replica hosts no replicas', async () => {
     meet(member('a'), member('c'))
     meet(member('a'), member('c', { standIn: 'a' }))
     await cluster.advance(2500)
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
   })
 
   it('moves to a new member once that member has been the preferred host for ten minutes', async () => {
     meet(member('a'))
-    assert.equal(copying.replicaHost, 'a')
-    copying.setInSync(true)
+    assert.equal(replication.replicaHost, 'a')
+    replication.setInSync(true)
     meet(member('a'), member('c'))
     await cluster.advance(5 * MINUTE_MS)
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
     await cluster.advance(5.5 * MINUTE_MS)
-    assert.equal(copying.replicaHost, 'c')
+    assert.equal(replication.replicaHost, 'c')
   })
 
   it('that is itself a promoted replica is placed on another machine, and only once no member runs an older release', async () => {
     const { clock } = cluster
-    copying = new FakeReplication()
-    const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
+    replication = new FakeReplication()
+    const ports = {
+      clock,
+      logger,
+      timeline: clock,
+      replication,
+      promotedReplicas: undefined,
+      coordinator: b.coordinator,
+    }
     copies.stop()
     copies = new ReplicaManager(ports, { nodeId: 'b' }, { nodeId: 'c.w1', machine: 'c' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
     const current = { failoverVersion: FAILOVER_VERSION }
     const host = ['c', 'c.w1'].map(nodeId => member(nodeId, { ...current, machine: 'c' }))
     copies.setMembers([...host, member('d')])
-    assert.equal(copying.replicaHost, undefined)
+    assert.equal(replication.replicaHost, undefined)
     copies.setMembers([...host, member('d', current)])
-    assert.equal(copying.replicaHost, 'd')
+    assert.equal(replication.replicaHost, 'd')
   })
 
   it('moves to a machine chosen per worker, instead of per node, only once all members support per-worker placement', async () => {
     const { clock } = cluster
-    copying = new FakeReplication()
-    const ports = { clock, logger, timeline: clock, copying, standIns: undefined, coordinator: b.coordinator }
+    replication = new FakeReplication()
+    const ports = {
+      clock,
+      logger,
+      timeline: clock,
+      replication,
+      promotedReplicas: undefined,
+      coordinator: b.coordinator,
+    }
     copies.stop()
     copies = new ReplicaManager(ports, { nodeId: 'b.w1', machine: 'b', zone: 'east' })
     await cluster.settled(copies.begin(b.coordinator.incarnation))
     const current = { failoverVersion: FAILOVER_VERSION }
     copies.setMembers([member('c', current), member('d')])
-    assert.equal(copying.replicaHost, 'c')
-    copying.setInSync(true)
+    assert.equal(replication.replicaHost, 'c')
+    replication.setInSync(true)
     copies.setMembers([member('c', current), member('d', current)])
     await cluster.advance(10.5 * MINUTE_MS)
-    assert.equal(copying.replicaHost, 'd')
+    assert.equal(replication.replicaHost, 'd')
   })
 
   it('moves out of the node’s own zone as soon as a member in another zone is available', () => {
     meet(member('c'))
     meet(member('a', { zone: 'west' }), member('c'))
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
   })
 
   it('moves to the worker with the same number on its host machine as soon as that worker starts', () => {
     const second = member('c.w1', { machine: 'c' })
     meet(second)
-    assert.equal(copying.replicaHost, 'c.w1')
+    assert.equal(replication.replicaHost, 'c.w1')
     meet(member('c', { machine: 'c' }), second)
-    assert.equal(copying.replicaHost, 'c')
+    assert.equal(replication.replicaHost, 'c')
   })
 
   it('leaves a host where it makes no progress, even the only host in another zone, and retries that host later', async () => {
     meet(member('a'), member('c', { zone: 'west' }))
     await cluster.advance(MINUTE_MS / 2)
-    assert.equal(copying.replicaHost, 'c')
+    assert.equal(replication.replicaHost, 'c')
     await cluster.advance(MINUTE_MS)
-    assert.equal(copying.replicaHost, 'a')
-    copying.setInSync(true)
+    assert.equal(replication.replicaHost, 'a')
+    replication.setInSync(true)
     await cluster.advance(9 * MINUTE_MS)
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
     await cluster.advance(MINUTE_MS)
-    assert.deepEqual([copying.replicaHost, copies.status], ['c', { at: 'a' }])
+    assert.deepEqual([replication.replicaHost, copies.status], ['c', { at: 'a' }])
     await cluster.advance(MINUTE_MS)
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
   })
 
   it('stays on its host while its resynchronization advances, and moves if the resynchronization starts over and does not catch up', async () => {
     meet(member('a'), member('c'))
     for (const rows of [1000, 2000, 3000, 4000, 5000, 1000]) {
-      copying.rowsCompared = rows
+      replication.rowsCompared = rows
       await cluster.advance(MINUTE_MS / 2)
-      assert.equal(copying.replicaHost, 'c')
+      assert.equal(replication.replicaHost, 'c')
     }
-    copying.rowsCompared = 2000
+    replication.rowsCompared = 2000
     await cluster.advance(MINUTE_MS / 2)
-    assert.equal(copying.replicaHost, 'a')
+    assert.equal(replication.replicaHost, 'a')
   })
 
   it('tries each member in turn while it makes no progress on any', async () => {
     meet(member('a'), member('c'))
     await cluster.advance(MINUTE_MS / 2)
     for (const replicaHost of ['c', 'a', 'c', 'a']) {
-      assert.equal(copying.replicaHost, replicaHost)
+      assert.equal(replication.replicaHost, replicaHost)
       await cluster.advance(MINUTE_MS)
     }
   })

@@ -37,7 +37,7 @@ const validFrame: fc.Arbitrary<Uint8Array> = fc.oneof(
     .map(fields => encodeOperations(...fields)[0] as Uint8Array),
   fc.tuple(fc.array(indexRow, { maxLength: 5 }), fc.boolean()).map(fields => encodeIndex(...fields)),
   fc.array(key, { maxLength: 5 }).map(encodeNeed),
-  fc.record({ name: key, life: count, number: count }).map(state => encodeState(state)),
+  fc.record({ name: key, incarnation: count, number: count }).map(state => encodeState(state)),
   count.map(number => encodeLevel(number)),
   fc.tuple(count, key).map(fields => encodeLevel(...fields)),
   fc.tuple(count, key).map(fields => encodeResume(...fields)),
@@ -74,7 +74,8 @@ describe('Replication frames', () => {
         const frame = decodeReplicationFrame(bytes)
         if (frame === undefined) return
         if ('number' in frame) assert.ok(Number.isSafeInteger(frame.number) && frame.number >= 0)
-        if ('life' in frame) assert.ok(Number.isSafeInteger(frame.life) && frame.life >= 0)
+        if ('incarnation' in frame)
+          assert.ok(Number.isSafeInteger(frame.incarnation) && frame.incarnation >= 0)
         if ('lineMs' in frame) assert.ok(Number.isFinite(frame.lineMs))
       }),
       { seed: SEED, numRuns: 20_000 },

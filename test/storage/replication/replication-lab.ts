@@ -59,13 +59,13 @@ export class ReplicationLab {
   readonly ownerDisk: CrashDisk
   readonly followerDisk: CrashDisk
   #owner!: Owner
-  #follower!: Process & { readonly copying: LocalStoreReplication }
+  #follower!: Process & { readonly replication: LocalStoreReplication }
   #incarnations = 0
   #machineRun = 1
   /** The replica that the simulated ledger currently lists as in sync, and thus eligible for failover. */
   #record: NamedReplica | undefined
   /** Every state of the owner's replicated rows, in order. An in-sync replica must equal the last committed (`#floor`) or a later one. */
-  #states: { readonly life: number; readonly sequence: number; readonly content: string }[] = []
+  #states: { readonly incarnation: number; readonly sequence: number; readonly content: string }[] = []
   #floor = 0
   #content = new Map<string, string>()
   /** The follower's disk as of its last simulated fsync; a power loss reverts the disk to it. */
@@ -147,8 +147,16 @@ export class ReplicationLab {
 
   /** Makes the replica host send the owner its stored replica state, falsified by `changes`. */
   claim(changes: Partial<ReplicaState>): void {
-    const state = JSON.parse(this.replicaValue('copy') ?? '') as ReplicaState
-    this.#follower.transport.send('owner', 'copies', encodeState({ ...state, ...changes }))
+    const state = JSON.parse(this.replicaValue('copy') ?? '') as {
+      name: string
+      life: number
+      number: number
+    }
+    this.#follower.transport.send(
+      'owner',
+      'copies',
+      encodeState({ ...state, incarnation: state.life, ...changes }),
+    )
   }
 
   /** Sends a commit group with one put from the owner, bypassing the owner's store. */
@@ -178,7 +186,7 @@ export class ReplicationLab {
 
   /** Starts shutting the follower down; its links stay up. */
   closeFollower(): void {
-    void this.#follower.copying.close()
+    void this.#follower.replication.close()
   }
 
   /** Crashes and restarts the owner; `isMachine` also simulates a reboot. `whileDown` runs in between. */
@@ -214,7 +222,7 @@ export class ReplicationLab {
   check(when: string): void {
     const { committed } = this.#owner.store
     const floor = this.#states.findIndex(
-      ({ life, sequence }) => life === this.#owner.incarnation && sequence === committed,
+      ({ incarnation, sequence }) => incarnation === this.#owner.incarnation && sequence === committed,
     )
     if (committed > 0) this.#floor = Math.max(this.#floor, floor)
     const { entries } = this.followerDisk
@@ -234,7 +242,7 @@ export class ReplicationLab {
   }
 
   #noteState(sequence: number): void {
-    this.#states.push({ life: this.#owner.incarnation, sequence, content: serialize(this.#content) })
+    this.#states.push({ incarnation: this.#owner.incarnation, sequence, content: serialize(this.#content) })
   }
 
   #startProcess(nodeId: string): Process {
@@ -253,8 +261,8 @@ export class ReplicationLab {
   }
 
   async #startOwner(): Promise<void> {
-    const life = this.#startProcess('owner')
-    const { clock, transport, incarnation } = life
+    const process = this.#startProcess('owner')
+    const { clock, transport, incarnation } = process
     const onFrame = transport.onFrame.bind(transport)
     transport.onFrame = (channel, heard) =>
       onFrame(channel, (from, frame) => {
@@ -274,21 +282,21 @@ export class ReplicationLab {
       open: () => Promise.reject(new Error('nothing is kept here')),
       delete: () => Promise.resolve(),
     }
-    const copying = new LocalStoreReplication(
+    const replication = new LocalStoreReplication(
       { store, places, transport, clock, logger },
       { ...this.#options, machineRun: '' },
     )
-    copying.begin(incarnation, this.#ledger(clock), clock)
-    copying.replicateTo('follower')
-    this.#owner = { ...life, store }
+    replication.begin(incarnation, this.#ledger(clock), clock)
+    replication.replicateTo('follower')
+    this.#owner = { ...process, store }
     const rows = [...this.ownerDisk.entries].filter(([key]) => isReplicated(key))
     this.#content = new Map(rows.map(([key, value]) => [key, text(value) ?? '']))
     this.#noteState(0)
   }
 
   async #startFollower(): Promise<void> {
-    const life = this.#startProcess('follower')
-    const { clock, transport } = life
+    const process = this.#startProcess('follower')
+    const { clock, transport } = process
     const send = transport.send.bind(transport)
     transport.send = (peer, channel, bytes) => {
       const frame = decodeReplicationFrame(bytes)
@@ -303,13 +311,13 @@ export class ReplicationLab {
       delete: () => Promise.resolve(),
     }
     const store = new ReplicatedStore(new CrashDisk(this.#random, nextOpening).open(clock), clock)
-    const copying = new LocalStoreReplication(
+    const replication = new LocalStoreReplication(
       { store, places, transport, clock, logger },
       { ...this.#options, machineRun: String(this.#machineRun) },
     )
-    this.#follower = { ...life, copying }
+    this.#follower = { ...process, replication }
     let isRestored = false
-    void copying.restore().then(() => (isRestored = true))
+    void replication.restore().then(() => (isRestored = true))
     while (!isRestored) await this.advance(10)
   }
 

@@ -149,7 +149,7 @@ describe('A replica of a node’s store', function () {
 
   for (const [what, lie] of [
     ['commit groups that were never sent', { number: 1000 }],
-    ['commit groups of another incarnation', { life: 77, number: 1 }],
+    ['commit groups of another incarnation', { incarnation: 77, number: 1 }],
   ] as const) {
     it(`is not trusted when it claims to have ${what}`, async () => {
       const lab = await syncedLab()
