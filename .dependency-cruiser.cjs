@@ -14,15 +14,24 @@ const vendors = [
   { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
-  { names: 'zod', only: '^src/(config|admin|connectors)/|^sim/convergence/scenario\\.ts$' },
+  { names: 'zod', only: '^src/(config|schemas|admin|connectors)/|^sim/convergence/scenario\\.ts$' },
   { names: 'yaml', only: '^src/(config|cli)/' },
   { names: 'pino|@opentelemetry', only: '^src/observability/' },
 ]
 
+/** Folders of src, and the folders above them, which they must not import. */
+const layers = {
+  node: 'workers|data-tools|cli',
+  backup: 'node|workers|data-tools|cli',
+  connectors: 'config|node|cli',
+  webhooks: 'config',
+  schemas: '(?!schemas/)[^/]+',
+}
+
 /** The only files in src/node that may import adapters. */
 const wiring = '^src/node/wiring/'
 const adapters =
-  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|cli|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
+  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|cli|backup|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
 
 module.exports = {
   forbidden: [
@@ -46,6 +55,13 @@ module.exports = {
       from: { path: '^core/' },
       to: { pathNot: '^core/' },
     },
+    ...Object.entries(layers).map(([folder, above]) => ({
+      name: `${folder}-imports-downward`,
+      severity: 'error',
+      comment: 'Move the shared code to a lower folder.',
+      from: { path: `^src/${folder}/` },
+      to: { path: `^src/(${above})/` },
+    })),
     ...cores.map(folder => ({
       name: `${folder.replace('src/', '')}-stands-alone`,
       severity: 'error',
@@ -108,7 +124,7 @@ module.exports = {
       severity: 'error',
       comment:
         'Nodes get access control through ports; only the wiring and the command line assemble it or run workers.',
-      from: { path: '^src/(node|admin|config)/', pathNot: `${wiring}|^src/node/rebalance/` },
+      from: { path: '^src/(node|admin|config)/', pathNot: wiring },
       to: { path: '^src/(auth|workers)/' },
     },
     {

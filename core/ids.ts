@@ -33,3 +33,10 @@ const NODE_ID = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/
 export function isNodeId(text: string): boolean {
   return NODE_ID.test(text)
 }
+
+/** The owner of a data directory. Data of another cluster, node or coordination store must never be mixed in. */
+export interface DataDirIdentity {
+  readonly cluster: string
+  readonly node: string
+  readonly coordination: 'embedded' | 'etcd'
+}

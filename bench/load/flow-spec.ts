@@ -1,4 +1,4 @@
-import { preferredWorker } from '../../src/workers/preferred-worker.ts'
+import { preferredWorker } from '../../core/preferred-worker.ts'
 import type { LatencySummary } from './latency-recorder.ts'
 import type { ProtocolVersion } from './mqtt-packets.ts'
 

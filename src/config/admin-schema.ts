@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { host, port } from './listener-schema.ts'
-import { entryAndValue, secretText } from './schema-values.ts'
+import { entryAndValue, secretText } from '../schemas/schema-values.ts'
 
 const ADMIN_TOKEN_LENGTH_MIN = 16
 /** Tokens cannot contain commas, which separate list items in flags and variables. */

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { isPlaceholder } from '../../core/placeholder.ts'
 import { credentialSources, path } from './listener-schema.ts'
-import { entryAndValue, integer, milliseconds, notExpanded } from './schema-values.ts'
+import { entryAndValue, integer, milliseconds, notExpanded } from '../schemas/schema-values.ts'
 
 /** Allowed in `auth.http.url`, `headers` and `body`. */
 const PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']

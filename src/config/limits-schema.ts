@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
-import { integer } from './schema-values.ts'
+import { integer } from '../schemas/schema-values.ts'
 
 const most = (describedAs: string): z.ZodDefault<z.ZodInt> =>
   integer(0, 2 ** 40)

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { identifier, integer } from './schema-values.ts'
+import { identifier, integer } from '../schemas/schema-values.ts'
 
 export const port = integer(0, 65_535)
 export const host = z.string().min(1)

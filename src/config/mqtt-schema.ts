@@ -9,7 +9,7 @@ import {
   proxies,
   webSocketPath,
 } from './listener-schema.ts'
-import { integer } from './schema-values.ts'
+import { integer } from '../schemas/schema-values.ts'
 
 export const mqttSchema = z.strictObject({
   host: host.default('0.0.0.0').describe('bind address for plain MQTT'),

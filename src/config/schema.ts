@@ -9,8 +9,8 @@ import { toHttpUrl, toMultiaddr } from './host-port.ts'
 import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
 import { mqttSchema } from './mqtt-schema.ts'
-import { queueSchema } from './queue-schema.ts'
-import { identifier, IDENTIFIER_EXPECTED, integer, milliseconds, MS_MAX } from './schema-values.ts'
+import { queueSchema } from '../schemas/queue-schema.ts'
+import { identifier, IDENTIFIER_EXPECTED, integer, milliseconds, MS_MAX } from '../schemas/schema-values.ts'
 import { webhookSchema } from './webhook-schema.ts'
 
 /** Derives a node id from the host name by dropping the domain and replacing invalid characters. */

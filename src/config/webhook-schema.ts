@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { webhookEvents } from '../../core/ports/operator/node-events.ts'
 import { topicFilterFault } from '../../core/topic.ts'
-import { identifier, secretText } from './schema-values.ts'
+import { identifier, secretText } from '../schemas/schema-values.ts'
 
 const TOPIC_LEVELS_MAX = 32_768
 
@@ -29,5 +29,3 @@ export const webhookSchema = z.strictObject({
     .default(['#'])
     .describe('topic filters for message.published'),
 })
-
-export type WebhookConfig = z.output<typeof webhookSchema>

@@ -1,7 +1,7 @@
 /** Building blocks for the schemas of connector types. */
 import { z } from 'zod'
-import { queueOptions } from '../config/queue-schema.ts'
-import { milliseconds } from '../config/schema-values.ts'
+import { queueOptions } from '../schemas/queue-schema.ts'
+import { milliseconds } from '../schemas/schema-values.ts'
 import type { ConnectorDefinition, ConnectorType } from '../../core/ports/connectors.ts'
 import { isGroupName, isQueueName } from '../../core/queue-names.ts'
 

@@ -15,7 +15,7 @@ import { queueOfPartition } from '../../core/queue-partitions.ts'
 import { IMPORTED_COVERAGE } from '../../core/retained-coverage.ts'
 import { dataDirId } from '../node/data-dir.ts'
 import { storeJournals } from '../storage/store-journals.ts'
-import { planSettings, writeSettings, type SettingsPlan } from './cluster-settings.ts'
+import { planSettings, writeSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
 import { readMember, registerDirectory, type MemberState } from './member-records.ts'
 import {
   claim,

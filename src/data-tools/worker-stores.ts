@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Store } from '../../core/ports/storage/store.ts'
 import { LevelStore } from '../storage/level-store.ts'
-import { workerConfig } from '../workers/worker-plan.ts'
+import { workerConfig } from '../config/worker-plan.ts'
 
 /** The open, and so locked, local store of one worker. A node without workers has only worker 0. */
 export interface WorkerStore {

@@ -3,14 +3,7 @@ import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'nod
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import type { NodeId } from '../../core/ids.ts'
-
-/** The owner of a data directory. Data of another cluster, node or coordination store must never be mixed in. */
-export interface DataDirIdentity {
-  readonly cluster: string
-  readonly node: string
-  readonly coordination: 'embedded' | 'etcd'
-}
+import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
 
 const MARKER_FILE = 'grapevine.json'
 /** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */

@@ -1,5 +1,4 @@
 import { readCaFile } from '../auth/http-caller.ts'
-import type { WebhookConfig } from '../config/webhook-schema.ts'
 import { limits } from '../../core/limits.ts'
 import type { ClientEvent } from '../../core/ports/operator/client-events.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -13,6 +12,15 @@ import { clientEventView, messageView, type EventFields } from './event-views.ts
 import { LossRecord, type PersistentText } from './loss-record.ts'
 import { WebhookCaller } from './webhook-caller.ts'
 import { WebhookTarget, type Loss, type QueuedEvent } from './webhook-target.ts'
+
+interface WebhookConfig {
+  readonly name: string
+  readonly url: string
+  readonly events: readonly WebhookEvent[]
+  readonly secret: string
+  /** Topic filters for `message.published`. */
+  readonly topics: readonly string[]
+}
 
 interface WebhooksOptions {
   readonly nodeId: string

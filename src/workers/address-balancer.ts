@@ -1,5 +1,5 @@
 import type { Clock } from '../../core/ports/clock.ts'
-import { preferredWorker } from './preferred-worker.ts'
+import { preferredWorker } from '../../core/preferred-worker.ts'
 
 /** An address that opens more connections than this in one period is treated as shared, like that of a NAT gateway or load balancer. */
 const UNSHARED_CONNECTIONS_MAX = 16

@@ -11,7 +11,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { SiblingOptions } from '../mesh/sibling-sockets.ts'
 import { startNodeProcesses } from './node-processes.ts'
-import { workerConfig, workerIndices, WORKERS_DIR } from './worker-plan.ts'
+import { workerConfig, workerIndices, WORKERS_DIR } from '../config/worker-plan.ts'
 
 /** If a drain times out, or is interrupted because the node stops, the next start resumes it. */
 const DRAIN_TIMEOUT_MS = 3_600_000

@@ -3,7 +3,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { AcceptedConnection } from './acceptor.ts'
 import { AddressBalancer } from './address-balancer.ts'
 import type { Affinity } from './affinity.ts'
-import { preferredWorker } from './preferred-worker.ts'
+import { preferredWorker } from '../../core/preferred-worker.ts'
 import { WorkerQueue } from './worker-queue.ts'
 
 /** Dispatches each connection to the worker that probably has its session, or round-robin if it has no affinity. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'
-import { NodeBackup } from '../../src/data-tools/node-backup.ts'
+import { NodeBackup } from '../../src/backup/node-backup.ts'
 import { restore } from '../../src/data-tools/restore.ts'
 import { lastJoinedName } from '../../src/node/data-dir.ts'
 import { openSharedCoordination } from '../../src/node/wiring/shared-coordination.ts'

@@ -1,7 +1,7 @@
 /** Renders docs/CONFIGURATION.md from the configuration schema. */
 import { z } from 'zod'
 import { configKeys, type ConfigKey } from '../../src/config/config-keys.ts'
-import { MS_MAX } from '../../src/config/schema-values.ts'
+import { MS_MAX } from '../../src/schemas/schema-values.ts'
 
 const INTRODUCTION = `# Configuration reference
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { heapFlags, remainingHeapFlags } from '../../src/workers/heap-flags.ts'
+import { heapFlags, remainingHeapFlags } from '../../src/system/heap-flags.ts'
 
 describe('heapFlags', () => {
   it('divides the heap limit among the processes and passes on the other GC flags', () => {

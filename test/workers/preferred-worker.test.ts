@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { preferredWorker } from '../../src/workers/preferred-worker.ts'
+import { preferredWorker } from '../../core/preferred-worker.ts'
 
 const clientIds = Array.from({ length: 8000 }, (_, index) => `device-${index}`)
 

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import { queueOptions, queueSchema } from '../../config/queue-schema.ts'
+import { queueOptions, queueSchema } from '../../schemas/queue-schema.ts'
 import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import type { QueueControl, QueueOptions } from '../../../core/ports/queues.ts'
 import type { AskMember } from '../member-proxy.ts'

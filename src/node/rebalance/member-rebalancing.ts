@@ -11,7 +11,7 @@ import type {
 } from '../../../core/ports/operator/rebalancing.ts'
 import { queueNameOf } from '../../../core/queue-names.ts'
 import type { ClientDirectory, HeldSession } from '../../mqtt/connection/client-directory.ts'
-import { preferredWorker } from '../../workers/preferred-worker.ts'
+import { preferredWorker } from '../../../core/preferred-worker.ts'
 
 /** Longest duration of a step. It is below the timeouts of the member proxy and of the command's requests. */
 const STEP_TIMEOUT_MS = 2000

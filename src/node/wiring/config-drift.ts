@@ -3,7 +3,7 @@
  * the nodes' files may disagree with each other, and with changes made through the admin API.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { queueOptions, queueSchema } from '../../config/queue-schema.ts'
+import { queueOptions, queueSchema } from '../../schemas/queue-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import type { Logger } from '../../../core/ports/logger.ts'

@@ -6,8 +6,8 @@ import type { Incarnation } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
-import { onChildExit } from '../../workers/child-exit.ts'
-import { remainingHeapFlags } from '../../workers/heap-flags.ts'
+import { onChildExit } from '../../system/child-exit.ts'
+import { remainingHeapFlags } from '../../system/heap-flags.ts'
 import type { HostSettings, Promotion } from './promoted-broker.ts'
 
 export interface PromoteMessage extends HostSettings {

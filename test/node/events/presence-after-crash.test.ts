@@ -5,7 +5,7 @@ import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import type { SocketListener } from '../../../sim/world/client-socket.ts'
 import type { SimNode } from '../../../sim/world/sim-node.ts'
 import { World } from '../../../sim/world/world.ts'
-import { queueSchema } from '../../../src/config/queue-schema.ts'
+import { queueSchema } from '../../../src/schemas/queue-schema.ts'
 import { InProcessClient } from '../../../src/mqtt/in-process/in-process-client.ts'
 
 describe('presence events of a node that crashes or restarts', function () {

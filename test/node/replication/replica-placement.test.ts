@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { machineOf, workerNumberOf } from '../../../core/ports/membership.ts'
 import { chooseReplicaHost, type Placed } from '../../../src/node/replication/replica-placement.ts'
-import { workerId } from '../../../src/workers/worker-plan.ts'
+import { workerId } from '../../../src/config/worker-plan.ts'
 
 function machine(name: string, workers: number, zone?: string): Placed[] {
   return Array.from({ length: workers }, (_, i) => ({

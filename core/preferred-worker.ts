@@ -1,4 +1,4 @@
-import { mix32, TopicHasher } from '../../core/interest-hash.ts'
+import { mix32, TopicHasher } from './interest-hash.ts'
 
 const hasher = new TopicHasher('workers')
 

@@ -14,9 +14,8 @@ import { stat } from 'node:fs/promises'
 import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
-import { isNodeId, type NodeId } from '../../core/ids.ts'
+import { isNodeId, type NodeId, type DataDirIdentity } from '../../core/ids.ts'
 import type { StorePage } from '../../core/ports/storage/store.ts'
-import type { DataDirIdentity } from '../node/data-dir.ts'
 
 export interface BackupHeader extends DataDirIdentity {
   /** The member id of each worker: its configured id, with a suffix if the worker once rejoined before its failover had finished. */

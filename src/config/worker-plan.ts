@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { NodeConfig } from '../config/schema.ts'
+import type { NodeConfig } from './schema.ts'
 import type { NodeId } from '../../core/ids.ts'
 
 /** Subdirectory of the node's data directory for the workers' data. The first worker uses the node's directory itself. */
