@@ -1,7 +1,6 @@
 import { isBridge } from './ports/bridges.ts'
-import type { ConnectorDefinition } from './ports/connectors.ts'
 import { peerFeatures } from './ports/peer-transport.ts'
-import type { QueueOptions } from './ports/queues.ts'
+import type { QueueOptions, ConnectorDefinition } from './ports/queues.ts'
 
 /** Limit on the queued messages that a connector's sender has in memory. It is reached only by messages that wait behind failing ones. */
 export const SENDER_MESSAGES_MAX = 131_072

@@ -23,7 +23,6 @@ import { topicMatches } from '../core/topic.ts'
 import { everyGroup, isEveryGroup, isExcluded } from './index/every-group.ts'
 import { SharedDispatchLog } from './forward/shared-dispatch-log.ts'
 import { SeenMessages } from './forward/seen-messages.ts'
-import { isForQueue } from './queue-offers.ts'
 import type { SharedTickets } from './index/shared-tickets.ts'
 import { TracePoint } from './trace/trace-point.ts'
 
@@ -38,6 +37,13 @@ export interface Sender {
 export const DUPLICATE = -1
 
 type RouterJournal = Pick<SessionJournal, 'appended' | 'atomically'>
+
+/** Group name of the forwarding target for queues. It cannot collide with a client's group, whose name has no slash. */
+export const QUEUES = '$queue/'
+
+export function isForQueue({ group }: SharedTarget): boolean {
+  return group === QUEUES
+}
 
 export class LocalRouter {
   readonly stats = {

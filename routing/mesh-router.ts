@@ -24,13 +24,13 @@ import type {
 import { isReserved, type MessageId, type Publication } from '../core/publication.ts'
 import { eligibility } from '../core/shared-members.ts'
 import { everyGroupBut, isEveryGroup } from './index/every-group.ts'
-import { DUPLICATE, type LocalRouter } from './local-router.ts'
+import { DUPLICATE, type LocalRouter, isForQueue } from './local-router.ts'
 import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
 import { Handover } from './forward/handover.ts'
 import { MessageIds } from './forward/message-ids.ts'
 import type { BatchSender } from './retained/batch-sender.ts'
-import { isForQueue, QueueOffers } from './queue-offers.ts'
+import { QueueOffers } from './queue-offers.ts'
 import type { MatchedGroup, SharedGroups } from './index/shared-groups.ts'
 
 type RouterRemote = Pick<RemoteIndex, 'match' | 'matchParts' | 'matchShared' | 'unknownNodes'>

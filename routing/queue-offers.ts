@@ -8,16 +8,10 @@
 import type { NodeId } from '../core/ids.ts'
 import type { Acceptance, Forwarder, SharedTarget } from '../core/ports/routing.ts'
 import type { Publication } from '../core/publication.ts'
-import type { LocalRouter } from './local-router.ts'
+import { type LocalRouter, QUEUES } from './local-router.ts'
 import { targetGroupOf } from './wire/forward-codec.ts'
 
-/** Group name of the forwarding target for queues. It cannot collide with a client's group, whose name has no slash. */
-const QUEUES = '$queue/'
 const target: SharedTarget = { group: QUEUES, filter: '' }
-
-export function isForQueue({ group }: SharedTarget): boolean {
-  return group === QUEUES
-}
 
 /** True for a PUBLISH frame that the queue's node may refuse. */
 export function isQueueOffer(frame: Uint8Array): boolean {

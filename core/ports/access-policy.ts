@@ -2,7 +2,11 @@
 import type { ClientId } from '../ids.ts'
 import type { QoS } from '../qos.ts'
 import type { PeerCertificate } from './byte-stream.ts'
-import type { AuthenticationFailureCode, AuthenticationMethod } from './enhanced-authentication.ts'
+import type {
+  AuthenticationFailureCode,
+  AuthenticationMethod,
+  ProofValidator,
+} from './enhanced-authentication.ts'
 
 /** The credentials of a CONNECT without an authentication method. */
 export interface Credentials {
@@ -68,14 +72,6 @@ export interface PerClientAcl extends RuleSource {
   equals(other: PerClientAcl): boolean
   /** Returns the text that `AccessRules.restoreAcl` reads. It is stored, and sent to other nodes. */
   serialize(): string
-}
-
-/**
- * Revalidates connected clients after a reload. `Grant.proof` records what authenticated the client, such as a password
- * hash, and `isProofValid` returns whether that is still valid. Clients without a proof are not revalidated this way.
- */
-export interface ProofValidator {
-  isProofValid?(username: string, proof: unknown): boolean
 }
 
 export interface CredentialSource extends ProofValidator {

@@ -1,9 +1,7 @@
 /** Connectors whose destination is another MQTT broker: bridges, and links to other Grapevine clusters. */
-import type { Publication } from '../publication.ts'
-import type { Timeline } from '../timeline.ts'
 import type { ByteStream } from './byte-stream.ts'
-import type { ConnectorDefinition, DriverContext } from './connectors.ts'
-import type { RetainedEntry, RetainedReplica, TopicSet } from './retained.ts'
+import type { DriverContext } from './connectors.ts'
+import type { ConnectorDefinition } from './queues.ts'
 
 export interface RemoteDefinition extends ConnectorDefinition {
   /** Addresses of the remote broker, as `mqtt://` or `mqtts://` URLs. */
@@ -75,23 +73,6 @@ export const LINK_TO_ITSELF =
 
 export function isLink(definition: ConnectorDefinition | undefined): definition is LinkDefinition {
   return definition?.type === 'link'
-}
-
-/** The parts of the local node that bridges and links use. */
-export interface LocalBroker {
-  readonly options: {
-    readonly topicLevelsMax: number
-    readonly packetBytesMax: number
-    readonly retainAvailable: boolean
-  }
-  readonly timeline: Pick<Timeline, 'now'>
-  readonly retained: Pick<RetainedReplica, 'bucketCount' | 'topicsOf' | 'entryOf'> & {
-    /** Called with each entry that is stored without being routed: one from a batch or from anti-entropy. */
-    readonly unroutedListeners: Set<(entry: RetainedEntry) => void>
-    /** Calls `done` once, possibly synchronously, with the topic's message; undefined if there is none or it cannot be read. */
-    complete(topic: string, done: (whole: Publication | undefined) => void, isBulk: boolean): void
-    newTopicSet(): TopicSet
-  }
 }
 
 /** Resolves when the connection is open and, for `mqtts://`, the server's certificate is verified. */

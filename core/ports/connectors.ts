@@ -2,34 +2,13 @@
 import type { NodeId } from '../ids.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { QoS } from '../qos.ts'
-import type { LocalBroker } from './bridges.ts'
+import type { Timeline } from '../timeline.ts'
 import type { ByteStream } from './byte-stream.ts'
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
-import type { QueueStatus } from './queues.ts'
+import type { QueueStatus, ConnectorDefinition } from './queues.ts'
 import type { Random } from './random.ts'
-
-/**
- * The common keys of connectors; each type adds its own. The whole definition is stored in the coordination store and shown by the
- * admin API, so passwords and private keys are given as file names.
- */
-export interface ConnectorDefinition {
-  readonly name: string
-  readonly type: string
-  /** The topic filters whose messages are sent. */
-  readonly filters: readonly string[]
-  readonly partitions: number
-  readonly maxBytes: number
-  readonly maxAgeMs?: number | undefined
-  /** The queue for rejected messages. Without it they are dropped and counted. */
-  readonly deadLetters?: string | undefined
-  /** True to send messages that arrived through a cluster link too. */
-  readonly includeRemote?: boolean | undefined
-  /** Rate limit for sending, divided evenly among the partitions. */
-  readonly publishesPerSecond?: number | undefined
-  /** Time allowed for `ConnectorDriver.open` and for each `Destination.send`. */
-  readonly timeoutMs: number
-}
+import type { RetainedEntry, RetainedReplica, TopicSet } from './retained.ts'
 
 export interface ConnectorMessage {
   /** Unique across connectors and clusters, and unchanged by retries, failover, resizes and redrives. At most 80 ASCII characters. */
@@ -141,6 +120,23 @@ export interface ImportCounters {
   imported: number
   /** Messages that this cluster could not accept, and that the remote broker will not send again. */
   importsDropped: number
+}
+
+/** The parts of the local node that bridges and links use. */
+export interface LocalBroker {
+  readonly options: {
+    readonly topicLevelsMax: number
+    readonly packetBytesMax: number
+    readonly retainAvailable: boolean
+  }
+  readonly timeline: Pick<Timeline, 'now'>
+  readonly retained: Pick<RetainedReplica, 'bucketCount' | 'topicsOf' | 'entryOf'> & {
+    /** Called with each entry that is stored without being routed: one from a batch or from anti-entropy. */
+    readonly unroutedListeners: Set<(entry: RetainedEntry) => void>
+    /** Calls `done` once, possibly synchronously, with the topic's message; undefined if there is none or it cannot be read. */
+    complete(topic: string, done: (whole: Publication | undefined) => void, isBulk: boolean): void
+    newTopicSet(): TopicSet
+  }
 }
 
 export interface DriverContext {

@@ -7,7 +7,14 @@
  * re-authentication only with the same method [MQTT-4.12.1-1] and as the same user. A method never sees packets or sockets.
  */
 import type { ClientId } from '../ids.ts'
-import type { ProofValidator } from './access-policy.ts'
+
+/**
+ * Revalidates connected clients after a reload. `Grant.proof` records what authenticated the client, such as a password
+ * hash, and `isProofValid` returns whether that is still valid. Clients without a proof are not revalidated this way.
+ */
+export interface ProofValidator {
+  isProofValid?(username: string, proof: unknown): boolean
+}
 
 export interface AuthenticationMethod extends ProofValidator {
   /** The Authentication Method that clients send, compared by code point. Unique among a node's methods. */

@@ -1,7 +1,6 @@
 import type { NodeId } from '../ids.ts'
 import type { Publication } from '../publication.ts'
 import type { Clock } from './clock.ts'
-import type { ConnectorDefinition } from './connectors.ts'
 
 /** The definition of a durable queue, as kept in the coordination store. */
 export interface QueueDeclaration {
@@ -348,4 +347,26 @@ export interface QueueLinks {
   /** Returns false if the link is down. */
   send(nodeId: NodeId, frame: QueueFrame): boolean
   onFrame(listener: (from: NodeId, frame: QueueFrame) => void): void
+}
+
+/**
+ * The common keys of connectors; each type adds its own. The whole definition is stored in the coordination store and shown by the
+ * admin API, so passwords and private keys are given as file names.
+ */
+export interface ConnectorDefinition {
+  readonly name: string
+  readonly type: string
+  /** The topic filters whose messages are sent. */
+  readonly filters: readonly string[]
+  readonly partitions: number
+  readonly maxBytes: number
+  readonly maxAgeMs?: number | undefined
+  /** The queue for rejected messages. Without it they are dropped and counted. */
+  readonly deadLetters?: string | undefined
+  /** True to send messages that arrived through a cluster link too. */
+  readonly includeRemote?: boolean | undefined
+  /** Rate limit for sending, divided evenly among the partitions. */
+  readonly publishesPerSecond?: number | undefined
+  /** Time allowed for `ConnectorDriver.open` and for each `Destination.send`. */
+  readonly timeoutMs: number
 }

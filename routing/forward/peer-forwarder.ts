@@ -22,6 +22,7 @@ import type {
 import type { Capacity } from '../../core/ports/capacity.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { PlainPacket, Publication } from '../../core/publication.ts'
+import { isForQueue } from '../local-router.ts'
 import {
   decodePosition,
   decodePublish,
@@ -41,7 +42,6 @@ import { ForwardReceiver, type ReceiverComponents } from './forward-receiver.ts'
 import { HeldForwards } from './held-forwards.ts'
 import { ACCEPT_BOUNDS, LatencyHistogram } from '../../core/latency-histogram.ts'
 import { LaggingPeers } from './lagging-peers.ts'
-import { isForQueue } from '../queue-offers.ts'
 import type { OutgoingForward } from './outgoing-forwards.ts'
 import type { OutboxLimits, Undelivered } from './peer-queue.ts'
 import { PendingForwards } from './pending-forwards.ts'

@@ -18,7 +18,6 @@ import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { BloomTable } from './bloom-table.ts'
 import { exactTableFigures } from './exact-table-figures.ts'
-import type { RemotePatterns } from './remote-patterns.ts'
 
 /** Counters that increase whenever cached match results may have become stale. */
 export interface AnswerStamps {
@@ -37,7 +36,7 @@ export interface NodePattern {
 export interface RemoteNodeComponents {
   /** One `BloomTable` per Bloom filter size in use. `RemoteNode` adds and removes the tables. */
   readonly tables: BloomTable<RemoteNode>[]
-  readonly patterns: RemotePatterns
+  readonly patterns: { set(node: RemoteNode, group: string, filter: string, members: number): void }
   readonly stamps: AnswerStamps
   readonly unknown: Set<RemoteNode>
 }

@@ -4,9 +4,10 @@
  * changes the pipelined connector's definition.
  */
 import { connectorQueue } from '../../core/connector-queue.ts'
-import type { ConnectorDefinition } from '../../core/ports/connectors.ts'
+import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
-import { isPoison, type ConnectorOutcome } from '../checkers/connectors-deliver.ts'
+import type { ConnectorOutcome } from '../checkers/checker.ts'
+import { isPoison } from '../checkers/connectors-deliver.ts'
 import { History } from '../clients/history.ts'
 import { SimClient } from '../clients/sim-client.ts'
 import { PIPELINED_LIMITS, SimDestination, SINK_LIMITS } from '../world/sim-destination.ts'

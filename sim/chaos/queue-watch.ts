@@ -1,6 +1,6 @@
 import type { QueueStatus } from '../../core/ports/queues.ts'
+import type { QueueOutcome } from '../checkers/checker.ts'
 import { History } from '../clients/history.ts'
-import type { QueueOutcome } from '../checkers/work-is-done.ts'
 import type { World } from '../world/world.ts'
 
 const POLL_INTERVAL_MS = 100

@@ -1,8 +1,7 @@
+import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { History, PublishRecord } from '../clients/history.ts'
 import type { IncarnationLeases } from '../world/lease-log.ts'
-import type { ConnectorOutcome } from './connectors-deliver.ts'
-import type { RetainedOutcome } from './retained-values.ts'
-import type { QueueOutcome } from './work-is-done.ts'
+import type { StoredMessage } from '../world/sim-destination.ts'
 
 /** Largest `Outcome.downtimeErrorMs` at which the checkers still rely on message expiry times. */
 export const SKEW_MAX_MS = 500
@@ -14,6 +13,41 @@ export interface Violation {
   /** The time of the event concerned, or else of the end of the run, in virtual ms. */
   readonly atMs: number
   readonly detail: string
+}
+
+/** The data recorded for the connector workload (`--connectors`). Every published message matches every connector. */
+export interface ConnectorOutcome {
+  readonly history: History
+  /** By connector, `QueueOutcome.routedMs`. Only messages sent after that are checked for loss and order. */
+  readonly routedMs: ReadonlyMap<string, number>
+  /** By connector, every message that its destination stored, including duplicates. */
+  readonly stored: ReadonlyMap<string, readonly StoredMessage[]>
+}
+
+export interface RetainedOutcome {
+  readonly history: History
+  /** Number of machines that were permanently lost with their disks. */
+  readonly lostMachines: number
+  /** Per node: topic → payload, as received by a new subscriber after the run. Empty if the run did not settle. */
+  readonly values: readonly ReadonlyMap<string, string>[]
+}
+
+/** The data recorded for durable queues, in runs with `--queues` or `--connectors`. */
+export interface QueueOutcome {
+  readonly queues: readonly QueueOptions[]
+  /**
+   * By queue name, the time from which messages are checked for loss. It is 0, unless a node gave up waiting for its configured queues;
+   * then it is when all nodes were first seen to have the queue's routes.
+   */
+  readonly routedMs: ReadonlyMap<string, number>
+  /** The history of queue publishers and consumers. */
+  readonly history: History
+  /** Times at which more than one node would have delivered from the same queue partition. */
+  readonly shared: readonly {
+    readonly queue: string
+    readonly nodes: readonly string[]
+    readonly atMs: number
+  }[]
 }
 
 /** The client history and broker-side observations of a finished run. */

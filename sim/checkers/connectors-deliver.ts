@@ -1,18 +1,9 @@
 import { queueNameOf } from '../../core/queue-names.ts'
 import { queueOfPartition } from '../../core/queue-partitions.ts'
-import { payloadOf, type History, type PublishRecord } from '../clients/history.ts'
+import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import type { StoredMessage } from '../world/sim-destination.ts'
 import { seconds, type Checker, type Outcome, type Violation } from './checker.ts'
 import { isDelayedByUnreachableNode, sessionsOf } from './order.ts'
-
-/** The data recorded for the connector workload (`--connectors`). Every published message matches every connector. */
-export interface ConnectorOutcome {
-  readonly history: History
-  /** By connector, `QueueOutcome.routedMs`. Only messages sent after that are checked for loss and order. */
-  readonly routedMs: ReadonlyMap<string, number>
-  /** By connector, every message that its destination stored, including duplicates. */
-  readonly stored: ReadonlyMap<string, readonly StoredMessage[]>
-}
 
 /** True for the messages that the simulated destinations reject permanently. */
 export function isPoison(payload: string): boolean {

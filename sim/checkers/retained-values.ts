@@ -1,15 +1,7 @@
 /** The checkers of the retained workload (retained-workload.ts), in which each topic has one writer. */
-import { type History, payloadOf, type PublishRecord } from '../clients/history.ts'
+import { payloadOf, type PublishRecord } from '../clients/history.ts'
 import { acknowledgedMeansKept } from './acknowledged-means-kept.ts'
 import { type Checker, seconds, type Violation } from './checker.ts'
-
-export interface RetainedOutcome {
-  readonly history: History
-  /** Number of machines that were permanently lost with their disks. */
-  readonly lostMachines: number
-  /** Per node: topic → payload, as received by a new subscriber after the run. Empty if the run did not settle. */
-  readonly values: readonly ReadonlyMap<string, string>[]
-}
 
 /**
  * Invariant 10: at the end, every node has each topic's last acknowledged retained message, or one that may be later. That holds after a

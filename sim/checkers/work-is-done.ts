@@ -3,25 +3,14 @@ import { queueFeeds, queueNameOf } from '../../core/queue-names.ts'
 import { queueOfPartition } from '../../core/queue-partitions.ts'
 import type { ConsumerAckRecord, DeliveryRecord, History } from '../clients/history.ts'
 import { payloadOf } from '../clients/history.ts'
-import { type Checker, filterMatches, type OwnershipChange, seconds, type Violation } from './checker.ts'
-
-/** The data recorded for durable queues, in runs with `--queues` or `--connectors`. */
-export interface QueueOutcome {
-  readonly queues: readonly QueueOptions[]
-  /**
-   * By queue name, the time from which messages are checked for loss. It is 0, unless a node gave up waiting for its configured queues;
-   * then it is when all nodes were first seen to have the queue's routes.
-   */
-  readonly routedMs: ReadonlyMap<string, number>
-  /** The history of queue publishers and consumers. */
-  readonly history: History
-  /** Times at which more than one node would have delivered from the same queue partition. */
-  readonly shared: readonly {
-    readonly queue: string
-    readonly nodes: readonly string[]
-    readonly atMs: number
-  }[]
-}
+import {
+  type Checker,
+  filterMatches,
+  type OwnershipChange,
+  seconds,
+  type Violation,
+  type QueueOutcome,
+} from './checker.ts'
 
 /**
  * Invariant 22: every acknowledged message sent after a matching queue's `routedMs` is completed by a consumer of that queue or of its

@@ -17,13 +17,13 @@ import { continuedTimeline } from '../../src/node/replication/promoted-replica.t
 import { LingeringStore } from '../../src/storage/lingering-store.ts'
 import { PacedStore } from '../../src/storage/paced-store.ts'
 import { storeJournals } from '../../src/storage/store-journals.ts'
+import type { Environment } from './environment.ts'
 import type { GossipMember } from './gossip-network.ts'
 import { LeaseLog } from './lease-log.ts'
 import type { MeshTransport } from './mesh-network.ts'
 import { nodeOptions, RESTART_GRACE_MS } from './node-options.ts'
 import type { ProcessClock } from './process-clock.ts'
 import { StoreClient } from './store-client.ts'
-import type { World } from './world.ts'
 
 export interface SimBrokerOptions {
   readonly nodeId: NodeId
@@ -51,10 +51,10 @@ export class SimBroker {
   readonly store: Store
   /** Undefined without replication, and for a promoted replica. */
   readonly restartNotice: RestartNotice | undefined
-  readonly #world: World
+  readonly #world: Environment
   readonly #gossip: GossipMember
 
-  constructor(world: World, options: SimBrokerOptions) {
+  constructor(world: Environment, options: SimBrokerOptions) {
     const {
       nodeId,
       clock,

@@ -20,12 +20,12 @@ import { GuardedReplicaStores } from '../../src/storage/replication/guarded-repl
 import { ReplicatedStore } from '../../src/storage/replication/replicated-store.ts'
 import { LocalStoreReplication } from '../../src/storage/replication/local-store-replication.ts'
 import { ClientSocket, type SocketListener } from './client-socket.ts'
+import type { Environment } from './environment.ts'
 import { ReplicaDisks } from './replica-disks.ts'
 import { CrashDisk } from './crash-disk.ts'
 import { ProcessClock } from './process-clock.ts'
 import { SimBroker, type SimBrokerOptions } from './sim-broker.ts'
 import { StoreClient } from './store-client.ts'
-import type { World } from './world.ts'
 
 const RESTART_MS = 1000
 /** Time allowed for a broker to persist a jump of its wall clock. If it exits sooner, it may miscalculate its downtime on restart. */
@@ -59,7 +59,7 @@ export class SimNode {
   #machineRun = ''
   /** True from a power cut until the next broker is launched. */
   #mayLackWrites = false
-  readonly #world: World
+  readonly #world: Environment
   #process: SimProcess | undefined
   /** A starting process that is still determining its member name, which gets a suffix if the node's failover does not end in time. */
   #settling: { readonly clock: ProcessClock; readonly store: StoreClient } | undefined
@@ -73,7 +73,7 @@ export class SimNode {
   /** While false, an exited process is not restarted. */
   shouldRestart = true
 
-  constructor(world: World, nodeId: NodeId) {
+  constructor(world: Environment, nodeId: NodeId) {
     this.#world = world
     this.nodeId = this.#name = this.#lastName = nodeId
     this.#disk = new CrashDisk(world.random(`disk of ${nodeId}`), world.nextOpening)
@@ -441,11 +441,11 @@ export class SimNode {
 
 /** Writes a node's log to the trace, and records the times of certain log messages in the `World`. */
 class TraceLogger implements Logger {
-  readonly #world: World
+  readonly #world: Environment
   readonly #nodeId: NodeId
   readonly #fields: LogFields
 
-  constructor(world: World, nodeId: NodeId, fields: LogFields) {
+  constructor(world: Environment, nodeId: NodeId, fields: LogFields) {
     this.#world = world
     this.#nodeId = nodeId
     this.#fields = fields

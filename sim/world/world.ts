@@ -1,158 +1,17 @@
-/**
- * A simulated cluster and its environment: one virtual clock, one network, one coordination service, and nodes that run
- * the production code.
- *
- * Invariant: the seed determines everything. Each purpose has its own random generator, so extra draws for one purpose
- * do not shift the sequence of another.
- */
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
 import type { NodeId } from '../../core/ids.ts'
-import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
-import type { QueueOptions } from '../../core/ports/queues.ts'
-import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
-import type { Random } from '../../core/ports/random.ts'
-import type { BrokerNode } from '../../src/node/broker-node.ts'
-import { SeededRandom } from '../ports/seeded-random.ts'
-import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
-import { VirtualClock } from '../ports/virtual-clock.ts'
-import { microtaskDrainer } from './ambient.ts'
-import { openingIds } from './crash-disk.ts'
-import { GossipNetwork, type GossipFaultRates } from './gossip-network.ts'
-import type { IncarnationLeases } from './lease-log.ts'
-import { MeshNetwork } from './mesh-network.ts'
-import { type LatencyProfile, NetworkConditions } from './network-conditions.ts'
-import type { RetainedSettings } from './node-options.ts'
+import { Environment, type WorldOptions } from './environment.ts'
 import { SimNode } from './sim-node.ts'
-import type { StoreAvailability, StoreClientContext } from './store-client.ts'
-import { Trace } from './trace.ts'
 
-export interface WorldOptions {
-  readonly seed: number
-  readonly nodes: number
-  readonly latency: LatencyProfile
-  readonly gossip: GossipFaultRates
-  /** True if the timeline includes every frame and packet. */
-  readonly isDetailed: boolean
-  /** Initial subscription propagation mode. Default: gossip. */
-  readonly mode?: SubscriptionMode
-  /** Replication factor, as in `sessions.copies`. Default: 1. */
-  readonly copies?: number
-  /** Minimum number of in-sync replicas, as in `sessions.copiesMin`. */
-  readonly copiesMin?: number
-  /** Durable queues that every node declares. Default: none. */
-  readonly queues?: readonly QueueOptions[]
-  readonly presenceEvents?: boolean
-  readonly retained?: RetainedSettings
-  /** Maximum number of events; see `VirtualClock`. Ignored if `clock` is given. Default: unlimited. */
-  readonly eventsMax?: number
-  /** The cluster's name. Simulations with several clusters give each its own name and the same `clock`. */
-  readonly cluster?: string
-  readonly clock?: VirtualClock
-}
-
-export class World {
-  readonly cluster: string
-  readonly clock: VirtualClock
-  readonly trace: Trace
-  readonly conditions: NetworkConditions
-  readonly service: SimCoordinationService
-  readonly availability: StoreAvailability = { isDown: false, isElecting: false }
-  readonly mesh: MeshNetwork
-  readonly gossip: GossipNetwork
+/** A simulated cluster: nodes that run the production code, in their `Environment`. */
+export class World extends Environment {
   readonly nodes: readonly SimNode[]
-  /** Uncaught exceptions and unhandled rejections in production code. */
-  readonly uncaughtErrors: string[] = []
-  /** Every start of a process, under its configured id, and of a promoted replica, under both its member name and its configured id. */
-  readonly starts: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Times at which a node lost its machine or its power, or its replica was promoted, so its sessions might not resume from its disk. */
-  readonly permanentEnds: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Nodes that served clients from a damaged disk. */
-  readonly servedDamaged: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  readonly storeReplacedMs: number[] = []
-  /** By client id, when a node first logged that the migrated session may receive messages out of order (`TAIL_LATE`). */
-  readonly tailsLate = new Map<string, number>()
-  /** Times at which a node marked a peer as lagging. */
-  readonly peerLagTimesMs: number[] = []
-  /** Times at which a node began to resynchronize its view of a peer's subscriptions. */
-  readonly repairsMs: number[] = []
-  /** The leases and peer leases of every process and promoted replica, in order of their start. */
-  readonly incarnations: IncarnationLeases[] = []
-  /** Times at which the store granted or renewed a lease of a node, or of a promoted replica that it hosts. */
-  readonly renewals: { readonly nodeId: NodeId; readonly atMs: number }[] = []
-  /** Called after `replaceStore` has replaced the content of the coordination store. */
-  onStoreReplaced: () => void = () => undefined
-  /** Issues an id whenever a store is opened. Each world has its own counter, because the ids affect frames and so the trace hash. */
-  readonly nextOpening = openingIds()
-  readonly storeContext: StoreClientContext
-  /** Called for each node's own broker before it starts. Tests use it to inject bugs. */
-  onProcess: (broker: BrokerNode) => void = () => undefined
-  /** Like `onProcess`, for each promoted replica. */
-  onPromoted: (broker: BrokerNode) => void = () => undefined
-  /** The connector implementations given to brokers that start after this is set, except promoted replicas. */
-  connectors: ConnectorAdapters | undefined
-  readonly mode: SubscriptionMode
-  readonly copies: number
-  readonly copiesMin: number
-  readonly queues: readonly QueueOptions[]
-  readonly presenceEvents: boolean
-  readonly retained: RetainedSettings
-  readonly #seed: number
-  readonly #processes: Random
   #backup: { readonly entries: readonly CoordinationEntry[]; readonly revision: number } | undefined
-  readonly #wallOffsets = new Map<NodeId, number>()
-  /**
-   * Estimate of the largest error in a node's measurement of its downtime: the largest absolute wall clock offset with which a process
-   * started, or by which that differs from its predecessor's, among nodes whose clock was set during the downtime or just before it.
-   */
-  downtimeErrorMs = 0
 
-  constructor({
-    seed,
-    nodes,
-    latency,
-    gossip,
-    isDetailed,
-    eventsMax,
-    mode,
-    copies = 1,
-    copiesMin = 1,
-    queues = [],
-    presenceEvents = false,
-    retained = {},
-    cluster = 'sim',
-    clock = new VirtualClock(microtaskDrainer(), eventsMax),
-  }: WorldOptions) {
-    this.cluster = cluster
-    this.copies = copies
-    this.copiesMin = copiesMin
-    this.queues = queues
-    this.presenceEvents = presenceEvents
-    this.retained = retained
-    this.mode = mode ?? 'gossip'
-    this.#seed = seed
-    this.clock = clock
-    this.trace = new Trace(() => this.clock.now(), isDetailed)
-    this.conditions = new NetworkConditions(latency, this.random('latency'), () => this.clock.now())
-    this.service = new SimCoordinationService(this.clock)
-    this.#processes = this.random('processes')
-    const context = { clock: this.clock, conditions: this.conditions, trace: this.trace }
-    this.mesh = new MeshNetwork({ ...context, random: this.random('mesh') })
-    this.gossip = new GossipNetwork(this.clock, this.conditions, this.random('gossip'), gossip)
-    this.storeContext = {
-      ...context,
-      service: this.service,
-      availability: this.availability,
-      random: this.random('store'),
-      onRenewed: nodeId => this.renewals.push({ nodeId, atMs: this.clock.now() }),
-    }
-    this.nodes = Array.from({ length: nodes }, (_, i) => {
-      return new SimNode(this, `node-${i}`)
-    })
-  }
-
-  random(purpose: string): SeededRandom {
-    return SeededRandom.for(this.#seed, purpose)
+  constructor(options: WorldOptions) {
+    super(options)
+    this.nodes = Array.from({ length: options.nodes }, (_, i) => new SimNode(this, `node-${i}`))
   }
 
   node(nodeId: NodeId): SimNode {
@@ -161,7 +20,6 @@ export class World {
     return node
   }
 
-  /** True if the node `name`, ignoring any suffix such as `.2`, is running (`SimNode.isRunning`) and not partitioned from `from`. */
   acceptsConnections(from: NodeId, name: NodeId): boolean {
     const machine = this.node(name.split('.')[0] ?? name)
     const isCut =
@@ -169,19 +27,9 @@ export class World {
     return machine.isRunning && !isCut
   }
 
-  /** Returns a random generator for a new process. */
-  processRandom(): SeededRandom {
-    return new SeededRandom(this.#processes.uint32())
-  }
-
-  /** Returns the offset of the node's wall clock, in ms. */
-  wallOffsetOf(nodeId: NodeId): number {
-    return this.#wallOffsets.get(nodeId) ?? 0
-  }
-
   /** Jumps the wall clock of a machine. */
   jumpWallClock(nodeId: NodeId, byMs: number): void {
-    this.#wallOffsets.set(nodeId, this.wallOffsetOf(nodeId) + byMs)
+    this.wallOffsets.set(nodeId, this.wallOffsetOf(nodeId) + byMs)
     this.node(nodeId).jumpWallClock(byMs)
   }
 
@@ -199,14 +47,5 @@ export class World {
     this.storeReplacedMs.push(this.clock.now())
     this.onStoreReplaced()
     for (const node of this.nodes) node.breakStoreConnection()
-  }
-
-  noteServing({ nodeId, disk }: SimNode): void {
-    if (disk.isDamaged) this.servedDamaged.push({ nodeId, atMs: this.clock.now() })
-  }
-
-  reportUncaught(what: string): void {
-    this.trace.note('BROKEN', what)
-    this.uncaughtErrors.push(what)
   }
 }

@@ -1,8 +1,9 @@
 /** Building blocks for the schemas of connector types. */
 import { z } from 'zod'
+import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import { queueOptions } from '../schemas/queue-schema.ts'
 import { milliseconds } from '../schemas/schema-values.ts'
-import type { ConnectorDefinition, ConnectorType } from '../../core/ports/connectors.ts'
+import type { ConnectorType } from '../../core/ports/connectors.ts'
 import { isGroupName, isQueueName } from '../../core/queue-names.ts'
 
 /** The name of a file in `node.secretsDir`. Paths are refused, so that the admin API cannot be used to read other files. */

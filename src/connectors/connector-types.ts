@@ -1,6 +1,7 @@
 /** The connector types. To add one, call `defineConnectorType` in a module that imports its driver on demand, and list it here. */
 import { z } from 'zod'
-import type { ConnectorDefinition, ConnectorType } from '../../core/ports/connectors.ts'
+import type { ConnectorType } from '../../core/ports/connectors.ts'
+import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { RegisteredType } from './common-keys.ts'
 import { bridgeType, linkType } from './mqtt-types.ts'
 import { sinkTypes } from './sinks/sink-types.ts'

@@ -13,11 +13,17 @@ import { limits } from '../../core/limits.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { AcceptBatch } from './accept-batch.ts'
 import { afterProxyHeader } from './behind-proxy.ts'
-import { isHandedOver, listenerKey } from './handed-sockets.ts'
 import { withDescriptorReserve } from './open-files.ts'
 import { screenCertificates } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
-import type { Listener, ListenerComponents, ListenerOptions, TlsOptions } from './listener.ts'
+import {
+  type Listener,
+  type ListenerComponents,
+  type ListenerOptions,
+  type TlsOptions,
+  isHandedOver,
+  listenerKey,
+} from './listener.ts'
 import { ReadBuffers } from './read-buffers.ts'
 import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'

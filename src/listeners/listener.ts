@@ -1,9 +1,9 @@
+import type { Socket } from 'node:net'
 import type { ConnectionEndLog } from '../../core/logging/connection-end-log.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import type { HandedSockets } from './handed-sockets.ts'
+import type { WorkerTickets } from './ticket-keys.ts'
 import type { TlsFiles } from './tls-files.ts'
-import type { UpgradeOptions } from './web-socket-upgrade.ts'
 
 export interface ListenAddress {
   /** The listener's name; set only for an entry of `mqtt.listeners`. */
@@ -21,6 +21,15 @@ export interface ListenAddress {
 export interface TlsOptions extends TlsFiles {
   /** If true, a connection is closed unless the client presents a valid certificate that chains to a CA in `clientCaFile`. */
   readonly requiresCertificate?: boolean
+}
+
+export interface UpgradeOptions {
+  /** The WebSocket path, or `*` for any path. A query string is ignored. */
+  readonly path: string
+  /** Maximum WebSocket message size. At least the maximum MQTT packet size, since a packet may be one message. */
+  readonly messageBytesMax: number
+  /** Addresses and networks of HTTP proxies whose X-Forwarded-For header is honoured. */
+  readonly trustedProxies?: readonly string[]
 }
 
 /** The `tls` files are validated before the port is bound. */
@@ -54,4 +63,23 @@ export interface Listener {
   readonly certificateEndsMs?: number
   /** Stops accepting connections, including those still in a handshake. Established connections stay open. */
   close(): Promise<void>
+}
+
+/** Connections that the primary process accepted and hands over to this worker. */
+export interface HandedSockets extends WorkerTickets {
+  /** `listener` is a `listenerKey`. Bytes that the primary process has read are back in the socket's read buffer. */
+  onSocket(listener: string, take: (socket: Socket) => void): void
+}
+
+/** Returns a key that is unique among a node's listeners, as names in `mqtt.listeners` cannot start with a colon. */
+export function listenerKey({ name, protocol }: ListenerOptions): string {
+  return name ?? `:${protocol}`
+}
+
+/**
+ * True if the primary process accepts the listener's connections and hands each to a worker, preferably the one that has its session.
+ * Workers share the other ports with SO_REUSEPORT; where the system lacks that, as macOS does, those connections are handed over too.
+ */
+export function isHandedOver({ connectionsMax }: ListenerOptions): boolean {
+  return connectionsMax === undefined
 }

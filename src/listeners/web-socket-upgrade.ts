@@ -11,7 +11,7 @@ import { limits } from '../../core/limits.ts'
 import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { CLOSE_TIMEOUT_MS, closeDeadline } from './close-deadline.ts'
-import type { ListenerComponents } from './listener.ts'
+import type { ListenerComponents, UpgradeOptions } from './listener.ts'
 import { remoteOf, setRemote } from './remote-address.ts'
 import { TrustedProxies } from './trusted-proxies.ts'
 import { WebSocketStream } from './web-socket-stream.ts'
@@ -28,15 +28,6 @@ export const upgradeServerOptions = {
   // Above Node's default, because browsers send every cookie of the domain with the upgrade request.
   maxHeaderSize: 64 * 1024,
 } as const satisfies ServerOptions
-
-export interface UpgradeOptions {
-  /** The WebSocket path, or `*` for any path. A query string is ignored. */
-  readonly path: string
-  /** Maximum WebSocket message size. At least the maximum MQTT packet size, since a packet may be one message. */
-  readonly messageBytesMax: number
-  /** Addresses and networks of HTTP proxies whose X-Forwarded-For header is honoured. */
-  readonly trustedProxies?: readonly string[]
-}
 
 /** Upgrades requests for `path` that offer an MQTT subprotocol. Refuses other requests with a one-line explanation. */
 export function acceptUpgrades(

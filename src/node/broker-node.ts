@@ -141,14 +141,15 @@ export class BrokerNode implements NodeStatusSource {
     this.#journalUpgrade = new JournalUpgrade(ports, options.standIn !== undefined)
 
     const isServing = (): boolean => this.#phase === 'serving'
-    const operator = assembleOperator(ports, options, { ...cluster, ...routing, ...mqtt }, isServing)
+    const parts = { ...cluster, ...routing, ...mqtt }
+    const operator = assembleOperator(ports, options, parts, isServing)
     this.control = operator.control
     this.routing = operator.inspector
     this.topics = operator.topics
     this.messages = operator.messages
 
     const copyMetrics = ports.replication?.isReplicated === true ? ownReplicaMetrics(() => this.copy) : []
-    this.#metrics = [...nodeMetrics(this), ...copyMetrics, ...ports.portMetrics]
+    this.#metrics = [...nodeMetrics(parts, () => this.unlinked.length), ...copyMetrics, ...ports.portMetrics]
     this.#listen()
   }
 

@@ -1,6 +1,5 @@
 import { addressOf } from '../../core/address-of.ts'
-import { isHandedOver } from '../listeners/handed-sockets.ts'
-import type { ListenerOptions } from '../listeners/listener.ts'
+import { type ListenerOptions, isHandedOver } from '../listeners/listener.ts'
 import { parseProxyHeader } from '../listeners/proxy-header.ts'
 import { issuerOf } from '../listeners/ticket-keys.ts'
 import { TrustedProxies } from '../listeners/trusted-proxies.ts'

@@ -1,6 +1,6 @@
 import type { NodeConfig } from '../config/schema.ts'
-import { isHandedOver, listenerKey } from '../listeners/handed-sockets.ts'
 import { listenError } from '../listeners/listen.ts'
+import { isHandedOver, listenerKey } from '../listeners/listener.ts'
 import { listenerOptions } from '../node/wiring/listener-options.ts'
 import { Acceptor, type AcceptedConnection, type AcceptorPorts } from './acceptor.ts'
 import { affinityReader } from './affinity.ts'

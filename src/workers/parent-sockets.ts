@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { Socket } from 'node:net'
-import type { HandedSockets } from '../listeners/handed-sockets.ts'
+import type { HandedSockets } from '../listeners/listener.ts'
 import type { FromNodeProcess, HandedClient, TicketSecret } from './node-protocol.ts'
 
 /** Receives the client sockets and the TLS ticket secret that the primary process sends to this worker over IPC. */

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
+import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import type { SimClient } from '../../sim/clients/sim-client.ts'
 import { SimDestination, SINK_LIMITS } from '../../sim/world/sim-destination.ts'
 import type { SimNode } from '../../sim/world/sim-node.ts'
-import type { ConnectorDefinition, ConnectorStatus, SendLimits } from '../../core/ports/connectors.ts'
+import type { ConnectorStatus, SendLimits } from '../../core/ports/connectors.ts'
 import type { BrokerNode } from '../../src/node/broker-node.ts'
 import { Stage } from '../sim/support/queue-stage.ts'
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import type { ConnectorDefinition } from '../../core/ports/queues.ts'
 import { PIPELINED_LIMITS, SINK_LIMITS } from '../../sim/world/sim-destination.ts'
-import type { ConnectorDefinition, SendLimits } from '../../core/ports/connectors.ts'
+import type { SendLimits } from '../../core/ports/connectors.ts'
 import { ConnectorStage, out, upTo } from './connector-stage.ts'
 
 const REJECT = { outcome: 'reject', error: 'invalid record' } as const

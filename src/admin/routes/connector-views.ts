@@ -1,7 +1,7 @@
 /** The responses of the connector routes. */
 import { z } from 'zod'
-import type { ConnectorDefinition, ConnectorStatus } from '../../../core/ports/connectors.ts'
-import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { ConnectorStatus } from '../../../core/ports/connectors.ts'
+import type { QueueDeclaration, ConnectorDefinition } from '../../../core/ports/queues.ts'
 import { partsOf } from '../../../core/queue-partitions.ts'
 import { responderSchema } from './common-schemas.ts'
 

@@ -13,7 +13,7 @@ import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../read-tls.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import type { HttpSink } from './sink-types.ts'
+import type { HttpSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical request body stays below 1 MiB after base64 and JSON encoding. */
 const limits = { batchMessagesMax: 1000, batchBytesMax: 512 * 1024, batchesMax: 1, inflightMax: 1000 }

@@ -11,7 +11,7 @@ import { KafkaCluster } from './kafka-cluster.ts'
 import { describeError } from './kafka-errors.ts'
 import { KafkaProducer, type KafkaRecord } from './kafka-producer.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import type { KafkaSink } from './sink-types.ts'
+import type { KafkaSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical batch with its headers fits Kafka's default `message.max.bytes`. */
 const limits = { batchMessagesMax: 1000, batchBytesMax: 640 * 1024, batchesMax: 1, inflightMax: 1000 }

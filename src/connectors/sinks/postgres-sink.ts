@@ -10,7 +10,7 @@ import type {
 import { readTls } from '../read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
 import { faultsOf } from './postgres-table.ts'
-import type { PostgresSink } from './sink-types.ts'
+import type { PostgresSink } from './sink-schemas.ts'
 
 const limits = { batchMessagesMax: 1000, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 1000 }
 const QUERY_CANCELED = '57014'

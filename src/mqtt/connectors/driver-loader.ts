@@ -1,11 +1,7 @@
 /** Loads a connector's driver. Remembers the secrets that the driver reads, so that `redact` can remove them from error texts. */
 import { printable } from '../../../core/logging/printable.ts'
-import type {
-  ConnectorAdapters,
-  ConnectorDefinition,
-  ConnectorDriver,
-  DriverContext,
-} from '../../../core/ports/connectors.ts'
+import type { ConnectorAdapters, ConnectorDriver, DriverContext } from '../../../core/ports/connectors.ts'
+import type { ConnectorDefinition } from '../../../core/ports/queues.ts'
 
 const ERROR_LENGTH_MAX = 500
 

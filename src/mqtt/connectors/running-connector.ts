@@ -1,13 +1,13 @@
 /** Runs a connector on one partition that is open on this node, by wiring up the queue, the sender and the driver. */
 import { SENDER_MESSAGES_MAX } from '../../../core/connector-queue.ts'
 import { isBridge } from '../../../core/ports/bridges.ts'
+import type { ConnectorAdapters, ConnectorMessage, DriverContext } from '../../../core/ports/connectors.ts'
 import type {
-  ConnectorAdapters,
+  Delivery,
+  QueueConsumer,
+  QueueDeclaration,
   ConnectorDefinition,
-  ConnectorMessage,
-  DriverContext,
-} from '../../../core/ports/connectors.ts'
-import type { Delivery, QueueConsumer, QueueDeclaration } from '../../../core/ports/queues.ts'
+} from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { publishedTopic } from '../../../core/queue-names.ts'
 import type { Timeline } from '../../../core/timeline.ts'

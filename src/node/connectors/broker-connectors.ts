@@ -5,11 +5,10 @@ import { isLink, LINK_TO_ITSELF } from '../../../core/ports/bridges.ts'
 import type {
   ConnectorAdapters,
   ConnectorControl,
-  ConnectorDefinition,
   ConnectorRefusal,
   ConnectorStatus,
 } from '../../../core/ports/connectors.ts'
-import type { QueueDeclaration } from '../../../core/ports/queues.ts'
+import type { QueueDeclaration, ConnectorDefinition } from '../../../core/ports/queues.ts'
 import { DriverLoader } from '../../mqtt/connectors/driver-loader.ts'
 import { RunningConnector, type ConnectorPorts } from '../../mqtt/connectors/running-connector.ts'
 import type { QueueDispatcher } from '../../mqtt/queues/queue-dispatcher.ts'

@@ -3,7 +3,9 @@ import { PROPAGATION_BUCKETS_MS } from '../../../gossip/interest-stats.ts'
 import { endCauses } from '../../../core/logging/connection-end-log.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import type { BrokerNode } from '../broker-node.ts'
+import type { ClusterParts } from '../assembly/cluster-parts.ts'
+import type { MqttParts } from '../assembly/mqtt-parts.ts'
+import type { RoutingParts } from '../assembly/routing-parts.ts'
 import { claimMetrics } from './claim-metrics.ts'
 import { forwardQueueMetrics } from './forward-queue-metrics.ts'
 import { metricBuilders } from './metric-builders.ts'
@@ -16,7 +18,10 @@ import { routingMetrics } from './routing-metrics.ts'
 const { counter, gauge } = metricBuilders()
 
 /** Returns the MQTT, routing and coordination metrics. Adapters add theirs through `BrokerPorts.portMetrics`. */
-export function nodeMetrics(broker: BrokerNode): Metric[] {
+export function nodeMetrics(
+  broker: ClusterParts & RoutingParts & MqttParts,
+  unlinkedCount: () => number,
+): Metric[] {
   const { mqtt, localIndex, remoteIndex, coordinator, interest, forwarder, localRouter } = broker
   const { stats, sessions, ended } = mqtt
   return [
@@ -146,7 +151,7 @@ export function nodeMetrics(broker: BrokerNode): Metric[] {
       '1 while this node has no lease and runs on peer leases from all other members.',
       () => (coordinator.presence.isOnPeerLeases ? 1 : 0),
     ),
-    gauge('cluster_links_missing', 'Members this node has no link with.', () => broker.unlinked.length),
+    gauge('cluster_links_missing', 'Members this node has no link with.', unlinkedCount),
     ...claimMetrics(coordinator.ownership.claims.stats),
     ...queueMetrics(broker.queues),
     ...peerLeaseMetrics(coordinator.promises.stats),

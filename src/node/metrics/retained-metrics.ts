@@ -1,5 +1,5 @@
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import type { BrokerNode } from '../broker-node.ts'
+import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import { metricBuilders } from './metric-builders.ts'
 
 const { counter, gauge } = metricBuilders('retained_')
@@ -10,7 +10,7 @@ export function retainedMetrics({
   retainedPlacement: placement,
   retainedBatches: { stats: batched },
   retainedSync: { stats: compared },
-}: Pick<BrokerNode, 'mqtt' | 'retainedPlacement' | 'retainedBatches' | 'retainedSync'>): Metric[] {
+}: Pick<MqttParts, 'mqtt' | 'retainedPlacement' | 'retainedBatches' | 'retainedSync'>): Metric[] {
   const { stats } = placement.fetches
   const fetches = (outcome: 'found' | 'missing'): Metric => ({
     name: 'retained_fetches_total',

@@ -1,5 +1,6 @@
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
-import type { BrokerNode } from '../broker-node.ts'
+import type { MqttParts } from '../assembly/mqtt-parts.ts'
+import type { RoutingParts } from '../assembly/routing-parts.ts'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -10,7 +11,7 @@ function counter(name: string, help: string, labels: Labels, read: () => number)
 /** Metrics of routing destinations, unnecessary forwards, interest digests, offline nodes' interest and dropped messages. */
 export function routingMetrics(
   broker: Pick<
-    BrokerNode,
+    RoutingParts & MqttParts,
     'mqtt' | 'router' | 'forwarder' | 'interest' | 'sharedGroups' | 'retainedPlacement'
   >,
 ): Metric[] {
@@ -76,7 +77,7 @@ function dropMetrics({
   forwarder,
   sharedGroups,
   retainedPlacement,
-}: Pick<BrokerNode, 'mqtt' | 'forwarder' | 'sharedGroups' | 'retainedPlacement'>): Metric[] {
+}: Pick<RoutingParts & MqttParts, 'mqtt' | 'forwarder' | 'sharedGroups' | 'retainedPlacement'>): Metric[] {
   const { stats } = mqtt
   const dropped = (cause: string, read: () => number): Metric =>
     counter(

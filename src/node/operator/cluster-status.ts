@@ -6,13 +6,18 @@ import type {
   MemberStatus,
 } from '../../../core/ports/operator/node-status.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
-import type { BrokerNode } from '../broker-node.ts'
+import type { ClusterParts } from '../assembly/cluster-parts.ts'
+import type { MqttParts } from '../assembly/mqtt-parts.ts'
+import type { RoutingParts } from '../assembly/routing-parts.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import type { ClusterEventLog } from '../events/cluster-event-log.ts'
 import { nodeOfMember, offlineNodeStatus, withoutFailoverSuffix } from './offline-node-status.ts'
 
 interface ClusterView {
-  readonly broker: Pick<BrokerNode, 'coordinator' | 'interest' | 'localIndex' | 'mqtt' | 'forwarder' | 'copy'>
+  readonly broker: Pick<
+    ClusterParts & RoutingParts & MqttParts,
+    'coordinator' | 'interest' | 'localIndex' | 'mqtt' | 'forwarder'
+  > & { readonly copy: MemberReplica | undefined }
   readonly transport: Pick<PeerTransport, 'isUp'>
   readonly events: Pick<ClusterEventLog, 'events'>
   readonly options: Pick<BrokerOptions, 'cluster' | 'nodeId' | 'configuredId' | 'coordination'>
