@@ -39,7 +39,7 @@ export const limits = {
   loginsWaitingMax: 20_000,
   /** Client ids whose recent connect or publish rate is tracked, and as many users and addresses; up to twice as many of each are kept. */
   recentClientsMin: 10_000,
-  /** Rapid reconnects of one client id per minute, unless `clientConnectsPerMinute` is set; more ban the id for `clientHoldMs`. */
+  /** Rapid reconnects of one client id per minute, unless `clientConnectsPerMinute` is set; more ban the id for `flappingBanMs`. */
   flappingConnectsPerMinuteMax: 300,
   /** Clients, users and addresses that may be banned at one time. */
   bansMax: 10_000,

@@ -15,7 +15,7 @@ export const replicationScenario: Scenario = {
   title: 'Session replication, QoS 1',
   group: 'mesh',
   description:
-    '10 publishers, each to a persistent subscriber at the same node; 256 B, closed loop; with sessions.copies ' +
+    '10 publishers, each to a persistent subscriber at the same node; 256 B, closed loop; with sessions.replicationFactor ' +
     '1, then 2; the replica host shares its core with the load',
   metrics: [
     { key: 'share', title: 'of the unreplicated rate', unit: '%', better: 'higher' },
@@ -49,7 +49,7 @@ export const queueReplicationScenario: Scenario = {
   group: 'queues',
   description:
     `${workSpec.publishers} publishers fill one queue at QoS 1, then ${workSpec.consumers} consumers drain it; ` +
-    `${workSpec.payloadBytes} B; with sessions.copies 1, then 2, compared by the CPU time of the queue’s node, ` +
+    `${workSpec.payloadBytes} B; with sessions.replicationFactor 1, then 2, compared by the CPU time of the queue’s node, ` +
     'because the replica host shares its core with the load, which limits the rates',
   metrics: [
     {

@@ -65,7 +65,7 @@ export class WillBudget {
   #note(isOver: boolean, clientId: string): void {
     if (isOver && !this.#isOver) {
       this.#logger.warn(
-        'will budget in the coordination store exceeded: the leader cannot publish further wills if this node fails; raise sessions.keptWillBytesMax',
+        'will budget in the coordination store exceeded: the leader cannot publish further wills if this node fails; raise sessions.storedWillBytesMax',
         { event: 'will.budget-exceeded', clientId, keptWillBytesMax: this.#bytesMax },
       )
     }

@@ -16,7 +16,7 @@ export interface MemberReplica {
   readonly at?: NodeId
   /** When the replica fell out of sync, in wall clock ms; absent while it is in sync. */
   readonly behindSinceMs?: number
-  /** True if the replica is out of sync and `sessions.copiesMin` therefore blocks the acknowledgement of durable writes. */
+  /** True if the replica is out of sync and `sessions.inSyncReplicasMin` therefore blocks the acknowledgement of durable writes. */
   readonly isAwaited?: boolean
 }
 

@@ -33,7 +33,7 @@ export interface ChaosOptions {
   readonly isOperated?: boolean | undefined
   /** Replication factor. Above 1, faults include permanent node loss. Default: 1. */
   readonly copies?: number | undefined
-  /** Minimum in-sync replicas, counting the node itself (`sessions.copiesMin`). */
+  /** Minimum in-sync replicas, counting the node itself (`sessions.inSyncReplicasMin`). */
   readonly copiesMin?: number | undefined
   readonly hasQueues?: boolean | undefined
   readonly hasConnectors?: boolean | undefined

@@ -188,7 +188,7 @@ export class FaultInjector {
     const { name, broker } = this.#world.node(nodeId)
     const { availability, clock, storeReplacedMs } = this.#world
     const isStoreNew = clock.now() - (storeReplacedMs.at(-1) ?? -Infinity) < STORE_SETTLED_MS
-    // True if the node reports no in-sync replica and `sessions.copiesMin` lets it continue alone. The store may still list a replica.
+    // True if the node reports no in-sync replica and `sessions.inSyncReplicasMin` lets it continue alone. The store may still list a replica.
     const isBypassingReplica = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
     const isOtherDown = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
     if (

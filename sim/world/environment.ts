@@ -33,9 +33,9 @@ export interface WorldOptions {
   readonly isDetailed: boolean
   /** Initial subscription propagation mode. Default: gossip. */
   readonly mode?: SubscriptionMode
-  /** Replication factor, as in `sessions.copies`. Default: 1. */
+  /** Replication factor, as in `sessions.replicationFactor`. Default: 1. */
   readonly copies?: number
-  /** Minimum number of in-sync replicas, as in `sessions.copiesMin`. */
+  /** Minimum number of in-sync replicas, as in `sessions.inSyncReplicasMin`. */
   readonly copiesMin?: number
   /** Durable queues that every node declares. Default: none. */
   readonly queues?: readonly QueueOptions[]

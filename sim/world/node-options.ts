@@ -2,7 +2,7 @@ import type { BrokerOptions } from '../../src/node/broker-ports.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
 
-/** The value of `sessions.standInAfterMs`: the lease TTL of a replicated node, and the silence after which its failover can begin. */
+/** The value of `sessions.failoverAfterMs`: the lease TTL of a replicated node, and the silence after which its failover can begin. */
 export const FAILOVER_AFTER_MS = 3000
 
 /** The value of `sessions.restartGraceMs`, short enough to expire within a simulated run. */

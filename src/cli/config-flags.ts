@@ -1,10 +1,10 @@
 import type { Argv, Options } from 'yargs'
-import { configKeys, type ConfigKey } from '../config/config-keys.ts'
+import { acceptedKeys, configKeys, type ConfigKey } from '../config/config-keys.ts'
 import type { ConfigSources } from '../config/load-config.ts'
 
 /** Adds a hidden flag for every configuration key. Non-boolean values stay strings, so that the loader validates all sources alike. */
 export function addHiddenConfigFlags<T>(yargs: Argv<T>): Argv<T> {
-  yargs.options(Object.fromEntries(configKeys().map(key => [key.path, optionOf(key)])))
+  yargs.options(Object.fromEntries(acceptedKeys().map(key => [key.path, optionOf(key)])))
   return yargs
 }
 
@@ -50,7 +50,7 @@ function helpLine(
 /** Returns the configuration flags given on the command line, by key. */
 export function configFlags(argv: Readonly<Record<string, unknown>>): Record<string, string | boolean> {
   const flags: Record<string, string | boolean> = {}
-  for (const { path } of configKeys()) {
+  for (const { path } of acceptedKeys()) {
     const value = argv[path]
     if (typeof value === 'string' || typeof value === 'boolean') flags[path] = value
   }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { z } from 'zod'
 import { nearestName } from './nearest-name.ts'
 import type { Unit } from './quantity.ts'
+import { formerName } from './renamed-keys.ts'
 import { configSchema, type NodeConfig } from './schema.ts'
 
 /** One configuration key: `mqtt.keepAliveMax` in files and `--flags`, `GRAPEVINE_MQTT__KEEP_ALIVE_MAX` in the environment. */
@@ -28,6 +29,21 @@ export interface ConfigKey {
 /** Returns every key in schema order. */
 export function configKeys(): ConfigKey[] {
   return keysOf(configSchema, [])
+}
+
+/** Returns `key`, followed by the same key under its former name if it has one. For the key of a list item, `list` is the list's path. */
+export function spellingsOf(key: ConfigKey, list?: string): ConfigKey[] {
+  const section = key.path.split('.')
+  const name = section.pop() ?? ''
+  const former = formerName(list ?? section.join('.'), name)
+  if (former === undefined) return [key]
+  const path = [...section, former]
+  return [key, { ...key, path: path.join('.'), variable: variableOf(path) }]
+}
+
+/** Returns every key under each name that is accepted for it. */
+export function acceptedKeys(): ConfigKey[] {
+  return configKeys().flatMap(key => spellingsOf(key))
 }
 
 export function valueAt(config: NodeConfig, path: string): unknown {
@@ -59,7 +75,7 @@ function keyOf(path: readonly string[], schema: z.ZodType, inner: z.ZodType): Co
   const meta = schema.meta()
   return {
     path: path.join('.'),
-    variable: `GRAPEVINE_${path.map(screamingSnakeCase).join('__')}`,
+    variable: variableOf(path),
     kind: kindOf(inner),
     unit:
       inner instanceof z.ZodNumber
@@ -122,6 +138,10 @@ function unitOf(name: string): Unit | undefined {
   if (/Ms(Max|Min)?$/.test(name)) return 'milliseconds'
   if (/Seconds(Max|Min)?$/.test(name)) return 'seconds'
   return /bytes/i.test(name) ? 'bytes' : undefined
+}
+
+function variableOf(path: readonly string[]): string {
+  return `GRAPEVINE_${path.map(screamingSnakeCase).join('__')}`
 }
 
 function screamingSnakeCase(camelCase: string): string {

@@ -1,7 +1,7 @@
 /** Conversion, validation and display of a single configuration value. */
 import { isPair, visit, type Document } from 'yaml'
 import type { z } from 'zod'
-import { meantKey, type ConfigKey } from './config-keys.ts'
+import { meantKey, spellingsOf, type ConfigKey } from './config-keys.ts'
 import { parseQuantity, quantityForms } from './quantity.ts'
 import { parseYaml } from './sources/yaml-file.ts'
 
@@ -19,7 +19,8 @@ export function parseBoolean(text: string): boolean | undefined {
 }
 
 /** Converts text to the key's type. Text that does not convert is returned unchanged, for the schema to reject. */
-export function coerce({ kind, unit, choices, items }: ConfigKey, text: string): unknown {
+export function coerce(key: ConfigKey, text: string): unknown {
+  const { kind, unit, choices, items } = key
   switch (kind) {
     case 'number':
       if (/^-?\d+(\.\d+)?$/.test(text)) return Number(text)
@@ -29,7 +30,7 @@ export function coerce({ kind, unit, choices, items }: ConfigKey, text: string):
     case 'list':
       return text === '' ? [] : text.split(',').map(item => item.trim())
     case 'objects':
-      return text === '' ? [] : coerceItems(items, parsed(text, items))
+      return text === '' ? [] : coerceItems(key, parsed(text, items))
     case 'text':
       return choices?.find(choice => choice.toLowerCase() === text.toLowerCase()) ?? text
   }
@@ -38,7 +39,7 @@ export function coerce({ kind, unit, choices, items }: ConfigKey, text: string):
 /** Like `coerce`, for a value that YAML has parsed. Templating tools often quote numbers and booleans. */
 export function coerceParsed(key: ConfigKey, value: unknown): unknown {
   if (typeof value === 'number' && key.kind === 'boolean') return parseBoolean(String(value)) ?? value
-  if (typeof value !== 'string') return coerceItems(key.items, value)
+  if (typeof value !== 'string') return coerceItems(key, value)
   return coerce(key, key.kind === 'text' ? value : value.trim())
 }
 
@@ -123,7 +124,8 @@ function parsed(text: string, keys: readonly ConfigKey[]): unknown {
   }
 }
 
-function coerceItems(keys: readonly ConfigKey[], value: unknown): unknown {
+function coerceItems({ path, items }: ConfigKey, value: unknown): unknown {
+  const keys = items.flatMap(item => spellingsOf(item, path))
   return Array.isArray(value) && keys.length > 0 ? value.map(item => coerceWithin(item, '', keys)) : value
 }
 

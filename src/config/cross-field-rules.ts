@@ -1,14 +1,8 @@
 import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
-import { entryFaults, givenSources, listenerFaults } from './listener-rules.ts'
+import { entryFaults, givenSources, listenerFaults, type ConfigFault } from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
-
-/** A configuration error. `path` is the dotted key to change. */
-export interface ConfigFault {
-  readonly path: string
-  readonly message: string
-}
 
 /**
  * Checks the rules that involve several keys. Listeners that would refuse every client are reported only if there is no
@@ -18,7 +12,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
   const faults = [
     ...workerFaults(config),
     ...leaseFaults(config),
-    ...copyFaults(config),
+    ...replicationFaults(config),
     ...etcdFaults(config),
     ...listenerFaults(config),
     ...exposureFaults(config),
@@ -44,11 +38,19 @@ function workerFaults({ node: { id, workers } }: NodeConfig): ConfigFault[] {
   ]
 }
 
-function copyFaults({ sessions: { copies, copiesMin }, coordination }: NodeConfig): ConfigFault[] {
-  const path = 'sessions.copiesMin'
-  if (copiesMin > copies)
-    return [{ path, message: `is greater than sessions.copies (${copies}); set both to 2, or remove it` }]
-  if (copiesMin > 1 && coordination.store !== 'etcd')
+function replicationFaults({
+  sessions: { replicationFactor, inSyncReplicasMin },
+  coordination,
+}: NodeConfig): ConfigFault[] {
+  const path = 'sessions.inSyncReplicasMin'
+  if (inSyncReplicasMin > replicationFactor)
+    return [
+      {
+        path,
+        message: `is greater than sessions.replicationFactor (${replicationFactor}); set both to 2, or remove it`,
+      },
+    ]
+  if (inSyncReplicasMin > 1 && coordination.store !== 'etcd')
     return [
       {
         path,

@@ -32,7 +32,7 @@ export const limitsSchema = z.strictObject({
   clientConnectsPerMinute: most(
     'connects per minute after which a flapping client id is temporarily banned; reconnecting after a lost connection counts only within 0.5 s of the previous connect',
   ),
-  clientHoldMs: integer(0, 86_400_000)
+  flappingBanMs: integer(0, 86_400_000)
     .default(60_000)
     .describe(
       `how long a flapping client id is refused with 0x9F Connection rate exceeded after exceeding clientConnectsPerMinute, or ${limits.flappingConnectsPerMinuteMax} connects per minute without a pause or DISCONNECT; 0 disables the ban`,

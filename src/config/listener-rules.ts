@@ -1,8 +1,13 @@
 /** Rules that involve several keys of the client listeners and their authentication. */
-import type { ConfigFault } from './cross-field-rules.ts'
 import { collide, labelOf, listenAddresses } from './listen-addresses.ts'
 import { credentialSources, type CredentialSourceName, type ListenerConfig } from './listener-schema.ts'
 import type { NodeConfig } from './schema.ts'
+
+/** A configuration error. `path` is the dotted key to change. */
+export interface ConfigFault {
+  readonly path: string
+  readonly message: string
+}
 
 export function listenerFaults(config: NodeConfig): ConfigFault[] {
   const { listeners } = config.mqtt

@@ -1,9 +1,11 @@
 import { GrapevineError } from '../../core/errors.ts'
 import { counted } from '../../core/plural.ts'
 import { readConfigFile } from './sources/config-file.ts'
-import { configKeys, type ConfigKey } from './config-keys.ts'
+import { configKeys, spellingsOf, type ConfigKey } from './config-keys.ts'
 import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-value.ts'
-import { crossFieldFaults, type ConfigFault } from './cross-field-rules.ts'
+import { crossFieldFaults } from './cross-field-rules.ts'
+import type { ConfigFault } from './listener-rules.ts'
+import { conflictWith, withCurrentNames } from './renamed-keys.ts'
 import { unknownVariables } from './sources/environment.ts'
 import { configSchema, type NodeConfig } from './schema.ts'
 
@@ -37,6 +39,8 @@ export interface ResolvedConfig extends LoadedConfig {
 }
 
 interface SourcedValue {
+  /** The key as the source spells it. */
+  readonly path: string
   readonly value: unknown
   readonly origin: string
 }
@@ -59,20 +63,14 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
   const fromFile = await fileValues(sources.file, keys, faults)
   for (const key of keys) {
     const candidates = [
-      ...textValue(
-        key,
-        sources.flags[key.path],
-        `flag ${sources.flagNames?.get(key.path) ?? `--${key.path}`}`,
-      ),
-      ...textValue(key, sources.env[key.variable], `variable ${key.variable}`),
-      ...(fromFile.get(key.path) ?? []),
+      ...givenValues(key, sources, fromFile, faults),
       ...presetValue(sources.presets, key.path),
     ]
     // An overridden value is validated too, because it takes effect once the override is removed.
-    for (const { value, origin } of candidates) {
+    for (const { path, value, origin } of candidates) {
       const found = valueFaults(key, value)
       if (found.length === 0) continue
-      faults.push(...found.map(fault => `${key.path} (${origin}): ${fault}`))
+      faults.push(...found.map(fault => `${path} (${origin}): ${fault}`))
       invalidPaths.add(key.path)
     }
     const winner = candidates[0] ?? { value: key.defaultValue, origin: 'default' }
@@ -120,12 +118,12 @@ async function fileValues(
 ): Promise<Map<string, SourcedValue[]>> {
   const values = new Map<string, SourcedValue[]>()
   if (file === undefined) return values
-  const known = new Map(keys.map(key => [key.path, key]))
+  const known = new Map(keys.flatMap(key => spellingsOf(key)).map(key => [key.path, key]))
   const isSection = (path: string): boolean => keys.some(key => key.path.startsWith(`${path}.`))
   for (const { path, value, line } of await readConfigFile(file, keys, isSection)) {
     const origin = `file ${file} line ${line}`
     const key = known.get(path)
-    if (key !== undefined) values.set(path, [{ value: coerceParsed(key, value), origin }])
+    if (key !== undefined) values.set(path, [{ path, value: coerceParsed(key, value), origin }])
     else if (faults.length >= UNKNOWN_KEYS_MAX) continue
     else if (path === '') faults.push(`(${origin}): expected a mapping of sections like "mqtt:"`)
     else if (isSection(path)) faults.push(`${path} (${origin}): expected a mapping, got ${show(value)}`)
@@ -135,14 +133,40 @@ async function fileValues(
   return values
 }
 
+/** Returns the values that the flags, the environment and the file give to `key` under any of its names, in order of precedence. */
+function givenValues(
+  key: ConfigKey,
+  { flags, flagNames, env }: ConfigSources,
+  fromFile: ReadonlyMap<string, SourcedValue[]>,
+  faults: string[],
+): SourcedValue[] {
+  const spellings = spellingsOf(key)
+  const bySource = [
+    spellings.flatMap(one =>
+      textValue(one, flags[one.path], `flag ${flagNames?.get(one.path) ?? `--${one.path}`}`),
+    ),
+    spellings.flatMap(one => textValue(one, env[one.variable], `variable ${one.variable}`)),
+    spellings.flatMap(one => fromFile.get(one.path) ?? []),
+  ]
+  for (const [current, former] of bySource)
+    if (current !== undefined && former !== undefined && current.value !== former.value)
+      faults.push(`${key.path} (${current.origin}): ${conflictWith(former.path)}`)
+  return bySource.flat().map(given => ({
+    ...given,
+    value: withCurrentNames(given.value, key.path, (path, message) =>
+      faults.push(`${path} (${given.origin}): ${message}`),
+    ),
+  }))
+}
+
 function textValue(key: ConfigKey, text: string | boolean | undefined, origin: string): SourcedValue[] {
   if (text === undefined) return []
-  return [{ value: typeof text === 'string' ? coerce(key, text.trim()) : text, origin }]
+  return [{ path: key.path, value: typeof text === 'string' ? coerce(key, text.trim()) : text, origin }]
 }
 
 function presetValue(presets: ConfigSources['presets'], path: string): SourcedValue[] {
   const value = presets?.[path]
-  return value === undefined ? [] : [{ value, origin: 'default of this command' }]
+  return value === undefined ? [] : [{ path, value, origin: 'default of this command' }]
 }
 
 function nest(values: ReadonlyMap<string, unknown>): Record<string, unknown> {

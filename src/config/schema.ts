@@ -9,7 +9,7 @@ import { toHttpUrl, toMultiaddr } from './host-port.ts'
 import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
 import { mqttSchema } from './mqtt-schema.ts'
-import { queueSchema } from '../schemas/queue-schema.ts'
+import { declaredQueueSchema } from '../schemas/queue-schema.ts'
 import { identifier, IDENTIFIER_EXPECTED, integer, milliseconds, MS_MAX } from '../schemas/schema-values.ts'
 import { webhookSchema } from './webhook-schema.ts'
 
@@ -132,7 +132,7 @@ export const configSchema = z.strictObject({
         .min(1000)
         .default(10_000)
         .describe(
-          'lease TTL: a node that does not renew its lease for this long is considered down. With replication (the default with etcd) the TTL is capped at sessions.standInAfterMs, 3 s by default, and this value is the time that a stopped or paused node has to return before failover',
+          'lease TTL: a node that does not renew its lease for this long is considered down. With replication (the default with etcd) the TTL is capped at sessions.failoverAfterMs, 3 s by default, and this value is the time that a stopped or paused node has to return before failover',
         ),
       renewIntervalMs: milliseconds
         .default(2500)
@@ -212,27 +212,27 @@ export const configSchema = z.strictObject({
         .describe(
           'policy when a client’s session is on a node that is down and cannot fail over: wait refuses the client until that node returns; fresh starts a new session after one lease TTL',
         ),
-      copies: integer(1, 2)
+      replicationFactor: integer(1, 2)
         .default(2)
         .describe(
           'replication factor: how many nodes store session data before it is acknowledged. With 2, sessions fail over to the replica when a node is lost. Effectively 1 without etcd or without a second machine',
         ),
-      copiesMin: integer(1, 2)
+      inSyncReplicasMin: integer(1, 2)
         .default(1)
         .describe(
           'minimum in-sync replicas, counting the node itself. While the replica is lagging or missing, 1 continues without it and reports that; 2 delays acknowledgements',
         ),
-      copiesLagMs: integer(100, 60_000)
+      replicaLagMsMax: integer(100, 60_000)
         .default(1000)
         .describe(
-          'replica lag after which acknowledgements stop waiting for the replica until it catches up (with copiesMin 1)',
+          'replica lag after which acknowledgements stop waiting for the replica until it catches up (with inSyncReplicasMin 1)',
         ),
-      standInAfterMs: integer(2000, MS_MAX)
+      failoverAfterMs: integer(2000, MS_MAX)
         .default(3000)
         .describe(
           'with replication: time from a node’s crash to failover, and so the time it has to restart; also caps the lease TTL',
         ),
-      keptWillBytesMax: integer(0, 2 ** 40)
+      storedWillBytesMax: integer(0, 2 ** 40)
         .default(67_108_864)
         .describe(
           'maximum bytes of will messages that this node keeps in the coordination store, so that the leader can publish them if the node fails',
@@ -272,7 +272,7 @@ export const configSchema = z.strictObject({
   queues: z
     .strictObject({
       declared: z
-        .array(queueSchema)
+        .array(declaredQueueSchema)
         .default([])
         .describe(
           'durable queues to create if they do not exist; existing queues are not changed. As a flag or variable: [{name: orders, filters: [orders/#]}]',

@@ -86,7 +86,7 @@ export interface MqttOptions {
 
 /**
  * The configuration section `limits`; 0 means no limit. Exception: if `clientConnectsPerMinute` is 0, a built-in limit bans flapping
- * clients. A `clientHoldMs` of 0 disables the ban in either case.
+ * clients. A `flappingBanMs` of 0 disables the ban in either case.
  */
 export interface ClientLimits {
   readonly publishesPerSecond: number
@@ -97,7 +97,7 @@ export interface ClientLimits {
   readonly addressConnectionsMax: number
   readonly addressConnectsPerSecond: number
   readonly clientConnectsPerMinute: number
-  readonly clientHoldMs: number
+  readonly flappingBanMs: number
 }
 
 /** Counters since the node started, and current queue totals. Most are exported as metrics or under `$SYS/broker/…`. */

@@ -67,12 +67,21 @@ export const queueOptions = {
     .describe('name of the dead-letter queue'),
 }
 
-export const queueSchema = z
-  .strictObject({
-    name: queueName.describe('queue name; clients subscribe to $queue/NAME'),
-    ...queueOptions,
-  })
-  .refine(({ deliveriesMax, deadLetters }) => deliveriesMax === undefined || deadLetters !== undefined, {
+const name = queueName.describe('queue name; clients subscribe to $queue/NAME')
+const { answerMs: ackTimeoutMs, ...otherOptions } = queueOptions
+
+const deadLettersCheck = z.refine<{ deliveriesMax?: number | undefined; deadLetters?: string | undefined }>(
+  ({ deliveriesMax, deadLetters }) => deliveriesMax === undefined || deadLetters !== undefined,
+  {
     path: ['deliveriesMax'],
     message: 'requires deadLetters, the queue that receives messages which reach the limit',
-  })
+  },
+)
+
+/** A queue as the cluster stores it, in which the acknowledgement timeout is named `answerMs`. */
+export const queueSchema = z.strictObject({ name, ...queueOptions }).check(deadLettersCheck)
+
+/** An item of `queues.declared`. */
+export const declaredQueueSchema = z
+  .strictObject({ name, ...otherOptions, ackTimeoutMs })
+  .check(deadLettersCheck)

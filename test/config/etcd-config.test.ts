@@ -43,15 +43,20 @@ describe('configuration of etcd and replication', () => {
       /coordination\.etcd: Unrecognized key: "password"/,
     ))
 
-  it('refuses sessions.copiesMin 2 without etcd or with sessions.copies 1', () => {
+  it('refuses sessions.inSyncReplicasMin 2 without etcd or with sessions.replicationFactor 1', () => {
     const auth = { anonymous: true }
     assert.throws(
-      () => parseConfig({ auth, sessions: { copiesMin: 2 } }),
-      /sessions\.copiesMin: requires a replica/,
+      () => parseConfig({ auth, sessions: { inSyncReplicasMin: 2 } }),
+      /sessions\.inSyncReplicasMin: requires a replica/,
     )
     assert.throws(
-      () => parseConfig({ auth, coordination: { store: 'etcd' }, sessions: { copies: 1, copiesMin: 2 } }),
-      /sessions\.copiesMin: is greater than sessions\.copies/,
+      () =>
+        parseConfig({
+          auth,
+          coordination: { store: 'etcd' },
+          sessions: { replicationFactor: 1, inSyncReplicasMin: 2 },
+        }),
+      /sessions\.inSyncReplicasMin: is greater than sessions\.replicationFactor/,
     )
   })
 })

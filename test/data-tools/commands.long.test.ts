@@ -44,7 +44,7 @@ describe('migrate, backup and restore', function () {
   const path = (name: string): string => join(directory, name)
   const onEtcd = (): Record<string, string> => ({
     ...{ 'coordination.store': 'etcd', 'coordination.etcd.endpoints': etcd.url },
-    ...{ 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.standInAfterMs': '10000' },
+    ...{ 'mesh.host': '127.0.0.1', 'mesh.port': '0', 'sessions.failoverAfterMs': '10000' },
   })
 
   function start(id: string, flags: Record<string, string> = {}, dir = id): Promise<NodeProcess> {
@@ -194,7 +194,7 @@ describe('migrate, backup and restore', function () {
   })
 
   describe('after all nodes crashed and etcd survived', () => {
-    const flags = (): Record<string, string> => ({ ...onEtcd(), 'sessions.standInAfterMs': '600000' })
+    const flags = (): Record<string, string> => ({ ...onEtcd(), 'sessions.failoverAfterMs': '600000' })
     const startBoth = (prefix = '') =>
       Promise.all([start('a', flags(), `${prefix}a`), start('b', flags(), `${prefix}b`)])
 

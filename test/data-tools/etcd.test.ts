@@ -138,7 +138,7 @@ describe('data directories and etcd', function () {
             configOf(id, {
               etcd: fresh.url,
               node: { id, dataDir: path(`dev/${id}`) },
-              sessions: { standInAfterMs: 600_000, expiryIntervalMax: 0xffff_ffff },
+              sessions: { failoverAfterMs: 600_000, expiryIntervalMax: 0xffff_ffff },
             }),
           )
           for (const config of configs) await migrate(config, options)

@@ -46,7 +46,7 @@ export function inProcessNodes() {
       auth: { anonymous: true },
       routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 },
       // Long enough that a busy machine causes no failover.
-      sessions: { standInAfterMs: 600_000 },
+      sessions: { failoverAfterMs: 600_000 },
       ...(etcd !== undefined && { coordination: { store: 'etcd', etcd: { endpoints: [etcd] } } }),
       ...sections,
     })

@@ -32,7 +32,7 @@ describe('A broker that is permanently lost with its disk', function () {
     assert.ok(brokers.get('a')?.isRunning)
   })
 
-  it('fails over to another zone if its zone is lost right after a SUBACK, when sessions.copiesMin is 2', async () => {
+  it('fails over to another zone if its zone is lost right after a SUBACK, when sessions.inSyncReplicasMin is 2', async () => {
     const start = (id: string, zone: string): Promise<void> => boot(id, { zone, copiesMin: 2 })
     await start('c', 'west')
     await Promise.all([start('a', 'east'), start('b', 'east')])

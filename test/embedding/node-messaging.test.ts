@@ -176,7 +176,7 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
       userConnectionsMax: 0,
       userConnectsPerSecond: 0,
       clientConnectsPerMinute: 0,
-      clientHoldMs: 0,
+      flappingBanMs: 0,
     }
     start({
       anonymous: false,

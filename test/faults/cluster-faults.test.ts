@@ -13,7 +13,7 @@ import {
   tokenViolations,
 } from './ownership-checker.ts'
 
-/** Default lease TTL of a replicated node: `coordination.leaseTtlMs`, capped at `sessions.standInAfterMs`. */
+/** Default lease TTL of a replicated node: `coordination.leaseTtlMs`, capped at `sessions.failoverAfterMs`. */
 const LEASE_TTL_MS = 3000
 const nodeIds = ['n0', 'n1', 'n2']
 

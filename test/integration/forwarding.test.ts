@@ -21,7 +21,7 @@ describe('forwarding in a mesh of three nodes', () => {
 
   beforeEach(async () => {
     // Without replication there is no failover, so messages for an offline node's sessions stay in the outboxes.
-    mesh = await RealMesh.start({ config: { sessions: { drainTimeoutMs: 0, copies: 1 } } })
+    mesh = await RealMesh.start({ config: { sessions: { drainTimeoutMs: 0, replicationFactor: 1 } } })
   })
 
   afterEach(() => mesh.close())

@@ -40,7 +40,7 @@ describe('connection limits', () => {
     }
 
     it('temporarily bans a flapping client without affecting others', async () => {
-      limitTo({ clientConnectsPerMinute: 3, clientHoldMs: 30_000 })
+      limitTo({ clientConnectsPerMinute: 3, flappingBanMs: 30_000 })
       const leave = (client: MemoryClient): void => client.send({ cmd: 'disconnect' })
       assert.deepEqual(await answers(5, 1000, leave), [0, 0, 0, 0, 0x9f])
       assert.equal(answerTo(await connect('a', undefined, 4)), 3)
@@ -48,7 +48,7 @@ describe('connection limits', () => {
       assert.equal(harness.broker.ended.count('connect-rate'), 2)
       assert.match(
         JSON.stringify(harness.warnings[0]),
-        /connection rate limit.*"clientId":"a".*limits\.clientHoldMs/,
+        /connection rate limit.*"clientId":"a".*limits\.flappingBanMs/,
       )
       await harness.clock.advance(30_000)
       assert.deepEqual(await answers(3, 1000, leave), [0, 0, 0])
@@ -79,7 +79,7 @@ describe('connection limits', () => {
       assert.deepEqual(new Set(await answers(1000, 1, leave)), new Set([0]))
       assert.deepEqual(new Set(await answers(1000, 1000, fail)), new Set([0]))
       assert(new Set(await answers(400, 1, fail)).has(0x9f))
-      limitTo({ clientHoldMs: 0 })
+      limitTo({ flappingBanMs: 0 })
       assert.deepEqual(new Set(await answers(400, 1, fail)), new Set([0]))
     })
   })

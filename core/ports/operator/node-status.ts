@@ -84,7 +84,7 @@ export interface ReplicaStatus {
   readonly hosts?: readonly NodeId[]
   /** When the replica fell out of sync, in wall clock ms; null while it is in sync. */
   readonly behindSinceMs: number | null
-  /** True if the replica is out of sync and `sessions.copiesMin` therefore blocks the acknowledgement of durable writes. */
+  /** True if the replica is out of sync and `sessions.inSyncReplicasMin` therefore blocks the acknowledgement of durable writes. */
   readonly isAwaited?: boolean
 }
 

@@ -40,7 +40,7 @@ const replicaSchema = z.object({
   isAwaited: z
     .boolean()
     .optional()
-    .describe('Whether acknowledgements wait for the replica to catch up (sessions.copiesMin).'),
+    .describe('Whether acknowledgements wait for the replica to catch up (sessions.inSyncReplicasMin).'),
 })
 
 const goneSchema = z.object({

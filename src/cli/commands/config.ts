@@ -1,6 +1,6 @@
 import type { Argv, CommandModule } from 'yargs'
 import { Document, stringify } from 'yaml'
-import { configKeys, valueAt } from '../../config/config-keys.ts'
+import { configKeys, spellingsOf, valueAt } from '../../config/config-keys.ts'
 import { withoutSecrets } from '../../config/config-value.ts'
 import { invalidConfig, loadConfig, resolveConfig, type ResolvedConfig } from '../../config/load-config.ts'
 import { GrapevineError } from '../../../core/errors.ts'
@@ -55,7 +55,7 @@ const printCommand: CommandModule<object, PrintArguments> = {
   builder: yargs => withCommon(yargs).option('config', CONFIG_OPTION),
   handler: async argv => {
     const resolved = await resolveConfig(configSources(argv.config, argv)).then(withStoredNodeId)
-    const values = effectiveValues(resolved)
+    const values = effectiveValues(resolved, argv.json)
     printResult(argv, { values, faults: resolved.crossFaults }, () => asYaml(values))
     if (argv.json) return
     for (const fault of resolved.crossFaults) say(`would not start: ${fault}`)
@@ -99,12 +99,16 @@ interface EffectiveValue {
   readonly origin: string
 }
 
-function effectiveValues({ config, origins }: ResolvedConfig): Record<string, EffectiveValue> {
+function effectiveValues(
+  { config, origins }: ResolvedConfig,
+  withFormerNames: boolean,
+): Record<string, EffectiveValue> {
   return Object.fromEntries(
-    configKeys().map(key => {
+    configKeys().flatMap(key => {
       const { path } = key
       const value = withoutSecrets(key, valueAt(config, path)) ?? null
-      return [path, { value, origin: origins.get(path) ?? 'default' }]
+      const effective = { value, origin: origins.get(path) ?? 'default' }
+      return (withFormerNames ? spellingsOf(key) : [key]).map(spelling => [spelling.path, effective])
     }),
   )
 }

@@ -43,7 +43,7 @@ export function replicationLines(members: Members, gone: ClusterStatusView['gone
           copy.at === null
             ? 'a node on another machine hosts its replica'
             : `its replica on ${copy.at} has caught up`
-        return [`acknowledgements of ${nodeId} wait until ${until} (sessions.copiesMin)`]
+        return [`acknowledgements of ${nodeId} wait until ${until} (sessions.inSyncReplicasMin)`]
       }
       // A single node cannot have a replica, so a warning would be noise.
       if (members.length + gone.length === 1) return []

@@ -1,4 +1,4 @@
-import type { ConfigKey } from '../config-keys.ts'
+import { spellingsOf, type ConfigKey } from '../config-keys.ts'
 import { nearestName } from '../nearest-name.ts'
 
 const SERVICE_LINK = /_SERVICE_(HOST|PORT(_[A-Z0-9_]+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?$/
@@ -8,7 +8,7 @@ export function unknownVariables(
   env: Readonly<Record<string, string | undefined>>,
   keys: readonly ConfigKey[],
 ): string[] {
-  const known = new Set(keys.map(({ variable }) => variable))
+  const known = new Set(keys.flatMap(key => spellingsOf(key)).map(({ variable }) => variable))
   return Object.entries(env)
     .filter(
       ([name, value]) => name.startsWith('GRAPEVINE_') && !known.has(name) && !isServiceLink(name, value),

@@ -37,7 +37,7 @@ export class ConnectLimits {
         : new RecentMap(limits.recentClientsMin, () => new RateLimit(clock, perSecond, perSecond))
     this.#addressRates = rates(given.addressConnectsPerSecond)
     this.#userRates = rates(given.userConnectsPerSecond)
-    if (given.clientHoldMs > 0) this.#flapping = new FlappingClients(clock, given)
+    if (given.flappingBanMs > 0) this.#flapping = new FlappingClients(clock, given)
     if (given.publishesPerSecond + given.publishBytesPerSecond > 0)
       this.publishAllowances = new PublishAllowances(clock, given)
   }
@@ -55,7 +55,7 @@ export class ConnectLimits {
 
   /** Returns the reason to refuse a CONNECT before authentication, if any. */
   faultOf(clientId: ClientId, from: { readonly remote: string }): PacketFault | undefined {
-    if (this.#flapping?.isBanned(clientId) === true) return rateExceeded('clientHoldMs')
+    if (this.#flapping?.isBanned(clientId) === true) return rateExceeded('flappingBanMs')
     if (this.#addressRates?.get(addressOf(from.remote)).take(1) === false)
       return rateExceeded('addressConnectsPerSecond')
     return undefined

@@ -31,9 +31,9 @@ export class FlappingClients {
   readonly #makeRate: () => RateLimit
   readonly #recent: RecentMap<Recent>
 
-  constructor(clock: Clock, { clientConnectsPerMinute, clientHoldMs }: ClientLimits) {
+  constructor(clock: Clock, { clientConnectsPerMinute, flappingBanMs }: ClientLimits) {
     this.#clock = clock
-    this.#holdMs = clientHoldMs
+    this.#holdMs = flappingBanMs
     this.#countsAll = clientConnectsPerMinute > 0
     const perMinute = clientConnectsPerMinute || limits.flappingConnectsPerMinuteMax
     this.#makeRate = () => new RateLimit(clock, perMinute / 60, perMinute)
@@ -46,7 +46,7 @@ export class FlappingClients {
     return (this.#recent.peek(clientId)?.bannedUntilMs ?? 0) > this.#clock.now()
   }
 
-  /** Records an established connection. One that exceeds the rate stays open, but its client id is banned for `clientHoldMs`. */
+  /** Records an established connection. One that exceeds the rate stays open, but its client id is banned for `flappingBanMs`. */
   connected(clientId: ClientId): void {
     const recent = this.#recent.get(clientId)
     const nowMs = Math.floor(this.#clock.now()) // V8 stores small integers without a heap allocation

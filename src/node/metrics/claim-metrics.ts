@@ -38,7 +38,7 @@ export function claimMetrics(stats: Readonly<ClaimStats>): Metric[] {
     {
       name: 'wills_not_kept_total',
       type: 'counter',
-      help: 'Will messages not stored in the coordination store because they are too large or exceed sessions.keptWillBytesMax.',
+      help: 'Will messages not stored in the coordination store because they are too large or exceed sessions.storedWillBytesMax.',
       read: () => stats.willsLeftOut,
     },
     counter(

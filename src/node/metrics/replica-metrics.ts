@@ -10,7 +10,7 @@ export function ownReplicaMetrics(copy: () => MemberReplica | undefined): Metric
   return [
     gauge(
       'store_copy_in_sync',
-      '1 while the replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.copies: 1`.',
+      '1 while the replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.replicationFactor: 1`.',
       () => {
         const found = copy()
         return found !== undefined && found.behindSinceMs === undefined ? 1 : 0

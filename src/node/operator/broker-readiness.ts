@@ -79,7 +79,9 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
 function replicaDetail({ at, behindSinceMs, isAwaited }: MemberReplica): string {
   if (behindSinceMs === undefined) return `the replica on ${at} is in sync`
   const what =
-    isAwaited === true ? 'acknowledgements are blocked (sessions.copiesMin)' : 'sessions are not replicated'
+    isAwaited === true
+      ? 'acknowledgements are blocked (sessions.inSyncReplicasMin)'
+      : 'sessions are not replicated'
   const warning = `warning: ${what} since ${new Date(behindSinceMs).toISOString()}`
   return at === undefined
     ? `${warning}: no member on another machine can host a replica`

@@ -5,6 +5,7 @@
 import { fenceEarlierIncarnations } from '../../../coordination/peer-leases/operator-fence.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { createAdminServer } from '../../admin/admin-server.ts'
+import { withCurrentNames } from '../../config/renamed-keys.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import { workerCount } from '../../config/worker-count.ts'
 import { GrapevineError, systemErrorCode } from '../../../core/errors.ts'
@@ -37,7 +38,8 @@ import type { NodeComponents, Startup } from './startup.ts'
  * `GrapevineError` for problems that an operator can fix, leaving nothing open.
  */
 export function createNode(config: NodeConfig, components: NodeComponents = {}): Promise<GrapevineNode> {
-  return keepingAlive(openNode(config, components))
+  // A program may have overridden a key of the parsed configuration under its former name.
+  return keepingAlive(openNode(withCurrentNames(config, '') as NodeConfig, components))
 }
 
 async function openNode(config: NodeConfig, components: NodeComponents): Promise<GrapevineNode> {

@@ -17,7 +17,7 @@ const LEASES = 5
  * existing notice is neither changed nor extended, so that a crash loop still ends in a failover. Never rejects.
  */
 export async function writeEarlyRestartNotice({ node, coordination, sessions }: NodeConfig): Promise<void> {
-  if (coordination.store !== 'etcd' || sessions.copies === 1) return
+  if (coordination.store !== 'etcd' || sessions.replicationFactor === 1) return
   const { etcd, leaseTtlMs } = coordination
   try {
     // A replacement machine has no store yet, and must not delay the failover that it waits for.

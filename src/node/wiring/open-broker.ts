@@ -131,15 +131,18 @@ async function openSpanExporter(
 
 function brokerOptions(config: NodeConfig): BrokerOptions {
   const { suspendHoldMs, ...coordination } = config.coordination
-  const { onOwnerLost, keptWillBytesMax, standInAfterMs, ...sessions } = config.sessions
+  const { onOwnerLost, storedWillBytesMax: keptWillBytesMax, failoverAfterMs, ...sessions } = config.sessions
   return {
     nodeId: config.node.id,
     cluster: config.node.cluster,
     zone: config.node.zone === '' ? undefined : config.node.zone,
     version: packageVersion(),
-    coordination: { ...coordination, onOwnerLost, keptWillBytesMax, standInAfterMs },
+    coordination: { ...coordination, onOwnerLost, keptWillBytesMax, standInAfterMs: failoverAfterMs },
     routing: config.routing,
-    declared: [...config.queues.declared, ...config.connectors.map(connectorQueue)],
+    declared: [
+      ...config.queues.declared.map(({ ackTimeoutMs, ...queue }) => ({ ...queue, answerMs: ackTimeoutMs })),
+      ...config.connectors.map(connectorQueue),
+    ],
     retained: {
       digestIntervalMs: config.retained.digestIntervalMs,
       inlineBytesMax: config.retained.inlineBytesMax,

@@ -33,7 +33,7 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
   await room.start()
   closers.add(() => room.stop())
   const disk = await LevelStore.open({ dir: join(dataDir, 'store'), ...config.storage, clock })
-  const isReplicated = config.coordination.store === 'etcd' && config.sessions.copies > 1
+  const isReplicated = config.coordination.store === 'etcd' && config.sessions.replicationFactor > 1
   const replicated = isReplicated ? new ReplicatedStore(disk, clock) : undefined
   const boot = await bootId()
   closers.add(async () => {

@@ -10,8 +10,8 @@ export async function replicationOptions(
 ): Promise<ConstructorParameters<typeof LocalStoreReplication>[1]> {
   return {
     random,
-    lagMs: sessions.copiesLagMs,
-    isRequired: sessions.copiesMin > 1,
+    lagMs: sessions.replicaLagMsMax,
+    isRequired: sessions.inSyncReplicasMin > 1,
     machineRun: await machineRun(storage.sync),
     changesBytesMax: limits.replicaChangesBytesMax,
     backlogBytesMax: limits.replicaBacklogBytesMax,

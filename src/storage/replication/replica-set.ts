@@ -260,7 +260,7 @@ export class ReplicaSet implements ReplicationTarget {
     if (confirmed >= number) return
     if (confirmed >= this.#overdue)
       this.#context.logger.warn(
-        'replica is lagging; acknowledgements are blocked until it catches up, as required by sessions.copiesMin',
+        'replica is lagging; acknowledgements are blocked until it catches up, as required by sessions.inSyncReplicasMin',
         { event: 'replica.blocking', at: this.#hostId },
       )
     this.#overdue = number

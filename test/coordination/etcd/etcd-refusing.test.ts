@@ -50,7 +50,7 @@ describe('a running node whose etcd permissions are revoked', function () {
           leaseTtlMs: 30_000,
         },
         // With replication, this value caps the lease TTL.
-        sessions: { standInAfterMs: 30_000 },
+        sessions: { failoverAfterMs: 30_000 },
         auth: { anonymous: true },
       }),
       { logger },

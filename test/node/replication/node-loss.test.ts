@@ -154,7 +154,7 @@ describe('A client of a replicated node', function () {
     assert.ok(isResumed('c'))
   })
 
-  describe('with sessions.copiesMin 2', () => {
+  describe('with sessions.inSyncReplicasMin 2', () => {
     let client: SimClient
     let publisher: SimClient
 
