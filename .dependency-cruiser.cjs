@@ -11,7 +11,8 @@ const vendors = [
   { names: 'fastify', only: '^src/admin/' },
   { names: 'yargs', only: '^src/cli/' },
   { names: 'mqtt-packet', only: '^src/mqtt/|^sim/clients/' },
-  { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$' },
+  { names: 'pg|@platformatic', only: '^src/connectors/sinks/(postgres|kafka)-[a-z]+\\.ts$|^src/postgres/' },
+  { names: '@marcbachmann|ajv|re2js', only: '^src/pipeline/' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
   { names: 'zod', only: '^src/(config|schemas|admin|connectors)/|^sim/convergence/scenario\\.ts$' },
@@ -31,7 +32,7 @@ const layers = {
 /** The only files in src/node that may import adapters. */
 const wiring = '^src/node/wiring/'
 const adapters =
-  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|cli|backup|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
+  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|pipeline|postgres|cli|backup|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
 
 module.exports = {
   forbidden: [
@@ -116,7 +117,7 @@ module.exports = {
       from: { path: '^src/auth/' },
       to: {
         path: '^(src|gossip|coordination|routing)/',
-        pathNot: '^src/auth/|^src/system/free-heap\\.ts$',
+        pathNot: '^src/(auth|postgres)/|^src/system/free-heap\\.ts$',
       },
     },
     {

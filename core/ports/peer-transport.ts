@@ -48,6 +48,8 @@ export const peerFeatures = {
   retainedBatches: 8192,
   /** The node applies the bridge keys `relay`, `queueWhileOffline`, `preferFirstUrl` and `notifications`, which older nodes ignore. */
   bridgeOptions: 16384,
+  /** The node applies rules and connector mappings. Shares a bit with `bridgeOptions` (same release). */
+  pipeline: 16384,
 } as const
 
 export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)

@@ -1,12 +1,12 @@
 /** Connects to PostgreSQL, and translates its errors for the sender. */
 import pg from 'pg'
-import { errorMessage, systemErrorCode } from '../../../core/errors.ts'
 import type {
   Destination,
   DestinationEvents,
   DriverContext,
   SendResult,
 } from '../../../core/ports/connectors.ts'
+import { connectPostgres, describePostgresError } from '../../postgres/postgres-connect.ts'
 import { readTls } from '../read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
 import { faultsOf } from './postgres-table.ts'
@@ -19,7 +19,6 @@ const RECONNECT_CLASSES = ['08', '0A', '25', '28', '3D', '42', '53', '57', '58',
 
 /** Hints for the operator that are appended to error messages, by SQLSTATE code. */
 const advice: Readonly<Record<string, string>> = {
-  '28P01': 'check the user in url, and passwordFile',
   '42P01': 'create the table as in docs/CONNECTORS.md',
   '42703': 'the table needs the columns in docs/CONNECTORS.md',
   '42501': 'grant INSERT on the table to the user',
@@ -33,8 +32,15 @@ export async function open(
   context: DriverContext,
   events: DestinationEvents,
 ): Promise<Destination> {
-  const client = new pg.Client(await clientConfig(sink, context))
-  const name = `PostgreSQL at ${new URL(sink.url).host}`
+  const { url, passwordFile, tls, timeoutMs } = sink
+  const { client, name } = await connectPostgres({
+    url,
+    password: passwordFile === undefined ? undefined : await context.readSecret(passwordFile),
+    tls: tls && (await readTls(tls, context)),
+    applicationName: `grapevine ${sink.name}`,
+    timeoutMs,
+    needsPrimary: true,
+  })
   // `end` destroys the socket if a query is in progress, so closing does not wait for a pending insert.
   const close = (): void => void client.end().catch(() => undefined)
   let isOpen = false
@@ -44,7 +50,6 @@ export async function open(
 
   let inserter: Inserter
   try {
-    await client.connect()
     inserter = await Inserter.prepare(client, sink)
     const faults = inserter.table === undefined ? [] : faultsOf(inserter.table)
     const error = `the table ${sink.table} is unsuitable: ${faults.join('; and ')}`
@@ -85,28 +90,6 @@ function failureOf(cause: unknown, error: string): SendResult {
   return { outcome, error, isTimeout: code === QUERY_CANCELED }
 }
 
-/** Builds the client options. Host, user, password and the use of TLS come from the sink, not PG… variables or ~/.pgpass. */
-async function clientConfig(sink: PostgresSink, context: DriverContext): Promise<pg.ClientConfig> {
-  const { passwordFile, tls, timeoutMs } = sink
-  const url = new URL(sink.url)
-  const host = url.hostname.replace(/^\[|\]$/g, '')
-  const password = passwordFile === undefined ? '' : await context.readSecret(passwordFile)
-  return {
-    host,
-    port: Number(url.port || 5432),
-    user: decodeURIComponent(url.username),
-    database: decodeURIComponent(url.pathname.slice(1)),
-    password: () => password || Promise.reject(new Error('the server requires a password; set passwordFile')),
-    // `host` is the name or IP address against which the server's certificate is checked.
-    ssl: tls === undefined ? false : { ...(await readTls(tls, context)), host },
-    application_name: `grapevine ${sink.name}`,
-    connectionTimeoutMillis: timeoutMs,
-    // Client-side timeout. Without it, `open` would hang on a server that stops responding.
-    query_timeout: 2 * timeoutMs,
-    keepAlive: true,
-  }
-}
-
 /** True if the error is attributed to a row's content. For other errors, the sender finds out whether a row is the cause. */
 function isCausedByRow(error: unknown): boolean {
   if (!(error instanceof pg.DatabaseError)) return false
@@ -121,10 +104,7 @@ function isCausedByRow(error: unknown): boolean {
   return code === '54000' && routine !== 'GetNewTransactionId' && routine !== 'GetNewMultiXactId'
 }
 
-/** Describes an error, without PostgreSQL's `detail` field, which quotes the row. */
 function describe(error: unknown): string {
-  if (!(error instanceof pg.DatabaseError))
-    return errorMessage(error) || (systemErrorCode(error) ?? 'cannot connect')
-  const { code = '', message } = error
-  return `${message} (SQLSTATE ${code})${code in advice ? `; ${advice[code]}` : ''}`
+  const hint = error instanceof pg.DatabaseError ? advice[error.code ?? ''] : undefined
+  return describePostgresError(error) + (hint === undefined ? '' : `; ${hint}`)
 }

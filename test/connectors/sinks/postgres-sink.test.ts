@@ -71,6 +71,18 @@ describe('PostgreSQL sink', function () {
     await assert.rejects(connect('plain', { tls: { caFile: 'password' } }), /tls.caFile contains no PEM/)
   })
 
+  it('checks as much of the certificate as sslmode asks for', async () => {
+    // The certificate is for 127.0.0.1 only.
+    const urlWith = (mode: string) => `postgres://sink@localhost:${server.port}/postgres?sslmode=${mode}`
+    const tls = { caFile: 'ca' }
+    await connect('plain', { name: 'required', url: urlWith('require') })
+    const sessions = `SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'grapevine required'`
+    assert.deepEqual(await server.query(sessions), [{ ssl: true }])
+    await connect('plain', { url: urlWith('verify-ca'), tls })
+    await assert.rejects(connect('plain', { url: urlWith('verify-ca') }), /certificate/)
+    await assert.rejects(connect('plain', { url: urlWith('verify-full'), tls }), /does not match/)
+  })
+
   it('reports the fix when it cannot open because of the password, table, columns or privileges', async () => {
     await assert.rejects(
       connect('plain', {}, { password: 'wrong' }),

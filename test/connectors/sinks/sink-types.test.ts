@@ -34,6 +34,9 @@ describe('sink definitions', () => {
     for (const [path, keys] of [
       ['table', { ...postgres, table: 'a"; DROP TABLE b' }],
       ['url', { ...postgres, url: 'postgres://%zz@db/iot' }],
+      ['url', { ...postgres, url: 'postgres://me@db/iot?sslmode=prefer' }],
+      ['url', { ...postgres, url: 'postgres://me@db,/iot' }],
+      ['url', { ...postgres, url: 'postgres://me@db/iot?sslmode=disable', tls: {} }],
       ['brokers.0', { ...kafka, brokers: ['k:70000'] }],
       ['passwordFile', { ...kafka, username: 'me' }],
       ['tls', { ...kafka, tls: { certFile: 'client.crt' } }],
