@@ -1,4 +1,5 @@
 import { z } from 'zod'
+import { POSTGRES_URL_FORMAT, postgresUrlFault } from '../../postgres/postgres-url.ts'
 import { tlsFiles, commonKeys, passwordFile, secretFile } from '../common-keys.ts'
 
 /** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */
@@ -34,23 +35,22 @@ export const kafkaSchema = z
     error: 'username and passwordFile go together',
   })
 
-export const postgresSchema = z.strictObject({
-  ...commonKeys,
-  type: z.literal('postgres'),
-  url: z
-    .string()
-    .refine(
-      url => /^postgres(ql)?:\/\/[^\s:@/?#]+@[^\s@/?#]+\/[^\s@/?#]+$/.test(url) && isDecodable(url),
-      'expected postgres://USER@HOST[:PORT]/DATABASE; the password belongs in passwordFile, and TLS options in tls',
-    )
-    .describe('postgres://USER@HOST[:PORT]/DATABASE'),
-  table: z
-    .string()
-    .regex(/^([\w$-]{1,63}\.)?[\w$-]{1,63}$/, 'expected TABLE or SCHEMA.TABLE, of A-Z a-z 0-9 _ $ -')
-    .describe('TABLE or SCHEMA.TABLE, which must exist; case-sensitive'),
-  passwordFile,
-  tls,
-})
+export const postgresSchema = z
+  .strictObject({
+    ...commonKeys,
+    type: z.literal('postgres'),
+    url: z.string().describe(POSTGRES_URL_FORMAT),
+    table: z
+      .string()
+      .regex(/^([\w$-]{1,63}\.)?[\w$-]{1,63}$/, 'expected TABLE or SCHEMA.TABLE, of A-Z a-z 0-9 _ $ -')
+      .describe('TABLE or SCHEMA.TABLE, which must exist; case-sensitive'),
+    passwordFile,
+    tls,
+  })
+  .superRefine(({ url, tls }, context) => {
+    const message = postgresUrlFault(url, tls !== undefined)
+    if (message !== undefined) context.addIssue({ code: 'custom', path: ['url'], message })
+  })
 
 export const httpSchema = z.strictObject({
   ...commonKeys,
@@ -75,12 +75,4 @@ export type HttpSink = z.output<typeof httpSchema>
 
 function isHostPort(address: string): boolean {
   return /^(\[[\da-f:.]+\]|[\w.-]+):[1-9]\d*$/i.test(address) && URL.canParse(`kafka://${address}`)
-}
-
-function isDecodable(url: string): boolean {
-  try {
-    return URL.canParse(url) && !decodeURIComponent(url).includes('\0')
-  } catch {
-    return false
-  }
 }
