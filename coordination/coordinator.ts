@@ -239,6 +239,10 @@ export class Coordinator implements SessionOwnership {
     if (!this.#hasLeft) await this.mode.start()
     if (!this.#hasLeft) await this.replication.records.start()
     if (this.#hasLeft) throw leftMeanwhile()
+    // An id that is still tracked as an owner has not completed its failover.
+    const owners = new Map(this.#owners.claims())
+    for (const id of this.replication.records.formerIds())
+      if (!owners.has(id)) this.knownNodes.retireFormerId(id, this.incarnation)
     this.leadership.start({
       nodeId: this.#options.nodeId,
       memberKey: this.#registration.key,

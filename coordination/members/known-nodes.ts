@@ -157,6 +157,16 @@ export class KnownNodes {
     return succeeded ? 'retired' : 'member'
   }
 
+  /** Retires, in the background, an id whose incarnations up to `last` have all ended, although a restored store does not say so. */
+  retireFormerId(nodeId: NodeId, last: Incarnation): void {
+    void this.#retireAgain(nodeId, {
+      incarnation: last,
+      overUpTo: last,
+      epoch: this.#context.epoch(),
+      revision: 0,
+    })
+  }
+
   close(): void {
     this.#isClosed = true
     this.#watch?.close()

@@ -66,11 +66,14 @@ async function findAvailableName(
   const records = new Map(
     entries.map(entry => [entry.key.slice(keys.copies.length), decodeReplicaRecord(entry)] as const),
   )
+  // A restored store may list this disk under an earlier id too, or may not know the suffixed id at all.
+  const last = records.get(lastName)
+  if (last?.disks.includes(disk) ?? (lastName !== nodeId && !records.has(lastName)))
+    return { name: lastName, isOnDisk: true }
   for (const [name, record] of records)
     if (record?.disks.includes(disk) === true && isNameOf(nodeId, name)) return { name, isOnDisk: true }
   // No record lists this disk. If the record of `lastName` is missing or older than the epoch and generation saved on the disk,
   // that id still applies.
-  const last = records.get(lastName)
   if (!records.has(lastName) || (last !== undefined && predatesDiskMark(last, title)))
     return { name: lastName, isOnDisk: true }
   for (let number = 1; ; number++) {

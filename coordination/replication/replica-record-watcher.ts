@@ -3,6 +3,7 @@ import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
 import { type ReplicaRecord, decodeReplicaRecord } from '../records/replica-record.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
+import { isNameOf } from './node-name.ts'
 
 interface ReplicaRecordWatcherContext extends Pick<CoordinationContext, 'store' | 'keys' | 'nodeId'> {
   readonly epoch: Pick<ClusterEpoch, 'current' | 'saveDiskMark'>
@@ -57,6 +58,16 @@ export class ReplicaRecordWatcher {
   replicaHostsOf(nodeId: NodeId): readonly NodeId[] {
     const promotedOn = this.#records.get(nodeId)?.standIn
     return [...(promotedOn === undefined ? [] : [promotedOn]), ...this.inSyncHostsOf(nodeId)]
+  }
+
+  /** Returns this node's earlier ids whose records still list this disk, as they do in a store restored from before their failover. */
+  formerIds(): NodeId[] {
+    const { nodeId } = this.#context
+    const configuredId = nodeId.replace(/\.\d+$/, '')
+    return [...this.#records]
+      .filter(([id]) => id !== nodeId && isNameOf(configuredId, id))
+      .filter(([, record]) => this.#disk !== undefined && record?.disks.includes(this.#disk) === true)
+      .map(([id]) => id)
   }
 
   wasFailedOver(nodeId: NodeId): boolean {

@@ -38,7 +38,7 @@ describe('the test runner', () => {
     })
     assert.match(
       summary,
-      /unit\n.*integration\n\nSkipped:\n {2}waits\n\nFailed:\n {2}breaks\n\n2 passed, 1 failed\n$/,
+      /unit\n.*integration\n\nSkipped:\n {2}waits\n\nFailed:\n {2}breaks\n {4}no\n\n2 passed, 1 failed\n$/,
     )
     assert.equal(code, 1)
   })
@@ -61,7 +61,7 @@ describe('the test runner', () => {
       'c.test.ts': simulation(`it('fails at priority ' + getPriority(), () => { throw new Error('no') })`),
     })
     assert.match(summary, /unit\n.*simulation \(in the background\)\n/)
-    assert.match(summary, /\nFailed:\n {2}fails at priority 19\n\n2 passed, 1 failed\n$/)
+    assert.match(summary, /\nFailed:\n {2}fails at priority 19\n {4}no\n\n2 passed, 1 failed\n$/)
     assert.equal(code, 1)
   })
 

@@ -26,6 +26,19 @@ const blocks = [
     seeds: 1,
     keptFaults: [0, 1, 2],
   },
+  // Seed 2930159 guards against a renamed node that returns to its old id when the store is restored during a full shutdown.
+  {
+    nodes: 3,
+    isRoaming: true,
+    isOperated: true,
+    hasRetained: true,
+    hasPowerCuts: true,
+    copies: 2,
+    minutes: 2,
+    from: 2_930_159,
+    seeds: 1,
+    keptFaults: [15, 18, 19],
+  },
   // Seed 1320161 guards against message loss when a previous owner restarts after withdrawing a session's routes, before the migration ends.
   {
     nodes: 3,
