@@ -14,7 +14,7 @@ export interface MemberDeliveries {
  * message reached one member twice, either at QoS 2 or at QoS 1 without the DUP flag.
  * Messages in `inDoubt` may be duplicated, because they may have been in flight when a node was killed or their publisher
  * reconnected. They may be reassigned from a member on the failed node, or resent by the publisher; at QoS 2 the latter
- * is a known limit (docs/LIMITS.md).
+ * is allowed (PROTOCOL 12.4).
  */
 export function groupViolations(
   histories: readonly PublisherHistory[],

@@ -135,7 +135,7 @@ export class LoadedCluster {
 
   /**
    * Stops the publishers and asserts that no acknowledged message is missing, duplicated at QoS 2 or out of order. Pass
-   * `isOrderKept: false` for a scenario that may reorder messages (see "Message order" in docs/LIMITS.md).
+   * `isOrderKept: false` for a scenario that may reorder messages (PROTOCOL 5.7).
    * Shared-subscription members are checked by `groupViolations` instead.
    */
   async assertDeliveries({ isOrderKept = true } = {}): Promise<void> {
