@@ -3,8 +3,10 @@ import { lookup } from 'node:dns/promises'
 import { identify } from '@libp2p/identify'
 import type { Identify } from '@libp2p/identify'
 import type { Connection, Libp2p, PrivateKey, Stream } from '@libp2p/interface'
+import { noise } from '@libp2p/noise'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { tcp } from '@libp2p/tcp'
+import { yamux } from '@libp2p/yamux'
 import { multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
 import type { Libp2pOptions } from 'libp2p'
@@ -15,7 +17,6 @@ import type { PeerAddress, PeerChannel } from '../../core/ports/peer-transport.t
 import { streamCarrier } from './channel-carrier.ts'
 import { ChannelStream, nullListener } from './channel-stream.ts'
 import { channelProtocol, peerChannels } from './hello-codec.ts'
-import { leanNoise, leanYamux } from './lean-connection.ts'
 import { MemberGater, splitPeerId } from './member-gater.ts'
 import type { PeerRoute } from './peer-route.ts'
 import { tlsEncrypter } from './tls-encrypter.ts'
@@ -166,11 +167,8 @@ export async function createMeshHost<Pubsub>(options: MeshHostOptions<Pubsub>): 
         announce: (options.announceAddresses ?? []).map(announcedMultiaddr),
       },
       transports: [tcp({ backlog: limits.listenBacklog })],
-      connectionEncrypters: [
-        tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)),
-        leanNoise(),
-      ],
-      streamMuxers: [leanYamux()],
+      connectionEncrypters: [tlsEncrypter(peerId => gater.denyInboundEncryptedConnection(peerId)), noise()],
+      streamMuxers: [yamux()],
       connectionGater: gater,
       connectionManager: {
         maxConnections: CONNECTIONS_MAX,

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import type { Socket } from 'node:net'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { identify } from '@libp2p/identify'
 import type { MultiaddrConnection, SecuredConnection } from '@libp2p/interface'
@@ -26,7 +27,7 @@ describe('a connection between hosts', () => {
     await harness.close()
   })
 
-  it('uses TLS', async () => {
+  it('uses TLS directly on the TCP socket', async () => {
     const [{ host: a }, { host: b }] = [await harness.node(), await harness.node()]
     const [from, to] = [a, b].map(({ peerId, addresses }) => ({
       nodeId: 'any',
@@ -37,7 +38,10 @@ describe('a connection between hosts', () => {
     assert.ok(from && to)
     a.admit([to])
     b.admit([from])
-    assert.equal((await a.connect(to, signal)).encryption, '/grapevine/tls/1')
+    const connection = await a.connect(to, signal)
+    assert.equal(connection.encryption, '/grapevine/tls/1')
+    const { socket } = (connection as unknown as { maConn: { socket: Socket } }).maConn
+    assert.equal(socket.listenerCount('data'), 0, 'libp2p still reads the socket, so TLS uses its slow path')
   })
 
   it('opens at neither end if the listening host has not admitted the dialling host', async () => {
