@@ -4,7 +4,7 @@
  * At capacity, its false-positive rate is up to 1.7 times `TARGET_ERROR_RATE`, because it is a blocked Bloom filter
  * with a fixed number of hash positions.
  */
-// Import only the formula: the whole package loads about 170 files, including lodash.
+// Import only the formula: the package's entry point adds to the global `Reflect` and loads about 170 files. Its version is pinned.
 import { optimalFilterSize } from 'bloom-filters/dist/formulas.js'
 import { BLOOM_BITS_MAX, BLOOM_BITS_MIN } from '../core/interest-hash.ts'
 

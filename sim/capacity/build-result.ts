@@ -106,6 +106,8 @@ export interface FilterResult {
   readonly strays: number
   /** Number of Bloom filter false positives among the `strays` test topics, which have no subscribers. */
   readonly wasted: number
+  /** False positive rate of a filter from the `bloom-filters` package with as many entries per position. */
+  readonly referenceRate: number
   readonly measured: { readonly buildMs: number }
 }
 

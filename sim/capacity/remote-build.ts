@@ -4,13 +4,14 @@
  *
  * Uses production structures only. Random draws depend only on the task.
  */
+import bloomFilters from 'bloom-filters'
 import { bloomBitsFor } from '../../gossip/bloom-sizing.ts'
 import { CountingBloom } from '../../gossip/counting-bloom.ts'
 import { WildcardSummaries } from '../../gossip/wildcard-summaries.ts'
 import type { Pattern } from '../../gossip/wire/pattern-codec.ts'
 import { HashedRemoteIndex } from '../../routing/index/remote-index.ts'
 import type { NodeId } from '../../core/ids.ts'
-import { TopicHasher } from '../../core/interest-hash.ts'
+import { TopicHasher, BLOOM_BITS_MIN, HASH_POSITIONS } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
 import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
 import { SeededRandom } from '../ports/seeded-random.ts'
@@ -139,8 +140,16 @@ export function buildFilter(task: FilterTask, meter: Meter, onProgress: OnProgre
     bits: bloom.bits,
     strays,
     wasted,
+    referenceRate: referenceRate(task.exactFilters / 2 ** bloom.bits),
     measured,
   }
+}
+
+/** Returns the false positive rate of a classic Bloom filter with the same load. The rate does not depend on the size, so a small one serves. */
+function referenceRate(entriesPerPosition: number): number {
+  const reference = new bloomFilters.BloomFilter(2 ** BLOOM_BITS_MIN, HASH_POSITIONS)
+  for (let i = 0; i < entriesPerPosition * reference.size; i++) reference.add(`device/${i}`)
+  return (reference.length / reference.size) ** HASH_POSITIONS
 }
 
 /** Returns a cluster name that includes the seed. Topic hashes are keyed by the name, so they vary with the seed. */

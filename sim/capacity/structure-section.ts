@@ -35,10 +35,10 @@ export function structureSection(
       ['subscribed topics not matched', `${missed} of ${countText(hits)}`],
     )
   }
-  for (const { exactFilters, bits, wasted, strays } of filters)
+  for (const { exactFilters, bits, wasted, strays, referenceRate } of filters)
     rows.push([
       `one node’s bloom filter of ${countText(exactFilters)}`,
-      `2^${bits} positions, ${percentText(wasted / strays)} false positives`,
+      `2^${bits} positions, ${percentText(wasted / strays)} false positives (bloom-filters: ${percentText(referenceRate)})`,
     ])
   const tables: Table[] = [{ columns: [{ heading: 'Structure' }, { heading: 'Result' }], rows }]
   const times = measuredRows(measured, local)

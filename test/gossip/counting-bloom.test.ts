@@ -118,6 +118,13 @@ describe('CountingBloom', () => {
     assert.ok(own <= oracles * 1.5 + 20, `${own} false answers, ${oracles} of the oracle`)
   }).timeout(60_000)
 
+  it('has the size of `BloomFilter.create`, rounded up to a power of two', () => {
+    for (const count of [4340, 4350, 69_000, 70_000, 4_000_000]) {
+      const { size } = bloomFilters.BloomFilter.create(count, 1 / 1400)
+      assert.equal(bloomBitsFor(count), Math.ceil(Math.log2(size)))
+    }
+  })
+
   it('is sized by its number of topic filters, up to 2^26 positions, and resizes with hysteresis', () => {
     assert.deepEqual([bloomBitsFor(0), bloomBitsFor(500_000), bloomBitsFor(5_000_000)], [15, 23, 26])
     assert.equal(bloomBitsFor(100_000_000), 26)

@@ -69,9 +69,17 @@ describe('buildFilter', () => {
   it('has a false positive rate within 20 % of the calculated one', () => {
     // These filters are almost full, and yield about 200 false positives. Emptier ones yield too few to estimate a rate.
     for (const exactFilters of [275_000, 550_000]) {
-      const { wasted, strays } = buildFilter({ kind: 'filter', seed: 1, exactFilters }, meter, () => {})
+      const { wasted, strays, referenceRate } = buildFilter(
+        { kind: 'filter', seed: 1, exactFilters },
+        meter,
+        () => {},
+      )
       const expected = expectedFalsePositiveRate(exactFilters)
       assert.ok(Math.abs(wasted / strays / expected - 1) < 0.2, `${wasted / strays} is not about ${expected}`)
+      assert.ok(
+        referenceRate < expected && referenceRate > expected / 2,
+        `the reference has ${referenceRate}`,
+      )
     }
     assert.ok(expectedFalsePositiveRate(5_000_000) < 0.003)
     assert.ok(expectedFalsePositiveRate(50_000_000) > 0.9)
