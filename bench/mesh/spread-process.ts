@@ -9,9 +9,11 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { openSharedCoordination } from '../../src/node/wiring/shared-coordination.ts'
+import { tuneProcess } from '../../src/node/wiring/tune-process.ts'
 import { ownCpuSeconds } from '../load/cpu-meter.ts'
 import type { SpreadResponse, SpreadCounts, SpreadRequest } from './spread-protocol.ts'
 
+tuneProcess()
 const [directory = '', ...numbers] = process.argv.slice(2)
 const [count = 0, first = 0, last = 0] = numbers.slice(0, 3).map(Number)
 const etcd = numbers[3]

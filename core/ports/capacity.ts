@@ -12,7 +12,7 @@ export interface Capacity {
 export interface Resources {
   /** Returns the heap usage and limit; cheap enough to call often. Uncollected garbage counts as used. */
   heap(): { readonly usedBytes: number; readonly limitBytes: number }
-  /** Runs a synchronous garbage collection, which can take a second or more on a large heap. */
+  /** Runs a synchronous garbage collection if the runtime allows it. That can take a second or more on a large heap. */
   collectGarbage(): void
   /** Resolves to the free space on the data directory's file system, or to undefined if it cannot be measured. */
   freeDiskBytes(): Promise<number | undefined>

@@ -80,6 +80,8 @@ async function createWhenEtcdAnswers(
   // The restart notice in etcd postpones this node's failover. A worker skips it, because its parent process writes it.
   if (components.worker === undefined) await writeEarlyRestartNotice(config)
   const { createNode } = await import('../node/wiring/create-node.ts')
+  const { tuneProcess } = await import('../node/wiring/tune-process.ts')
+  tuneProcess()
   let warnedAtMs = -Infinity
   for (;;) {
     try {

@@ -25,6 +25,7 @@ import {
   listenerKey,
 } from './listener.ts'
 import { ReadBuffers } from './read-buffers.ts'
+import { socketInternals } from './socket-internals.ts'
 import { SocketStream } from './socket-stream.ts'
 import { TicketKeys } from './ticket-keys.ts'
 import { tlsFailure } from './tls-failure.ts'
@@ -127,6 +128,11 @@ async function bind(
   }
   const address = await open(server, options, components)
   const url = `${protocol}://${address}`
+  if (!socketInternals.areAvailable)
+    logger.warn(
+      'this Node.js version has unknown socket internals: the listener is slower, and discards unread input after a connection reset; use Node.js 22 or 24',
+      { event: 'listener.socket-fallback', url },
+    )
   const failures = new ThrottledLog(clock, (error, count) => {
     logger.warn('failed to accept client connections; the listener is still running', {
       event: 'listener.accept-failed',

@@ -20,11 +20,22 @@ export interface Nursery {
   empty(): void
 }
 
+const UNTUNED: Nursery = { isHeapMarked: false, empty: () => undefined }
+
+let isTuningAllowed = false
 let instance: Nursery | undefined
 
-/** Returns the young generation of this process. The first call also starts tuning heap growth. */
+/** Exposes `gc` and allows `nursery` to set V8 flags. Both affect the whole process, so an embedded node never calls this. */
+export function allowHeapTuning(): void {
+  isTuningAllowed = true
+  // `gc` exists only in contexts that are created after the flag is set.
+  setFlagsFromString('--expose-gc')
+  globalThis.gc ??= runInNewContext('gc') as NodeJS.GCFunction
+}
+
+/** Returns the young generation. Tuning begins at the first call, when a listener opens, so it does not slow down loading sessions. */
 export function nursery(): Nursery {
-  return (instance ??= openNursery())
+  return isTuningAllowed ? (instance ??= openNursery()) : UNTUNED
 }
 
 function openNursery(): Nursery {
@@ -42,13 +53,11 @@ function openNursery(): Nursery {
   tuneHeapGrowth()
   // V8 would collect a nursery that is 80 % full between two event-loop turns. See "CPU and memory" in docs/DECISIONS.md.
   setFlagsFromString('--no-minor-gc-task')
-  setFlagsFromString('--expose-gc') // Node has no other way to expose gc() at run time
-  const collect = runInNewContext('gc') as (options: { readonly type: 'minor' }) => void
   return {
     get isHeapMarked() {
       return isHeapMarked
     },
-    empty: () => collect({ type: 'minor' }),
+    empty: () => globalThis.gc?.({ type: 'minor' }),
   }
 }
 

@@ -9,10 +9,16 @@ import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import type { ListenerComponents } from './listener.ts'
 import { remoteOf } from './remote-address.ts'
-import { handleOf } from './socket-handle.ts'
+import { handleOf, socketInternals } from './socket-internals.ts'
 
 /** An eighth of the descriptors, up to this many, is reserved for uses other than MQTT clients, such as the local store and the mesh. */
 const RESERVED_MAX = 4096
+
+/** Without socket internals: the assumed number of descriptors that the process uses without clients. */
+const OWN_FILES = 64
+
+/** Without socket internals: the open client connections of this process. */
+let connectionCount = 0
 
 export const RAISE_FILE_LIMIT_HINT = 'raise the limit with ulimit -n or LimitNOFILE in the systemd unit'
 
@@ -34,8 +40,15 @@ export function withDescriptorReserve(
   const forClients = filesMax - Math.min(filesMax / 8, RESERVED_MAX)
   const detail = `the process may have ${filesMax} files open, and reserves the remaining ones for itself; ${RAISE_FILE_LIMIT_HINT}`
   return socket => {
-    if ((handleOf(socket)?.fd ?? 0) < forClients) return serve(socket)
+    if (descriptorsInUse(socket) < forClients) return serve(socket)
     ended.note('unavailable', { remote: remoteOf(socket), detail })
     socket.destroy()
   }
+}
+
+/** Estimates the number of open descriptors. Call it once for each accepted socket. */
+function descriptorsInUse(accepted: Socket): number {
+  if (socketInternals.areAvailable) return handleOf(accepted)?.fd ?? 0
+  accepted.once('close', () => connectionCount--)
+  return OWN_FILES + connectionCount++
 }

@@ -1,17 +1,20 @@
 import type { Socket } from 'node:net'
+import { parentOf, socketInternals } from './socket-internals.ts'
 
 /** Holds the client address that a proxy reported. */
 const CLIENT = Symbol('client')
 
 interface ClientSocket extends Socket {
-  [CLIENT]?: string
-  /** The TCP socket under a TLS socket. Undocumented, but Node offers no other access to it. */
-  readonly _parent?: ClientSocket | null
+  [CLIENT]?: string | undefined
 }
+
+/** Without socket internals: the open sockets that have a reported address, by `endpointsOf`, so that a TLS socket can find its own. */
+const proxied = new Map<string, ClientSocket>()
 
 /** Returns the client's `address:port`. After the socket closes, the address is known only if it was read earlier. */
 export function remoteOf(socket: ClientSocket): string {
-  const { _parent: below } = socket
+  if (proxied.size > 0) socket[CLIENT] ??= proxied.get(endpointsOf(socket))?.[CLIENT]
+  const below: ClientSocket | undefined = parentOf(socket)
   const { remoteAddress, remotePort } = socket.remoteAddress === undefined ? (below ?? socket) : socket
   // join() creates a flat string, which takes a third of the memory of a concatenated one.
   return socket[CLIENT] ?? below?.[CLIENT] ?? [remoteAddress ?? '?', remotePort ?? 0].join(':')
@@ -20,4 +23,14 @@ export function remoteOf(socket: ClientSocket): string {
 /** Overrides the socket's peer address with `client`, given as `address:port`. */
 export function setRemote(socket: ClientSocket, client: string): void {
   socket[CLIENT] = client
+  if (socketInternals.areAvailable || socket.destroyed) return
+  const endpoints = endpointsOf(socket)
+  proxied.set(endpoints, socket)
+  socket.once('close', () => {
+    if (proxied.get(endpoints) === socket) proxied.delete(endpoints)
+  })
+}
+
+function endpointsOf(socket: Socket): string {
+  return [socket.remoteAddress, socket.remotePort, socket.localAddress, socket.localPort].join(' ')
 }

@@ -1,16 +1,16 @@
 import { writeSync } from 'node:fs'
-import { Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core/ports/byte-stream.ts'
 import { closeDeadline } from './close-deadline.ts'
-import { keepFinalInput } from './final-input.ts'
 import type { ReadBuffers } from './read-buffers.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
-import { handleOf } from './socket-handle.ts'
+import { keepFinalInput, handleOf, directInput, setEndListener } from './socket-internals.ts'
 
 const STREAM = Symbol('stream')
+const readDirectly = directInput(onData)
 
 interface ClientSocket extends Socket {
   [STREAM]?: SocketStream
@@ -59,11 +59,9 @@ export class SocketStream implements ByteStream {
   listen(listener: ByteStreamListener): void {
     this.listener = listener
     const socket = this.#socket
-    const builtInListeners = socket.listeners('end') as (() => void)[]
-    socket.push = pushDirectly
-    socket.on('data', onData).on('drain', onDrain).on('end', onEnd)
-    // Remove Node's own 'end' listener: it does nothing with `allowHalfOpen`, and a second listener would retain an array per client.
-    for (const listener of builtInListeners) socket.off('end', listener)
+    readDirectly(socket)
+    socket.on('data', onData).on('drain', onDrain)
+    setEndListener(socket, onEnd)
   }
 
   write(bytes: Uint8Array): boolean {
@@ -113,14 +111,6 @@ export class SocketStream implements ByteStream {
   destroy(): void {
     this.#socket.destroy()
   }
-}
-
-/** Replaces `socket.push`: delivers a chunk directly if the stream is flowing and empty, which saves a `process.nextTick` per chunk. */
-function pushDirectly(this: ClientSocket, chunk: Uint8Array | null): boolean {
-  if (chunk === null || this.readableFlowing !== true || this.readableLength > 0)
-    return Socket.prototype.push.call(this, chunk)
-  onData.call(this, chunk)
-  return true
 }
 
 function onData(this: ClientSocket, chunk: Uint8Array): void {

@@ -3,9 +3,9 @@ import type { RawData, WebSocket } from 'ws'
 import { systemErrorCode } from '../../core/errors.ts'
 import type { ByteStream, ByteStreamListener, PeerCertificate } from '../../core/ports/byte-stream.ts'
 import { closeDeadline } from './close-deadline.ts'
-import { keepFinalInput } from './final-input.ts'
 import { certificateOf } from './peer-certificate.ts'
 import { remoteOf } from './remote-address.ts'
+import { keepFinalInput } from './socket-internals.ts'
 
 /** A WebSocket close code (RFC 6455 section 7.4.1). */
 const NORMAL_CLOSURE = 1000

@@ -1,12 +1,10 @@
 import { statfs } from 'node:fs/promises'
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
+import { getHeapStatistics } from 'node:v8'
 import type { Resources } from '../../core/ports/capacity.ts'
 
 /** Measures this process's heap and the file system that holds a directory. */
 export class SystemResources implements Resources {
   readonly #directory: string
-  #collect: (() => void) | undefined
 
   constructor(directory: string) {
     this.#directory = directory
@@ -18,8 +16,7 @@ export class SystemResources implements Resources {
   }
 
   collectGarbage(): void {
-    this.#collect ??= garbageCollection()
-    this.#collect()
+    globalThis.gc?.()
   }
 
   async freeDiskBytes(): Promise<number | undefined> {
@@ -30,10 +27,4 @@ export class SystemResources implements Resources {
       return undefined
     }
   }
-}
-
-/** Returns V8's `gc` function, which exists only in contexts created with `--expose-gc` set. */
-function garbageCollection(): () => void {
-  setFlagsFromString('--expose-gc')
-  return runInNewContext('gc') as () => void
 }

@@ -8,8 +8,8 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { ListenerComponents } from '../listeners/listener.ts'
 import { withDescriptorReserve } from '../listeners/open-files.ts'
 import { remoteOf } from '../listeners/remote-address.ts'
+import { stopReading, socketInternals } from '../listeners/socket-internals.ts'
 import type { Affinity, AffinityReader } from './affinity.ts'
-import { stopReading } from '../listeners/socket-handle.ts'
 
 /** An accepted connection that is no longer being read and is ready for handover. */
 export interface AcceptedConnection {
@@ -69,7 +69,7 @@ export class Acceptor {
     this.#onArrival = onArrival
     // A client may half-close after its last packet, which must still be processed.
     this.#server = createServer(
-      { noDelay: true, allowHalfOpen: true },
+      { noDelay: true, allowHalfOpen: true, pauseOnConnect: !socketInternals.areAvailable },
       withDescriptorReserve(ports, socket => this.#read(socket)),
     )
   }
@@ -85,6 +85,10 @@ export class Acceptor {
 
   #read(socket: Socket): void {
     let read: Buffer = Buffer.alloc(0)
+    socket.on('error', () => undefined) // a close event follows
+    // No public interface stops a socket from reading once it has started, so the fallback hands it over unread.
+    if (!socketInternals.areAvailable)
+      return this.#onArrival({ socket, listener: this.#options.listener, affinity: {}, read })
     const handOver = (affinity: Affinity = {}): void => {
       timeout.cancel()
       socket.removeAllListeners('data').removeAllListeners('end').removeAllListeners('close')
@@ -99,6 +103,5 @@ export class Acceptor {
     })
     socket.on('end', () => socket.destroy())
     socket.on('close', () => timeout.cancel())
-    socket.on('error', () => undefined) // a close event follows
   }
 }

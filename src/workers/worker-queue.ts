@@ -4,9 +4,9 @@
  */
 import type { ChildProcess } from 'node:child_process'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import { handleOf, type SocketHandle, socketInternals } from '../listeners/socket-internals.ts'
 import type { AcceptedConnection } from './acceptor.ts'
 import type { HandedClient } from './node-protocol.ts'
-import { handleOf, type SocketHandle } from '../listeners/socket-handle.ts'
 
 /** Maximum number of connections queued for a worker that is not listening. Further ones are closed. */
 const WAITING_MAX = 10_000
@@ -18,7 +18,7 @@ export class WorkerQueue {
   #worker: ChildProcess | undefined
   readonly #waiting: { readonly arrival: AcceptedConnection; readonly deadline: Timer }[] = []
   /** Handles sent but possibly not yet received. Node leaves them open if the worker dies. */
-  #inTransit: SocketHandle[] = []
+  #inTransit: Pick<SocketHandle, 'close'>[] = []
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -51,11 +51,14 @@ export class WorkerQueue {
       return
     }
     const { socket, listener, read, affinity } = arrival
-    const handle = handleOf(socket)
-    if (handle === undefined) return
+    if (socket.destroyed) return
+    // Without access to the handle, the socket must stay open here so that it can be closed if the worker dies.
+    const keepOpen = !socketInternals.areAvailable
+    const handle = handleOf(socket) ?? { close: () => socket.destroy() }
     this.#inTransit.push(handle)
     const message: HandedClient = { listener, read, ticketIssuer: affinity.ticketIssuer }
-    worker.send(message, socket, {}, () => {
+    worker.send(message, socket, { keepOpen }, () => {
+      if (keepOpen) socket.destroy()
       // Node has closed the earlier handles: it sends one only after the previous one was acknowledged or could not be delivered.
       this.#inTransit.splice(0, Math.max(0, this.#inTransit.indexOf(handle)))
     })

@@ -3,16 +3,18 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { ByteStream } from '../../core/ports/byte-stream.ts'
 import { listen } from '../../src/listeners/listen.ts'
 import type { ListenerOptions } from '../../src/listeners/listener.ts'
+import { socketInternals } from '../../src/listeners/socket-internals.ts'
 import { byteStreamContract, type ByteStreamPair } from '../contract/byte-stream-contract.ts'
 import { Certificates } from './support/certificates.ts'
 import { testComponents } from './support/components.ts'
 import { connectPeer } from './support/peers.ts'
+import { describeBothModes } from './support/socket-modes.ts'
 
 const REMOTE = /^127\.0\.0\.1:\d+$/
 const LOCAL = { host: '127.0.0.1', port: 0 }
 const WEB_SOCKET = { ...LOCAL, path: '/mqtt', messageBytesMax: 1024 * 1024 }
 
-describe('Listener streams', () => {
+describeBothModes('Listener streams', hasInternals => {
   let certificates: Certificates
   let tls: ReturnType<Certificates['make']>
   before(() => {
@@ -25,6 +27,10 @@ describe('Listener streams', () => {
   byteStreamContract('A TLS connection', REMOTE, () => connect({ ...LOCAL, protocol: 'mqtts', tls }))
   byteStreamContract('A WebSocket', REMOTE, () => connect({ ...WEB_SOCKET, protocol: 'ws' }))
   byteStreamContract('A secure WebSocket', REMOTE, () => connect({ ...WEB_SOCKET, protocol: 'wss', tls }))
+
+  if (!hasInternals) return
+
+  it('find the socket internals in this Node.js version', () => assert.ok(socketInternals.areAvailable))
 
   for (const protocol of ['mqtt', 'mqtts', 'ws', 'wss'] as const) {
     for (const failing of ['read', 'write'] as const) {

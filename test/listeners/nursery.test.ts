@@ -3,8 +3,9 @@ import { Worker } from 'node:worker_threads'
 
 /** Worker script: grows its heap through one major collection, then posts the successive `isHeapMarked` values. */
 const growing = `
-  import { nursery } from ${JSON.stringify(new URL('../../src/listeners/nursery.ts', import.meta.url).href)}
+  import { allowHeapTuning, nursery } from ${JSON.stringify(new URL('../../src/listeners/nursery.ts', import.meta.url).href)}
   import { parentPort } from 'node:worker_threads'
+  allowHeapTuning()
   const here = nursery()
   const said = [here.isHeapMarked]
   const kept = []

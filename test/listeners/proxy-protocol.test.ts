@@ -15,6 +15,7 @@ import { parseProxyHeader } from '../../src/listeners/proxy-header.ts'
 import { Authority } from '../support/authority.ts'
 import { startBroker, type TestBroker } from '../support/broker.ts'
 import { freePorts } from '../support/private-etcd.ts'
+import { describeBothModes } from './support/socket-modes.ts'
 
 const SIGNATURE = '0d0a0d0a000d0a515549540a'
 const hex = (text: string): Buffer => Buffer.from(SIGNATURE + text, 'hex')
@@ -35,7 +36,7 @@ const CONNECT = generate({
 /** A trusted proxy address. Direct clients connect from 127.0.0.1. */
 const BALANCER = '127.0.0.9'
 
-describe('PROXY protocol', () => {
+describeBothModes('PROXY protocol', () => {
   let broker: TestBroker
   let directory = ''
   /** The remote addresses passed to the `authenticate` hook. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { nursery } from '../../src/listeners/nursery.ts'
+import { nursery, allowHeapTuning } from '../../src/listeners/nursery.ts'
 import { ReadBuffers } from '../../src/listeners/read-buffers.ts'
 
 describe('ReadBuffers', () => {
@@ -36,6 +36,7 @@ describe('ReadBuffers', () => {
   })
 
   it('frees unreferenced off-heap buffers when it runs real minor collections', async () => {
+    allowHeapTuning()
     const before = process.memoryUsage().arrayBuffers
     // `isHeapMarked` is forced to false: incremental marking started by earlier tests would postpone the collection.
     const buffers = new ReadBuffers({ isHeapMarked: false, empty: () => nursery().empty() })

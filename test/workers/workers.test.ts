@@ -329,6 +329,19 @@ describe('a node with workers', function () {
     assert.equal(accepted.length, 2)
   })
 
+  it('hands over, closes and limits connections without socket internals', async () => {
+    const env = { NODE_OPTIONS: `--import=${new URL('no-socket-internals.ts', import.meta.url).href}` }
+    node = await new NodeProcess(dataDir, { 'node.workers': '2' }, { env, filesMax: 200 }).untilReady()
+    await node.until(() => node.stderr.includes('unknown socket internals'))
+    const replaced = await connectClient('twice')
+    await connectClient('twice')
+    await replaced.closed()
+    let refused = 0
+    for (const name of names(250)) await connectClient(name).catch(() => refused++)
+    assert.ok(refused > 0 && refused < 100, `${refused} clients were refused`)
+    await node.until(() => node.stderr.includes('may have 200 files open'))
+  })
+
   it('stops all workers when the primary process is killed', async () => {
     await start(2)
     const tree = processTree(node.pid)

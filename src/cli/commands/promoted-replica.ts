@@ -18,6 +18,8 @@ export const promotedReplicaCommand: CommandModule = {
       else stopped.resolve()
     })
     const { servePromotion } = await import('../../node/wiring/serve-promotion.ts')
+    const { tuneProcess } = await import('../../node/wiring/tune-process.ts')
+    tuneProcess()
     const order = await ordered.promise
     const logger = createLogger(order.config.log).child({ node: order.config.node.id })
     // A promoted replica has nothing to reload on SIGHUP.

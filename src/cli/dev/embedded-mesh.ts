@@ -5,6 +5,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import { createNode } from '../../node/wiring/create-node.ts'
 import type { GrapevineNode } from '../../node/grapevine-node.ts'
 import { openSharedCoordination, type SharedCoordination } from '../../node/wiring/shared-coordination.ts'
+import { tuneProcess } from '../../node/wiring/tune-process.ts'
 import { settledWithin } from '../waiting.ts'
 import type { NodeEndpoints, RunningNodes } from '../../workers/running-nodes.ts'
 
@@ -19,6 +20,7 @@ export async function startEmbeddedMesh(
   root: string,
   logger: Logger,
 ): Promise<RunningNodes> {
+  tuneProcess()
   const shared = await openSharedCoordination(join(root, 'coordination'))
   const { coordinationStore } = shared
   const starts = await Promise.allSettled(

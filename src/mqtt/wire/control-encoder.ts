@@ -1,12 +1,18 @@
-import type { IConnackPacket, IDisconnectPacket, Packet } from 'mqtt-packet'
-import generate from 'mqtt-packet/generate.js'
-import writeToStream from 'mqtt-packet/writeToStream.js'
+import {
+  type IConnackPacket,
+  type IDisconnectPacket,
+  type Packet,
+  generate,
+  writeToStream,
+} from 'mqtt-packet'
 import { connectReturnCode, reason } from '../reason-codes.ts'
 import { asBuffer } from './utf8.ts'
 import { packetType, type PacketFault, type ProtocolVersion } from './packet-types.ts'
 
-// mqtt-packet's cache of all 65,536 two-byte numbers would use several megabytes of memory.
-writeToStream.cacheNumbers = false
+/** Turns off mqtt-packet's process-wide cache of all 65,536 two-byte numbers, which uses several megabytes of memory. */
+export function disableNumberCache(): void {
+  writeToStream.cacheNumbers = false
+}
 
 /** The fault when a mandatory response exceeds the client's Maximum Packet Size. */
 export const responseTooLarge: PacketFault = {

@@ -1,0 +1,111 @@
+/**
+ * Every use of undocumented parts of `net.Socket`. They are probed once; if the probe fails, the listeners use only public interfaces. See
+ * "Socket internals" in docs/DECISIONS.md for what is then lost.
+ */
+import { Socket } from 'node:net'
+
+/** Node's native handle. */
+export interface SocketHandle {
+  readonly fd: number
+  reading: boolean
+  readStop(): number
+  close(): void
+}
+
+interface InternalSocket extends Socket {
+  readonly _handle?: SocketHandle | null
+  /** The TCP socket under a TLS socket. */
+  readonly _parent?: Socket | null
+  /** Node also records a write error here, which stops reading, and has no public way to clear it. */
+  readonly _readableState?: { errored: Error | null }
+}
+
+/** Writable, so that tests can run the fallbacks. */
+export const socketInternals = { areAvailable: probe() }
+
+function probe(): boolean {
+  // `connect` creates the handle. The lookup never completes, so no descriptor is opened and nothing is sent.
+  const socket: InternalSocket = new Socket().connect({ host: 'localhost', port: 0, lookup: () => undefined })
+  const handle = socket._handle
+  const areAvailable =
+    typeof handle?.fd === 'number' &&
+    typeof handle.reading === 'boolean' &&
+    typeof handle.readStop === 'function' &&
+    typeof handle.close === 'function' &&
+    socket._parent === null &&
+    socket._readableState?.errored === null
+  socket.destroy()
+  return areAvailable
+}
+
+/** Returns undefined if the socket is closed or has been handed over, and without internals. */
+export function handleOf(socket: InternalSocket): SocketHandle | undefined {
+  return socketInternals.areAvailable ? (socket._handle ?? undefined) : undefined
+}
+
+/** Returns the TCP socket under a TLS socket; undefined for a TCP socket, and without internals. */
+export function parentOf(socket: InternalSocket): Socket | undefined {
+  return socketInternals.areAvailable ? (socket._parent ?? undefined) : undefined
+}
+
+/**
+ * Stops reading permanently and leaves further input in the kernel. `pause` would keep filling Node's buffer, which is lost when the socket
+ * is handed to a worker.
+ */
+export function stopReading(socket: Socket): void {
+  const handle = handleOf(socket)
+  if (handle === undefined) return
+  handle.readStop()
+  // The stream asks for more after every chunk, and Node restarts any handle that is not marked as reading.
+  handle.reading = true
+}
+
+/**
+ * Returns a function that makes a socket pass chunks straight to `onData` while it is flowing and empty, which saves a `process.nextTick`
+ * per chunk. `onData` must also be the socket's `data` listener.
+ */
+export function directInput(onData: (this: Socket, chunk: Uint8Array) => void): (socket: Socket) => void {
+  function push(this: Socket, chunk: Uint8Array | null): boolean {
+    if (chunk === null || this.readableFlowing !== true || this.readableLength > 0)
+      return Socket.prototype.push.call(this, chunk)
+    onData.call(this, chunk)
+    return true
+  }
+  return socket => {
+    if (socketInternals.areAvailable) socket.push = push
+  }
+}
+
+/** Replaces Node's own `end` listener, which does nothing with `allowHalfOpen`. A second listener would retain an array per client. */
+export function setEndListener(socket: Socket, onEnd: (this: Socket) => void): void {
+  const builtIn = socket.listeners('end') as (() => void)[]
+  socket.on('end', onEnd)
+  if (socketInternals.areAvailable) for (const listener of builtIn) socket.off('end', listener)
+}
+
+/**
+ * After a read error, or a write that fails with EPIPE or ECONNRESET, postpones the socket's `error` and `close` events until the received
+ * input has been read. Later writes are discarded. Node would discard that input, and with it the last packets of a client that closed
+ * with unread data and thereby reset the connection.
+ */
+export function keepFinalInput(socket: Socket): void {
+  if (socketInternals.areAvailable) socket.destroy = destroyAfterInput
+}
+
+function destroyAfterInput(this: InternalSocket, error?: NodeJS.ErrnoException): Socket {
+  const destroy = (): Socket => Socket.prototype.destroy.call(this, error)
+  const isReadError = error?.syscall === 'read' && this.readableLength > 0
+  const isWriteError = error?.syscall === 'write' && (error.code === 'EPIPE' || error.code === 'ECONNRESET')
+  if (!(isReadError || isWriteError) || this.readableEnded || this.destroyed) return destroy()
+  this.write = discard
+  this._readableState!.errored = null
+  this.prependOnceListener('end', destroy)
+  // Only a read error needs an explicit end of file: after a write error the kernel still returns the remaining input and then ends it.
+  if (isReadError) this.push(null)
+  this.read(0)
+  return this
+}
+
+function discard(): boolean {
+  return false
+}
