@@ -9,8 +9,7 @@ function state(): object {
     // The tag is derived from V8's version and flags.
     v8Flags: cachedDataVersionTag(),
     cacheNumbers: writeToStream.cacheNumbers,
-    // Importing zod defines two globals, which all its copies in a process share.
-    zodConfig: Object.keys(z.config()).filter(key => key !== 'localeError'),
+    zodConfig: Object.keys(z.config()),
     globals: [globalThis, Reflect, Math, Object.prototype].flatMap(object =>
       Object.getOwnPropertyNames(object),
     ),
@@ -20,6 +19,8 @@ function state(): object {
   }
 }
 
+// zod installs its own defaults in two globals when any module of the process first uses it.
+z.object({})
 const before = state()
 const { createNode, parseConfig } = await import('../../src/grapevine.ts')
 const local = { host: '127.0.0.1', port: 0 }
