@@ -13,7 +13,7 @@ groups:
       - alert: GrapevineMemberMissing
         # Expected: one member per scraped worker, plus at least one per target that is down. Promoted replicas do not count.
         expr: >-
-          min without (worker) (grapevine_cluster_members) - scalar(sum(grapevine_stand_ins) or vector(0))
+          min without (worker) (grapevine_cluster_members) - scalar(sum(grapevine_promoted_replicas) or vector(0))
           < scalar(count(grapevine_cluster_members)) + scalar(count(up{job="grapevine"} == 0) or vector(0))
         for: 1m
         labels: { severity: critical }
@@ -55,7 +55,7 @@ groups:
       - alert: GrapevineCopyBehind
         # A replica needs another node, that is, more members than this node has workers.
         expr: >-
-          grapevine_store_copy_in_sync == 0 and grapevine_cluster_members
+          grapevine_replica_in_sync == 0 and grapevine_cluster_members
           > ignoring (worker) group_left count without (worker) (grapevine_cluster_members)
         for: 2m
         labels: { severity: warning }
@@ -63,7 +63,7 @@ groups:
           summary: the replica of {{ $labels.instance }} is lagging or missing; its sessions are on one disk only, or acknowledgements are blocked
           runbook: A replica is lagging
       - alert: GrapevineStandsIn
-        expr: grapevine_stand_ins > 0
+        expr: grapevine_promoted_replicas > 0
         labels: { severity: warning }
         annotations:
           summary: 'failover in progress: {{ $labels.instance }} has promoted the replicas of {{ $value }} failed members; keep it running'

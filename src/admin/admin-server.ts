@@ -29,6 +29,7 @@ import { addMemberProxy } from './member-proxy.ts'
 import { addConnectorRoutes } from './routes/connector-routes.ts'
 import { addQueueRoutes } from './routes/queue-routes.ts'
 import { addRebalanceRoutes } from './rebalance/rebalance-routes.ts'
+import { serveBothNames } from './renamed-api.ts'
 import { errorBody, responseSchemas, routeSpec, schemaErrorFormatter, sendError } from './route-schemas.ts'
 import { addRecoveryRoutes, type Recovery } from './routes/recovery-routes.ts'
 import { addRoutingRoutes } from './routes/routing-routes.ts'
@@ -139,6 +140,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     guard(app, callers)
     addErrorResponses(app, options.logger)
     auditRequests(app, options.logger)
+    serveBothNames(app)
     const openApi = describeRoutes(app, {
       info: {
         title: 'Grapevine admin interface',

@@ -4,6 +4,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 import { printable } from '../../core/logging/printable.ts'
 import { sendError } from './route-schemas.ts'
 import type { Caller } from './callers.ts'
+import { formerRoute } from './renamed-api.ts'
 import { requiredRole } from './required-role.ts'
 
 declare module 'fastify' {
@@ -32,7 +33,7 @@ export function auditRequests(app: FastifyInstance, logger: Logger): void {
       who: caller.name,
       from: caller.from,
       through: caller.through,
-      order: `${request.method} ${request.routeOptions.url ?? ''}`,
+      order: `${request.method} ${formerRoute(request.routeOptions.url ?? '')}`,
       details: details(request, reply.statusCode < 400),
       outcome: reply.statusCode < 400 ? 'done' : errorCode(payload),
     })

@@ -11,7 +11,7 @@ import type {
 } from './routes/control-schemas.ts'
 import type { ReloadedView } from './routes/access-routes.ts'
 import type { ConnectorsHereView } from './routes/connector-views.ts'
-import type { QueuesHereView } from './routes/queue-routes.ts'
+import type { QueuesHereView } from './routes/queue-schemas.ts'
 import type { AskMember, ForwardedResponse } from './member-proxy.ts'
 import type { ClusterStatusView, NodeStatusView } from './routes/status-schemas.ts'
 import type { ClientHistoryView } from './routes/history-routes.ts'
@@ -32,6 +32,7 @@ const merges: Readonly<Record<string, Merge>> = {
   'POST /api/v1/drain': mergeDrain,
   'DELETE /api/v1/drain': mergeDrain,
   'POST /api/v1/reload': mergeReload,
+  'GET /api/v1/history/here': mergeClientHistory,
   'GET /api/v1/story/here': mergeClientHistory,
   'GET /api/v1/queues/here': mergeQueues,
   'GET /api/v1/connector-partitions': mergeConnectors,

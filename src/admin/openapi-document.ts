@@ -17,6 +17,7 @@ interface JsonSchema {
 declare module 'fastify' {
   interface FastifySchema {
     readonly summary?: string
+    readonly deprecated?: boolean
     /** Overrides the document's security requirement. */
     readonly security?: readonly object[]
   }
@@ -25,6 +26,7 @@ declare module 'fastify' {
 /** The parts of a Fastify route schema that the document uses. */
 interface RouteSchema {
   readonly summary?: string
+  readonly deprecated?: boolean
   readonly security?: readonly object[]
   readonly params?: JsonSchema
   readonly querystring?: JsonSchema
@@ -61,7 +63,7 @@ export function describeRoutes(app: FastifyInstance, top: Readonly<Record<string
 }
 
 function describeRoute({ url, schema, config = {} }: RouteOptions, method: string): Operation {
-  const { summary, security, params, querystring, body, response } = (schema ?? {}) as RouteSchema
+  const { summary, deprecated, security, params, querystring, body, response } = (schema ?? {}) as RouteSchema
   const parameters = [...parametersIn('query', querystring), ...parametersIn('path', params)]
   const responses = response ?? { 200: {} }
   return {
@@ -69,6 +71,7 @@ function describeRoute({ url, schema, config = {} }: RouteOptions, method: strin
     method: method.toLowerCase(),
     description: {
       summary,
+      deprecated,
       'x-role': requiredRole(method, { url, config }),
       ...(body === undefined ? {} : { requestBody: { required: true, content: json(body) } }),
       ...(parameters.length === 0 ? {} : { parameters }),

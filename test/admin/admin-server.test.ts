@@ -56,6 +56,17 @@ describe('createAdminServer', () => {
     })
   })
 
+  it('responds with the current and the former names of renamed fields', async () => {
+    const node = new FakeNode()
+    const gone = [{ nodeId: 'node-2', copyAt: 'node-0', isCopyAtHand: true }]
+    const status = { ...node.clusterStatus(), gone }
+    node.clusterStatus = () => status
+    assert.partialDeepStrictEqual(await json(`${(await start(node)).url}/api/v1/nodes`), {
+      offline: [{ replicaHost: 'node-0', isReplicaAvailable: true }],
+      gone,
+    })
+  })
+
   it('reads metrics at scrape time, separately for each node', async () => {
     const [one, two] = [new FakeNode(), new FakeNode()]
     const [first, second] = [await start(one), await start(two)]
@@ -85,6 +96,8 @@ describe('createAdminServer', () => {
       '/api/v1/drain',
       '/api/v1/explain',
       '/api/v1/fence',
+      '/api/v1/history',
+      '/api/v1/history/here',
       '/api/v1/kick',
       '/api/v1/leader',
       '/api/v1/mode',
@@ -99,6 +112,7 @@ describe('createAdminServer', () => {
       '/api/v1/queues/{name}/messages',
       '/api/v1/queues/{name}/put-back',
       '/api/v1/queues/{name}/redrive',
+      '/api/v1/queues/{name}/republish',
       '/api/v1/queues/{name}/resize',
       '/api/v1/queues/{name}/update',
       '/api/v1/rebalance',
@@ -127,6 +141,8 @@ describe('createAdminServer', () => {
     ])
     const queries: Record<string, string> = {
       '/api/v1/session': '?clientId=x',
+      '/api/v1/history': '?clientId=x',
+      '/api/v1/history/here': '?clientId=x',
       '/api/v1/story': '?clientId=x',
       '/api/v1/story/here': '?clientId=x',
       '/api/v1/explain': '?topic=a/b',

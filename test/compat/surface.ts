@@ -130,10 +130,15 @@ async function describeCommands(lines: Lines): Promise<void> {
 
   addCommands(recorder('command'))
   for (const { parent, module } of commands) {
-    const { command, describe, builder } = module
+    const { command, aliases = [], describe, builder } = module
     const isInternal = describe === false
     if (isInternal) continue
     const [name = '', ...positionals] = String(command).split(' ')
+    for (const alias of [aliases].flat())
+      commands.push({
+        parent,
+        module: { ...module, command: [alias, ...positionals].join(' '), aliases: [] },
+      })
     const path = `${parent} ${name}`
     lines.promise(path)
     for (const [index, positional] of positionals.entries())

@@ -7,8 +7,8 @@ tests:
       - { series: 'up{job="grapevine",instance="a"}', values: 1+0x5 }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="0"}', values: 2+0x5 }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="1"}', values: 2+0x5 }
-      - { series: 'grapevine_store_copy_in_sync{job="grapevine",instance="a",worker="0"}', values: 0+0x5 }
-      - { series: 'grapevine_store_copy_in_sync{job="grapevine",instance="a",worker="1"}', values: 0+0x5 }
+      - { series: 'grapevine_replica_in_sync{job="grapevine",instance="a",worker="0"}', values: 0+0x5 }
+      - { series: 'grapevine_replica_in_sync{job="grapevine",instance="a",worker="1"}', values: 0+0x5 }
     promql_expr_test:
       - { expr: ALERTS, eval_time: 5m, exp_samples: [] }
 
@@ -18,9 +18,9 @@ tests:
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="0"}', values: 3+0x5 }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="1"}', values: 3+0x5 }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="b"}', values: 3+0x5 }
-      - { series: 'grapevine_store_copy_in_sync{job="grapevine",instance="a",worker="0"}', values: 1+0x5 }
-      - { series: 'grapevine_store_copy_in_sync{job="grapevine",instance="a",worker="1"}', values: 0+0x5 }
-      - { series: 'grapevine_store_copy_in_sync{job="grapevine",instance="b"}', values: 0+0x5 }
+      - { series: 'grapevine_replica_in_sync{job="grapevine",instance="a",worker="0"}', values: 1+0x5 }
+      - { series: 'grapevine_replica_in_sync{job="grapevine",instance="a",worker="1"}', values: 0+0x5 }
+      - { series: 'grapevine_replica_in_sync{job="grapevine",instance="b"}', values: 0+0x5 }
     promql_expr_test:
       - expr: count by (alertname, instance, worker) (ALERTS{alertstate="firing"})
         eval_time: 5m
@@ -35,8 +35,14 @@ tests:
       - { series: 'up{job="grapevine",instance="b"}', values: 0+0x9 }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="0"}', values: 2+0x4 4+0x4 }
       - { series: 'grapevine_cluster_members{job="grapevine",instance="a",worker="1"}', values: 2+0x4 4+0x4 }
-      - { series: 'grapevine_stand_ins{job="grapevine",instance="a",worker="0"}', values: 0+0x4 1+0x4 }
-      - { series: 'grapevine_stand_ins{job="grapevine",instance="a",worker="1"}', values: 0+0x4 1+0x4 }
+      - {
+          series: 'grapevine_promoted_replicas{job="grapevine",instance="a",worker="0"}',
+          values: 0+0x4 1+0x4,
+        }
+      - {
+          series: 'grapevine_promoted_replicas{job="grapevine",instance="a",worker="1"}',
+          values: 0+0x4 1+0x4,
+        }
     promql_expr_test:
       - &missing
         expr: count by (instance) (ALERTS{alertname="GrapevineMemberMissing",alertstate="firing"})

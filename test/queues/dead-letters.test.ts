@@ -6,7 +6,7 @@ import type {
   QueuesView,
   QueueView,
   RedriveView,
-} from '../../src/admin/routes/queue-routes.ts'
+} from '../../src/admin/routes/queue-schemas.ts'
 import { configSchema } from '../../src/config/schema.ts'
 import type { Publication } from '../../core/publication.ts'
 import { deadLetterOf, lateMessageOf, originOf, parseTarget } from '../../src/mqtt/queues/dead-letter.ts'

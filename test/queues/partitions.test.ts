@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import type {
-  PutBackView,
+  RepublishView,
   QueueLookView,
   QueuesView,
   QueueView,
-} from '../../src/admin/routes/queue-routes.ts'
+} from '../../src/admin/routes/queue-schemas.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -186,7 +186,9 @@ describe('a durable queue with partitions', function () {
     await until(dead, ({ messages }) => messages === 12)
     const look = (await (await request('GET', `/api/v1/queues/${dead}/messages`)).json()) as QueueLookView
     assert.deepEqual(new Set(look.messages.map(({ payload }) => Number(payload))), new Set(numbers(12)))
-    const back = (await (await request('POST', `/api/v1/queues/${dead}/put-back`, {})).json()) as PutBackView
+    const back = (await (
+      await request('POST', `/api/v1/queues/${dead}/put-back`, {})
+    ).json()) as RepublishView
     assert.equal(back.published, 12)
     for (let count = 0; count < 12; count++) done(consumer, (await consumer.take('publish')).messageId)
     await until(name, status => status.messages === 0 && status.done === 12)

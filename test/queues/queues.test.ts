@@ -7,11 +7,11 @@ import { runInNewContext } from 'node:vm'
 import type { IClientOptions } from 'mqtt'
 import type { IPublishPacket } from 'mqtt-packet'
 import type {
-  PutBackView,
+  RepublishView,
   QueueLookView,
   QueuesView,
   QueueView,
-} from '../../src/admin/routes/queue-routes.ts'
+} from '../../src/admin/routes/queue-schemas.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
 
@@ -192,7 +192,9 @@ describe('a durable queue', function () {
         ['/w==', 'base64', 'waiting', 0],
       ],
     )
-    const back = (await (await request('POST', `/api/v1/queues/${dead}/put-back`, {})).json()) as PutBackView
+    const back = (await (
+      await request('POST', `/api/v1/queues/${dead}/put-back`, {})
+    ).json()) as RepublishView
     assert.equal(back.published, 2)
     assert.equal((await consumer.take('publish')).topic, `${name}/x`)
     assert.equal((await statusOf(dead)).messages, 0)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { QueuesView, QueueView } from '../../src/admin/routes/queue-routes.ts'
+import type { QueuesView, QueueView } from '../../src/admin/routes/queue-schemas.ts'
 import { runCli } from '../cli/run-cli.ts'
 import { RawClient } from '../support/raw-client.ts'
 import { RealMesh } from '../support/real-mesh.ts'
@@ -63,7 +63,7 @@ describe('updating a durable queue on two real nodes', function () {
     assert.equal(code, 0, stderr)
     const { status, ...options } = JSON.parse(stdout) as QueueView
     assert.deepEqual(options, {
-      ...{ name: 'a', filters: ['a/2', 'a/3'], maxBytes: 2 ** 31, answerMs: 300_000 },
+      ...{ name: 'a', filters: ['a/2', 'a/3'], maxBytes: 2 ** 31, answerMs: 300_000, ackTimeoutMs: 300_000 },
       ...{ partitions: 2, attemptsMax: 3, inflightMax: 10, ordered: false, ackTopics: false },
     })
     assert.deepEqual(
@@ -72,6 +72,30 @@ describe('updating a durable queue on two real nodes', function () {
     )
     for (const topic of ['a/1', 'a/2', 'a/3']) await publish(topic)
     assert.equal((await show('a')).status?.messages, 3)
+  })
+
+  it('accepts ackTimeoutMs and its former name, unless they conflict', async () => {
+    await create('timeout', { ackTimeoutMs: 7000 })
+    assert.equal((await show('timeout')).answerMs, 7000)
+    assert.match(
+      await (await update('timeout', { ackTimeoutMs: 1, answerMs: 2 })).text(),
+      /conflicts with answerMs/,
+    )
+    assert.match(await (await update('timeout', { ackTimeoutMs: 0 })).text(), /ackTimeoutMs must be/)
+    const { stdout } = await runCli([
+      'queues',
+      'update',
+      'timeout',
+      '--ack-timeout-ms',
+      '9s',
+      '--json',
+      '--admin',
+      mesh.node(0).adminUrl,
+    ])
+    assert.partialDeepStrictEqual(JSON.parse(stdout), {
+      ackTimeoutMs: 9000,
+      status: { inflight: 0, underWay: 0 },
+    })
   })
 
   it('changes one consumer group and not the others', async () => {

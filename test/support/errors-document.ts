@@ -26,7 +26,7 @@ const remedies: Partial<Record<ErrorCode, string>> = {
   NODE_ID_TAKEN: 'See [two nodes have the same id](RUNBOOK.md#two-nodes-have-the-same-id).',
   NODE_UNKNOWN: 'List the members with `grapevine nodes`.',
   PORT_IN_USE: 'Stop the other process, or choose another port.',
-  SESSION_UNKNOWN: 'Check the client id; `grapevine story ID` shows its recent history.',
+  SESSION_UNKNOWN: 'Check the client id; `grapevine history ID` shows its recent history.',
   STORE_CORRUPT:
     'Restore the data directory from a backup, or move it away to start empty. If a newer version wrote it, run that version.',
   STORE_FAILED: 'See [a disk is full or fails](RUNBOOK.md#a-disk-is-full-or-fails).',

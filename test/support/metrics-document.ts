@@ -35,7 +35,8 @@ export function describedMetrics(scrape: string): readonly DescribedMetric[] {
 
 /** Returns docs/METRICS.md, not yet formatted. */
 export function metricsMarkdown(scrape: string): string {
-  const rows = describedMetrics(scrape).map(({ name, type, help, labels }) => {
+  const current = describedMetrics(scrape).filter(({ help }) => !help.startsWith('Former name of '))
+  const rows = current.map(({ name, type, help, labels }) => {
     const unit = UNITS.find(([pattern]) => pattern.test(name))?.[1] ?? ''
     const labelled = [...labels]
       .map(([label, values]) => `\`${label}\`: ${[...values].join(', ')}`)

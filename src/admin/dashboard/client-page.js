@@ -3,7 +3,7 @@
 /** @import { Child } from './dom.js' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
-import { clientControls, clientHistory } from './client-story.js'
+import { clientControls, clientHistory } from './client-history.js'
 import {
   amount,
   button,

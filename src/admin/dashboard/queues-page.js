@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { PutBackView, QueueLookView, QueuesView, QueueView, RedriveView } from '../routes/queue-routes.ts' */
+/** @import { RepublishView, QueueLookView, QueuesView, QueueView, RedriveView } from '../routes/queue-schemas.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
 import { operatorControls } from './caller.js'
@@ -181,12 +181,12 @@ export function queuesPage(main) {
   async function putBack(name) {
     const question = 'Republish every message to its original topic, and remove it from this queue?'
     if (!(await confirmed(question, 'Republish', name))) return
-    /** @type {PutBackView} */
+    /** @type {RepublishView} */
     const {
       published,
       remaining = 0,
       ...left
-    } = await ask(`api/v1/queues/${name}/put-back`, { method: 'POST', body: {} })
+    } = await ask(`api/v1/queues/${name}/republish`, { method: 'POST', body: {} })
     const what = published === 1 ? '1 message was' : `${amount(published)} messages were`
     shown.replaceChildren(
       element(

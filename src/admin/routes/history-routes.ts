@@ -47,7 +47,7 @@ const clientHistorySchema = z
 
 export type ClientHistoryView = z.output<typeof clientHistorySchema>
 
-type StoryRequest = FastifyRequest<{ Querystring: { readonly clientId: string } }>
+type HistoryRequest = FastifyRequest<{ Querystring: { readonly clientId: string } }>
 
 /** Adds the routes for a client's history, on this node and across the cluster. */
 export function addHistoryRoutes(
@@ -66,15 +66,16 @@ export function addHistoryRoutes(
     response: responseSchemas({ 200: clientHistorySchema }),
   }
   app.get(
-    '/api/v1/story/here',
+    '/api/v1/history/here',
     { schema: { summary: 'Show the recent history of a client on this node', ...schema } },
-    ({ query: { clientId } }: StoryRequest) => here(clientId),
+    ({ query: { clientId } }: HistoryRequest) => here(clientId),
   )
   app.get(
-    '/api/v1/story',
+    '/api/v1/history',
     { schema: { summary: 'Show the recent history of a client on all nodes', ...schema } },
-    async ({ query: { clientId }, caller }: StoryRequest) => {
+    async ({ query: { clientId }, caller }: HistoryRequest) => {
       const status = source.clusterStatus()
+      // The former path, which members of every release serve.
       const url = `/api/v1/story/here?${new URLSearchParams({ clientId })}`
       const { views, silent, outdated } = await askCluster<ClientHistoryView>(
         askMember,

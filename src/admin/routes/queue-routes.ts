@@ -5,7 +5,7 @@ import { queueOptions, queueSchema } from '../../schemas/queue-schema.ts'
 import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import type { QueueControl, QueueOptions } from '../../../core/ports/queues.ts'
 import type { AskMember } from '../member-proxy.ts'
-import { askCluster, coverageShape } from '../ask-cluster.ts'
+import { askCluster } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
 import {
   isComplete,
@@ -17,187 +17,21 @@ import {
   viewOf,
 } from './queue-views.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
-import { responderSchema } from './common-schemas.ts'
-
-const declarationSchema = z.object(queueSchema.shape)
-
-const statusSchema = z.object({
-  nodeId: z.string().describe('The owner of the queue, or the comma-separated owners of its partitions.'),
-  oldestMs: z
-    .number()
-    .nullable()
-    .describe('Time since the oldest message was enqueued; null if the queue is empty.'),
-  messages: z.number().describe('Messages that have not been acknowledged.'),
-  bytes: z.number(),
-  underWay: z.number().describe('Messages in flight to consumers.'),
-  again: z.number().describe('Negatively acknowledged messages that await a retry.'),
-  parked: z.number().describe('Dead letters that the dead-letter queue has not accepted yet.'),
-  consumers: z.array(
-    z.object({
-      clientId: z.string(),
-      nodeId: z.string().describe('The node that the consumer is connected to.'),
-      underWay: z.number(),
-      isSilent: z.boolean().describe('The consumer timed out, and receives no messages until it responds.'),
-      isReader: z.boolean().describe('A stream reader, which removes no messages.'),
-    }),
-  ),
-  done: z
-    .number()
-    .describe(
-      'This counter and the next four restart when a node opens a partition. A resize does not reset them.',
-    ),
-  refused: z.number(),
-  deadLetters: z.number(),
-  dropped: z
-    .number()
-    .describe('Dropped because the queue was full, or rejected without a dead-letter queue.'),
-  expired: z.number().describe('Discarded because of maxAgeMs or their Message Expiry Interval.'),
-  paused: z
-    .object({
-      reason: z
-        .enum(['migration', 'resize'])
-        .describe(
-          'migration: earlier messages are still on other nodes. resize: the old partitions are not empty.',
-        ),
-      nodeIds: z.array(z.string()).describe('The nodes that a migration waits for.'),
-    })
-    .optional()
-    .describe('Present while an ordered queue withholds messages to keep their order.'),
-  isRouted: z
-    .boolean()
-    .describe(
-      'Whether the owner has applied the latest update, and every node routes matching messages to the queue.',
-    ),
-})
-
-const partitionSchema = statusSchema.extend({
-  partition: z.string().optional().describe('The name of the partition, if the queue has several.'),
-  revision: z
-    .number()
-    .optional()
-    .describe('How many updates of the queue the owner has applied; absent if it runs an older release.'),
-})
-
-const silentSchema = coverageShape.silent
-  .optional()
-  .describe('Nodes or workers that did not respond, whose partitions are missing; absent if all responded.')
-
-const hereSchema = z
-  .object({
-    nodeId: responderSchema,
-    queues: z.array(partitionSchema.extend({ name: z.string() })),
-    silent: silentSchema,
-  })
-  .describe('The queues that the responding node owns.')
-
-const queueViewSchema = declarationSchema.extend({
-  isConnector: z
-    .literal(true)
-    .optional()
-    .describe(
-      'Set if the queue is the backlog of the connector of the same name, and cannot be changed here.',
-    ),
-  status: statusSchema
-    .extend({
-      partitions: z
-        .array(partitionSchema)
-        .describe('The reachable partitions; the totals of the queue are their sum.'),
-    })
-    .nullable()
-    .describe('Null if the owner is unreachable or the queue is being created.'),
-})
-
-const queuesSchema = z
-  .object({
-    nodeId: responderSchema,
-    queues: z.array(queueViewSchema),
-    silent: silentSchema,
-  })
-  .describe('Every durable queue of the cluster.')
-
-const lookSchema = z
-  .object({
-    nodeId: z.string().describe('The owner of the queue.'),
-    messages: z.array(
-      z.object({
-        position: z.number(),
-        topic: z.string(),
-        state: z.enum(['waiting', 'under-way', 'again', 'parked']),
-        attempts: z.number().describe('Delivery attempts so far.'),
-        bytes: z.number(),
-        payload: z.string().describe('The start of the payload.'),
-        encoding: z.enum(['text', 'base64']),
-        deadLetter: z
-          .object({
-            source: z.string().describe('The queue that dead-lettered the message.'),
-            reason: z.string().describe('rejected, attempts-max or deliveries-max.'),
-          })
-          .optional(),
-      }),
-    ),
-  })
-  .describe('The first messages of a queue.')
-
-const unreachableSchema = z
-  .number()
-  .optional()
-  .describe('Partitions whose owners did not respond, and whose messages are not counted.')
-
-const putBackSchema = z
-  .object({
-    nodeId: responderSchema,
-    published: z.number().describe('Messages that were republished and removed from the queue.'),
-    remaining: z
-      .number()
-      .optional()
-      .describe('Messages that were not republished. Absent in older releases.'),
-    unreachablePartitions: unreachableSchema,
-  })
-  .describe('The messages of the queue were republished to their original topics.')
-
-const redriveSchema = z
-  .object({
-    nodeId: responderSchema,
-    unreachablePartitions: unreachableSchema,
-    redriven: z.number().describe('Dead letters that were returned to their source queues and removed.'),
-    remaining: z
-      .number()
-      .describe(
-        'Messages that were not returned: their source queue is unknown, deleted, unreachable or full.',
-      ),
-  })
-  .describe('The result of a redrive.')
-
-const nameSchema = z.strictObject({ name: queueSchema.shape.name })
-const resizeSchema = z.strictObject({ partitions: queueOptions.partitions.unwrap() })
-/** The body of a queue update. It has no defaults: an omitted option keeps its value. */
-const updateSchema = z
-  .strictObject({
-    filters: queueOptions.filters.unwrap(),
-    maxBytes: queueOptions.maxBytes.unwrap(),
-    maxAgeMs: queueOptions.maxAgeMs.unwrap().nullable(),
-    inflightMax: queueOptions.inflightMax.unwrap(),
-    answerMs: queueOptions.answerMs.unwrap(),
-    attemptsMax: queueOptions.attemptsMax.unwrap(),
-    deliveriesMax: queueOptions.deliveriesMax.unwrap().nullable(),
-    deadLetters: queueOptions.deadLetters.unwrap().nullable(),
-    ackTopics: queueOptions.ackTopics.unwrap().describe('Must equal the current value.'),
-    ordered: queueOptions.ordered.unwrap().describe('Must equal the current value.'),
-    partitions: queueOptions.partitions.unwrap().describe('Must equal the current value.'),
-    force: z.boolean().describe('Lower maxBytes even if stored messages will be dropped.'),
-  })
-  .partial()
-  .describe('The options to change. Null removes maxAgeMs, deliveriesMax or deadLetters.')
-const deletedSchema = z
-  .object({ nodeId: responderSchema, deleted: z.string() })
-  .describe('The queue and its messages were deleted.')
-
-export type QueueLookView = z.output<typeof lookSchema>
-export type PutBackView = z.output<typeof putBackSchema>
-export type RedriveView = z.output<typeof redriveSchema>
-export type QueueView = z.output<typeof queueViewSchema>
-export type QueuesView = z.output<typeof queuesSchema>
-export type QueuesHereView = z.output<typeof hereSchema>
+import {
+  deletedSchema,
+  hereSchema,
+  lookSchema,
+  nameSchema,
+  queueViewSchema,
+  queuesSchema,
+  redriveSchema,
+  republishSchema,
+  resizeSchema,
+  updateSchema,
+  type QueueLookView,
+  type QueuesHereView,
+  type QueueView,
+} from './queue-schemas.ts'
 
 function partitionsUnknown(members: readonly string[]): ReturnType<typeof errorBody> {
   return errorBody(
@@ -400,10 +234,10 @@ export function addQueueRoutes(
     },
   )
   app.post<{ Params: NameParameter }>(
-    '/api/v1/queues/:name/put-back',
+    '/api/v1/queues/:name/republish',
     routeSpec(
       'Republish the messages of a queue to their original topics, and remove them',
-      { 200: putBackSchema },
+      { 200: republishSchema },
       { params: nameSchema },
     ),
     async ({ params: { name }, caller }, reply) => {

@@ -23,7 +23,7 @@ import { routesCommand } from './admin/routes.ts'
 import { sessionsCommand } from './admin/sessions.ts'
 import { simCommand } from './sim.ts'
 import { startCommand } from './start.ts'
-import { storyCommand } from './admin/story.ts'
+import { historyCommand } from './admin/history.ts'
 import { traceCommand } from './admin/trace.ts'
 import { statusCommand } from './admin/status.ts'
 
@@ -36,7 +36,7 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(nodesCommand)
     .command(leaderCommand)
     .command(sessionsCommand)
-    .command(storyCommand)
+    .command(historyCommand)
     .command(drainCommand)
     .command(rebalanceCommand)
     .command(modeCommand)

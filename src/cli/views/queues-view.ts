@@ -1,4 +1,4 @@
-import type { PutBackView, QueuesView, QueueView, RedriveView } from '../../admin/routes/queue-routes.ts'
+import type { RepublishView, QueuesView, QueueView, RedriveView } from '../../admin/routes/queue-schemas.ts'
 import type { QueuePause } from '../../../core/ports/queues.ts'
 import { sumCounters } from '../../../core/queue-partitions.ts'
 import { counted } from '../../../core/plural.ts'
@@ -35,7 +35,7 @@ export function renderRedrive({ redriven, remaining }: RedriveView): string {
   return `${moved}; ${remaining} not returned: their source queue is unknown, deleted, unreachable or full`
 }
 
-export function renderPutBack({ published, remaining = 0 }: PutBackView): string {
+export function renderRepublish({ published, remaining = 0 }: RepublishView): string {
   const moved = `${counted(published, 'message was', 'messages were')} republished`
   return remaining === 0
     ? moved

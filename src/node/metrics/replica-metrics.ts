@@ -5,18 +5,25 @@ import { metricBuilders } from './metric-builders.ts'
 
 const { gauge } = metricBuilders()
 
+const FORMER_NAMES = new Map([
+  ['replica_in_sync', 'store_copy_in_sync'],
+  ['replicas_hosted', 'store_copies_kept'],
+  ['promoted_replicas', 'stand_ins'],
+  ['promoted_replica_sessions', 'stand_in_sessions'],
+])
+
 /** Metrics of this node's own replica (PROTOCOL 16). */
 export function ownReplicaMetrics(copy: () => MemberReplica | undefined): Metric[] {
   return [
     gauge(
-      'store_copy_in_sync',
+      'replica_in_sync',
       '1 while the replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.replicationFactor: 1`.',
       () => {
         const found = copy()
         return found !== undefined && found.behindSinceMs === undefined ? 1 : 0
       },
     ),
-  ]
+  ].flatMap(withFormerName)
 }
 
 export function hostedReplicaMetrics(
@@ -25,19 +32,26 @@ export function hostedReplicaMetrics(
 ): Metric[] {
   return [
     gauge(
-      'store_copies_kept',
+      'replicas_hosted',
       'Complete replicas of other nodes that this node hosts.',
       () => replication.held().length,
     ),
     gauge(
-      'stand_ins',
+      'promoted_replicas',
       'Failovers in progress: promoted replicas that this node runs.',
       () => promotedReplicas.nodes.length,
     ),
     gauge(
-      'stand_in_sessions',
+      'promoted_replica_sessions',
       'Sessions of promoted replicas that have not migrated yet.',
       () => promotedReplicas.sessionCount,
     ),
-  ]
+  ].flatMap(withFormerName)
+}
+
+function withFormerName(metric: Metric): Metric[] {
+  const name = FORMER_NAMES.get(metric.name)
+  return name === undefined
+    ? [metric]
+    : [metric, { ...metric, name, help: `Former name of grapevine_${metric.name}.` }]
 }

@@ -1,5 +1,10 @@
 import type { CommandModule } from 'yargs'
-import type { PutBackView, QueuesView, QueueView, RedriveView } from '../../../admin/routes/queue-routes.ts'
+import type {
+  RepublishView,
+  QueuesView,
+  QueueView,
+  RedriveView,
+} from '../../../admin/routes/queue-schemas.ts'
 import type { Unit } from '../../../config/quantity.ts'
 import {
   addAdminOptions,
@@ -10,7 +15,7 @@ import {
 } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
-import { renderPutBack, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
+import { renderRepublish, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
@@ -28,14 +33,15 @@ const ACTION_TIMEOUT_MS = 300_000
 export const queuesCommand: CommandModule<object, QueuesArguments> = {
   command: 'queues [action] [name]',
   describe:
-    'Durable queues: list, show, create, update, resize or delete; redrive dead letters to their source queues, or republish them (put-back)',
+    'Durable queues: list, show, create, update, resize or delete; redrive dead letters to their source queues, or republish them',
   builder: yargs =>
     addAdminOptions(yargs)
       .parserConfiguration(WITH_REPEATED_FLAGS)
       .middleware(keepLastValues, true)
       .positional('action', {
         type: 'string',
-        choices: ['list', 'show', 'create', 'update', 'resize', 'redrive', 'put-back', 'delete'],
+        choices: ['list', 'show', 'create', 'update', 'resize', 'redrive', 'republish', 'delete'],
+        coerce: (action: string) => (action === 'put-back' ? 'republish' : action),
         default: 'list',
       })
       .positional('name', { type: 'string', describe: 'queue name; consumers subscribe to $queue/NAME' })
@@ -54,7 +60,8 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
         describe: 'age at which messages expire, such as 7d; --no-max-age-ms removes the limit',
       })
       .option('inflight-max', { ...TEXT, describe: 'maximum unacknowledged messages per consumer' })
-      .option('answer-ms', { ...TEXT, describe: 'acknowledgement timeout, such as 30s' })
+      .option('ack-timeout-ms', { ...TEXT, describe: 'acknowledgement timeout, such as 30s' })
+      .option('answer-ms', { ...TEXT, hidden: true, conflicts: 'ack-timeout-ms' })
       .option('attempts-max', { ...TEXT, describe: 'attempts before a message is dead-lettered' })
       .option('deliveries-max', {
         ...TEXT,
@@ -93,8 +100,8 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
     }
     if (name === undefined) throw new UsageError(`queues ${action} needs the name of a queue`)
     const path = `/api/v1/queues/${encodeURIComponent(name)}`
-    const post = <View>(body: object, mark: string): Promise<View> =>
-      client.ask({ path: `${path}/${action}`, method: 'POST', body, mark, timeoutMs: ACTION_TIMEOUT_MS })
+    const post = <View>(body: object, mark: string, route = action): Promise<View> =>
+      client.ask({ path: `${path}/${route}`, method: 'POST', body, mark, timeoutMs: ACTION_TIMEOUT_MS })
     if (action === 'create') {
       const body = optionsOf({ ...argv }, undefined)
       const request = { path, method: 'PUT', body, mark: 'filters', timeoutMs: ACTION_TIMEOUT_MS } as const
@@ -115,8 +122,9 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       printChanged(argv, await post<QueueView>({ partitions }, 'filters'))
     } else if (action === 'redrive') {
       printMoved(argv, await post<RedriveView>({}, 'redriven'), renderRedrive)
-    } else if (action === 'put-back') {
-      printMoved(argv, await post<PutBackView>({}, 'published'), renderPutBack)
+    } else if (action === 'republish') {
+      // The former route, which nodes of every release serve.
+      printMoved(argv, await post<RepublishView>({}, 'published', 'put-back'), renderRepublish)
     } else if (action === 'delete') {
       const view = await client.ask({ path, method: 'DELETE', mark: 'deleted' })
       printResult(argv, view, () => `deleted queue ${name} and its messages`)
@@ -135,7 +143,7 @@ function printChanged(argv: AdminArguments, view: QueueView): void {
 }
 
 /** Prints the result of a redrive or republish, and fails the command if it left messages behind. */
-function printMoved<View extends PutBackView | RedriveView>(
+function printMoved<View extends RepublishView | RedriveView>(
   argv: AdminArguments,
   view: View,
   render: (view: View) => string,
@@ -171,7 +179,7 @@ function optionsOf(
     maxBytes: number('max-bytes', 'bytes'),
     maxAgeMs: number('max-age-ms', 'milliseconds'),
     inflightMax: number('inflight-max'),
-    answerMs: number('answer-ms', 'milliseconds'),
+    answerMs: number('ack-timeout-ms', 'milliseconds') ?? number('answer-ms', 'milliseconds'),
     attemptsMax: number('attempts-max'),
     deliveriesMax: number('deliveries-max'),
     deadLetters: argv['dead-letters'] === false ? removed : argv['dead-letters'],

@@ -6,12 +6,13 @@ import { UsageError } from '../../errors.ts'
 import { dateTime, printableName, table } from '../../views/table.ts'
 import { printResult } from '../../print-result.ts'
 
-interface StoryArguments extends AdminArguments {
+interface HistoryArguments extends AdminArguments {
   readonly client?: string | undefined
 }
 
-export const storyCommand: CommandModule<object, StoryArguments> = {
-  command: 'story [client]',
+export const historyCommand: CommandModule<object, HistoryArguments> = {
+  command: 'history [client]',
+  aliases: ['story'],
   describe: 'Show the recent history of a client on all nodes: connects, disconnects and their reasons',
   builder: yargs =>
     addAdminOptions(yargs).positional('client', {
@@ -22,9 +23,9 @@ export const storyCommand: CommandModule<object, StoryArguments> = {
     // yargs does not assign arguments after -- to positionals.
     const clientId = argv.client ?? argv._[1]
     if (clientId === undefined)
-      throw new UsageError('a client id is required; example: grapevine story sensor-7')
-    const story = await fetchClientHistory(adminClient(argv), String(clientId))
-    printResult(argv, story, render)
+      throw new UsageError('a client id is required; example: grapevine history sensor-7')
+    const history = await fetchClientHistory(adminClient(argv), String(clientId))
+    printResult(argv, history, render)
   },
 }
 

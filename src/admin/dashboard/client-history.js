@@ -61,7 +61,7 @@ export async function clientControls(clientId, changed) {
 /** Renders a client's recent history on all nodes. @param {string} clientId */
 export async function clientHistory(clientId) {
   /** @type {ClientHistoryView} */
-  const { events, silent } = await ask(`api/v1/story?${new URLSearchParams({ clientId })}`)
+  const { events, silent } = await ask(`api/v1/history?${new URLSearchParams({ clientId })}`)
   return [
     element('h3', {}, 'History'),
     events.length === 0
