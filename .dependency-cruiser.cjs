@@ -15,7 +15,7 @@ const vendors = [
   { names: '@marcbachmann|ajv|re2js', only: '^src/pipeline/' },
   { names: 'jose', only: '^src/auth/' },
   { names: 'ws', only: '^src/listeners/' },
-  { names: 'zod', only: '^src/(config|schemas|admin|connectors)/|^sim/convergence/scenario\\.ts$' },
+  { names: 'zod', only: '^src/(config|schemas|admin|connectors|pipeline)/|^sim/convergence/scenario\\.ts$' },
   { names: 'yaml', only: '^src/(config|cli)/' },
   { names: 'pino|@opentelemetry', only: '^src/observability/' },
 ]

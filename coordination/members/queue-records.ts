@@ -11,6 +11,7 @@ import type {
   CoordinationStore,
   CoordinationWatch,
 } from '../../core/ports/coordination-store.ts'
+import { fromStoredConnector, toStoredConnector } from '../../core/connector-queue.ts'
 import { limits } from '../../core/limits.ts'
 import type { QueueCounters, QueueDeclaration, QueueOptions } from '../../core/ports/queues.ts'
 import type { Random } from '../../core/ports/random.ts'
@@ -316,15 +317,21 @@ export class QueueRecords {
   #parse({ key, value, modRevision }: CoordinationEntry): QueueDeclaration | Tombstone | undefined {
     const record = readable(parseRecord(value))
     if (record?.['name'] !== key.slice(this.#context.keys.queues.length)) return undefined
-    if (isDeclaration(record)) return record
+    if (isDeclaration(record)) {
+      const { connector } = record
+      return typeof connector?.type === 'string'
+        ? { ...record, connector: fromStoredConnector(connector) }
+        : record
+    }
     return isTombstone(record) ? { ...record, atRevision: modRevision } : undefined
   }
 }
 
 /** Wraps a partitioned or resized declaration, so that a node without partition support ignores it instead of misreading it. */
 function storedForm(record: object): object {
-  const { partitions = 1, growth = 0, name } = record as Partial<QueueDeclaration>
-  return partitions > 1 || growth > 0 ? { name, partitioned: record } : record
+  const { partitions = 1, growth = 0, name, connector } = record as Partial<QueueDeclaration>
+  const stored = connector === undefined ? record : { ...record, connector: toStoredConnector(connector) }
+  return partitions > 1 || growth > 0 ? { name, partitioned: stored } : stored
 }
 
 function readable(record: Fields | undefined): Fields | undefined {

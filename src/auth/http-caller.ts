@@ -41,6 +41,9 @@ export interface HttpCallerOptions {
   readonly timeoutMs: number
   /** A CA certificate (PEM) to trust in addition to the default roots. */
   readonly ca?: string | undefined
+  /** A client certificate and its key (PEM), for mTLS. */
+  readonly cert?: string | undefined
+  readonly key?: string | undefined
 }
 
 export interface HttpResponse {
@@ -64,8 +67,9 @@ export class HttpCaller {
     this.#options = options
     this.#clock = clock
     // With `ca` instead of a context, Node would parse all root certificates for each connection.
-    const trust = options.ca !== undefined && {
-      secureContext: createSecureContext({ ca: [...getCACertificates('default'), options.ca] }),
+    const { ca, cert, key } = options
+    const trust = (ca ?? cert) !== undefined && {
+      secureContext: createSecureContext({ ca: ca && [...getCACertificates('default'), ca], cert, key }),
     }
     const Agent = this.#url.protocol === 'https:' ? HttpsAgent : HttpAgent
     const common = { maxSockets: CONNECTIONS_MAX, ...trust }

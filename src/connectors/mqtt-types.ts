@@ -4,6 +4,8 @@ import { limits } from '../../core/limits.ts'
 import { bridgeStateTopic, type BridgeTopic, type Dial } from '../../core/ports/bridges.ts'
 import { hasWildcard, isReservedTopic, topicFilterFault, topicNameFault } from '../../core/topic.ts'
 import { commonKeys, defineConnectorType, passwordFile, tlsFiles } from './common-keys.ts'
+import { withMapping } from './mapped-driver.ts'
+import { mappingKeys } from './mapping.ts'
 
 const mqttString = z
   .string()
@@ -122,6 +124,7 @@ const bridgeSchema = z
       .optional()
       .describe('larger outbound messages are rejected (default: the limit in CONNACK)'),
     // The keys below have no default values, so that a definition without them equals the one that version 0.2.0 stored.
+    ...mappingKeys,
     relay: z
       .boolean()
       .optional()
@@ -156,6 +159,12 @@ const bridgeSchema = z
       context.addIssue({ code: 'custom', path: [key], message })
     if (bridge.partitions > 1 && bridge.topics.some(({ direction }) => direction !== 'out'))
       refuse('partitions', 'a bridge with inbound topics has one partition')
+    if (
+      bridge.topics.some(({ direction }) => direction === 'both') ||
+      outboundFilters(bridge.topics).length === 0
+    )
+      for (const key of ['where', 'payload'] as const)
+        if (bridge[key] !== undefined) refuse(key, 'needs a topic with the direction out, and none with both')
     const { notifications, clientId = bridge.name } = bridge
     if (notifications && notifications.topic === undefined && !isStateTopic(bridgeStateTopic(clientId)))
       refuse('notifications', 'a clientId with /, + or # cannot be part of the default topic; set topic')
@@ -205,7 +214,10 @@ const dial: Dial = async (...args) => (await import('./dial.ts')).dial(...args)
 
 export const bridgeType = defineConnectorType(bridgeSchema, {
   createDriver: async (definition, context) =>
-    new (await import('../mqtt/bridges/bridge.ts')).Bridge(definition, context, dial),
+    withMapping(
+      definition,
+      new (await import('../mqtt/bridges/bridge.ts')).Bridge(definition, context, dial),
+    ),
 })
 
 /** The cluster link type. It has no `includeRemote` key, so it never forwards messages from another link. */

@@ -1,4 +1,4 @@
-import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import { createSecureContext } from 'node:tls'
 import { errorMessage } from '../../core/errors.ts'
 import type { DriverContext } from '../../core/ports/connectors.ts'
 
@@ -8,7 +8,7 @@ type TlsFiles = Readonly<Partial<Record<'caFile' | 'certFile' | 'keyFile', strin
 export async function readTls(
   files: TlsFiles,
   context: DriverContext,
-): Promise<SecureContextOptions & { readonly ca: string | undefined }> {
+): Promise<Record<'ca' | 'cert' | 'key', string | undefined>> {
   const read = async (file: string | undefined) => (file === undefined ? undefined : context.readSecret(file))
   const [ca, cert, key] = await Promise.all([files.caFile, files.certFile, files.keyFile].map(read))
   if (ca?.includes('BEGIN CERTIFICATE') === false) throw new Error('tls.caFile contains no PEM certificate')

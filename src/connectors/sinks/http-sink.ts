@@ -1,4 +1,4 @@
-/** Sends batches as JSON in POST requests, optionally signed like webhooks. docs/CONNECTORS.md describes the format. */
+/** Sends batches as JSON or as lines in POST requests, optionally signed like webhooks. docs/CONNECTORS.md describes the format. */
 import { isUtf8 } from 'node:buffer'
 import type { IncomingHttpHeaders } from 'node:http'
 import { HttpCaller } from '../../auth/http-caller.ts'
@@ -13,7 +13,7 @@ import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../read-tls.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import type { HttpSink } from './sink-schemas.ts'
+import { HEADER_VALUE, type HttpSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical request body stays below 1 MiB after base64 and JSON encoding. */
 const limits = { batchMessagesMax: 1000, batchBytesMax: 512 * 1024, batchesMax: 1, inflightMax: 1000 }
@@ -22,20 +22,22 @@ const REJECTED: readonly number[] = [400, 413, 422]
 /** Statuses after which the sink reconnects, which reads its secrets again. */
 const UNAUTHORIZED: readonly number[] = [401, 403]
 const TIMED_OUT: readonly number[] = [408, 504]
+const NEWLINE = Buffer.from('\n')
 
 export async function open(sink: HttpSink, context: DriverContext): Promise<Destination> {
-  const { url, timeoutMs, secretFile, authorizationFile, tls, name: connector } = sink
+  const { url, timeoutMs, secretFile, tls, format, name: connector } = sink
   const { clock, random, cluster } = context
   const key = secretFile === undefined ? undefined : signingKey(await context.readSecret(secretFile))
   if (key?.length === 0) throw new Error(`the signing key in ${secretFile} is empty`)
-  const headers =
-    authorizationFile === undefined ? {} : { authorization: await context.readSecret(authorizationFile) }
-  const ca = tls && (await readTls(tls, context)).ca
-  const caller = new HttpCaller({ url, timeoutMs, headers, ca }, clock)
+  const headers = await headersOf(sink, context)
+  const caller = new HttpCaller({ url, timeoutMs, headers, ...(tls && (await readTls(tls, context))) }, clock)
 
   /** Resolves to undefined if the batch is accepted. */
   const post = async (batch: readonly ConnectorMessage[]): Promise<SendFailure | undefined> => {
-    const body = Buffer.from(JSON.stringify({ cluster, connector, messages: batch.map(messageView) }))
+    const body =
+      format === 'lines'
+        ? Buffer.concat(batch.flatMap(({ payload }) => [payload, NEWLINE]))
+        : Buffer.from(JSON.stringify({ cluster, connector, messages: batch.map(messageView) }))
     const id = `msg_${asBuffer(random.bytes(16)).toString('hex')}`
     const signature = key === undefined ? {} : signatureHeaders(key, id, clock.wallNow(), body)
     const { status, headers } = await caller.postForHeaders(body, signature).catch((error: unknown) => {
@@ -52,8 +54,9 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
   }
 
   try {
-    const failure = await post([])
-    if (failure !== undefined)
+    // Receivers of lines may refuse an empty body, so only a connection test sends one, and tolerates its rejection.
+    const failure = format === 'lines' && !context.isTest ? undefined : await post([])
+    if (failure !== undefined && !(format === 'lines' && failure.outcome === 'reject'))
       throw Object.assign(new Error(failure.error), { retryAfterMs: failure.retryAfterMs })
   } catch (error) {
     caller.close()
@@ -69,6 +72,8 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
         unconfirmed !== undefined && unconfirmed.id === id ? unconfirmed.failure : await post(batch)
       unconfirmed = undefined
       if (failure?.outcome !== 'reject' || id === undefined) return failure ?? 'accepted'
+      // Without the check below, only the acceptance of other lines can show that this one is at fault.
+      if (format === 'lines') return { ...failure, outcome: 'suspect' }
       // Many receivers also return 400 for a wrong signature. They refuse an empty batch too, and the message is retried.
       const check = await post([])
       if (check === undefined) return failure
@@ -78,6 +83,20 @@ export async function open(sink: HttpSink, context: DriverContext): Promise<Dest
     },
     close: () => caller.close(),
   }
+}
+
+async function headersOf(sink: HttpSink, context: DriverContext): Promise<Record<string, string>> {
+  const headers: Record<string, string> = {}
+  if (sink.format === 'lines') headers['content-type'] = 'text/plain; charset=utf-8'
+  for (const [name, value] of Object.entries(sink.headers ?? {})) headers[name.toLowerCase()] = value
+  for (const [name, file] of Object.entries(sink.headerFiles ?? {})) {
+    const value = await context.readSecret(file)
+    if (!HEADER_VALUE.test(value)) throw new Error(`the header value in ${file} must be one line of ASCII`)
+    headers[name.toLowerCase()] = value
+  }
+  if (sink.authorizationFile !== undefined)
+    headers['authorization'] = await context.readSecret(sink.authorizationFile)
+  return headers
 }
 
 function outcomeOf(status: number, retryAfterMs: number | undefined): SendFailure['outcome'] {

@@ -1,13 +1,14 @@
-/** Produces one record per message with an idempotent producer and `acks=all`. The key is the MQTT topic. */
+/** Produces one record per message with an idempotent producer and `acks=all`. The default key is the MQTT topic. */
 import type {
-  ConnectorMessage,
   Destination,
   DestinationEvents,
   DriverContext,
+  SendVerdict,
 } from '../../../core/ports/connectors.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
-import { readTls } from '../read-tls.ts'
+import type { MappedMessage } from '../mapping.ts'
 import { KafkaCluster } from './kafka-cluster.ts'
+import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
 import { KafkaProducer, type KafkaRecord } from './kafka-producer.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
@@ -30,33 +31,40 @@ export async function open(
   context: DriverContext,
   events: DestinationEvents,
 ): Promise<Destination> {
-  const {
-    brokers,
-    topic,
-    compression,
-    username,
-    passwordFile,
-    saslMechanism: mechanism,
-    tls,
-    timeoutMs,
-  } = sink
-  const password = passwordFile === undefined ? undefined : await context.readSecret(passwordFile)
-  const cluster = new KafkaCluster(
-    {
-      ...{ clientId: `grapevine-${sink.name}`, topic, timeoutMs },
-      seeds: brokers.map(address => {
-        const { hostname, port } = new URL(`kafka://${address}`)
-        return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port) }
-      }),
-      ...(tls !== undefined && { tls: await readTls(tls, context) }),
-      ...(username !== undefined && password !== undefined && { sasl: { mechanism, username, password } }),
+  const producers = new Map<string, KafkaProducer>()
+  const close = (): void => producers.forEach(producer => producer.close())
+  try {
+    for (const topic of new Set(sink.topics ?? [sink.topic]))
+      producers.set(topic, await openProducer(sink, topic, context))
+  } catch (error) {
+    close()
+    throw error
+  }
+  return {
+    limits,
+    async send(batch: readonly MappedMessage[]) {
+      for (const { fatalError: error } of producers.values()) {
+        if (error === undefined) continue
+        events.lost(error)
+        return { outcome: 'retry', error }
+      }
+      const records = batch.map(message => recordOf(message, message.kafkaTopic ?? sink.topic))
+      const verdicts = await sendByTopic(producers, records)
+      return verdicts.every(verdict => verdict === 'accepted') ? 'accepted' : verdicts
     },
+    close,
+  }
+}
+
+async function openProducer(sink: KafkaSink, topic: string, context: DriverContext): Promise<KafkaProducer> {
+  const { compression, timeoutMs } = sink
+  const cluster = new KafkaCluster(
+    { ...(await connectionOptions(sink, context)), topic, timeoutMs },
     context.clock,
   )
-  let producer: KafkaProducer
   try {
     await cluster.refresh()
-    producer = new KafkaProducer(
+    return new KafkaProducer(
       cluster,
       { ...(await cluster.initProducer()), topic, compression, timeoutMs },
       context,
@@ -65,22 +73,24 @@ export async function open(
     cluster.close()
     throw new Error(describeError(error, topic), { cause: error })
   }
-  return {
-    limits,
-    async send(batch) {
-      const { fatalError: error } = producer
-      if (error !== undefined) {
-        events.lost(error)
-        return { outcome: 'retry', error }
-      }
-      const verdicts = await producer.send(batch.map(message => recordOf(message, topic)))
-      return verdicts.every(verdict => verdict === 'accepted') ? 'accepted' : verdicts
-    },
-    close: () => producer.close(),
-  }
 }
 
-function recordOf(message: ConnectorMessage, topic: string): KafkaRecord {
+/** Returns the verdicts in the order of `records`. */
+async function sendByTopic(
+  producers: ReadonlyMap<string, KafkaProducer>,
+  records: readonly KafkaRecord[],
+): Promise<SendVerdict[]> {
+  const verdicts = new Map<string, Iterator<SendVerdict>>()
+  await Promise.all(
+    Array.from(producers, async ([topic, producer]) => {
+      const own = records.filter(record => record.topic === topic)
+      if (own.length > 0) verdicts.set(topic, (await producer.send(own)).values())
+    }),
+  )
+  return records.map(({ topic }) => verdicts.get(topic)?.next().value as SendVerdict)
+}
+
+function recordOf(message: MappedMessage, topic: string): KafkaRecord {
   // Buffer keys are compared by identity, so the map can hold a repeated user property.
   const headers = new Map<Buffer, Buffer>()
   headers.set(header.id, Buffer.from(message.id))
@@ -102,6 +112,6 @@ function recordOf(message: ConnectorMessage, topic: string): KafkaRecord {
       add(name.startsWith(OWN_PREFIX) ? `mqtt.user.${name}` : name, value)
   }
   const timestamp = BigInt(Math.floor(message.enqueuedUs / 1000))
-  const [key, value] = [Buffer.from(message.topic), asBuffer(message.payload)]
+  const [key, value] = [Buffer.from(message.kafkaKey ?? message.topic), asBuffer(message.payload)]
   return { id: message.id, topic, partition: 0, key, value, headers, timestamp }
 }

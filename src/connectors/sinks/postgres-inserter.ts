@@ -6,8 +6,9 @@
  */
 import pg from 'pg'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
+import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { clientIdOf, propertiesOf } from './message-fields.ts'
-import { isIdKey, readTable, replayKeyOf, type Table } from './postgres-table.ts'
+import { isIdKey, readTable, replayKeyOf, type Layout, type Table } from './postgres-table.ts'
 
 const BYTEA_OID = 17
 const TEXT_OID = 25
@@ -18,6 +19,7 @@ export class Inserter {
   readonly table: Table | undefined
   readonly #client: pg.Client
   readonly #name: string
+  readonly #layout: Layout
   readonly #statement: string
   /** The statement that starts each transaction; undefined if the INSERT can run on its own. */
   readonly #begin: string | undefined
@@ -28,6 +30,7 @@ export class Inserter {
   static async prepare(
     client: pg.Client,
     sink: { readonly table: string; readonly timeoutMs: number },
+    layout: Layout,
   ): Promise<Inserter> {
     const name = sink.table.split('.').map(pg.escapeIdentifier).join('.')
     // Without this timeout, a statement waiting for a lock outlives its socket, and each retry leaves a server process behind.
@@ -42,25 +45,24 @@ export class Inserter {
       : table?.isIntercepted === true
         ? 'BEGIN'
         : undefined
-    const inserter = new Inserter(client, name, table, begin)
+    const inserter = new Inserter(client, name, table, layout, begin)
     await inserter.store([])
     return inserter
   }
 
-  private constructor(client: pg.Client, name: string, table: Table | undefined, begin: string | undefined) {
+  private constructor(
+    client: pg.Client,
+    name: string,
+    table: Table | undefined,
+    layout: Layout,
+    begin: string | undefined,
+  ) {
     this.table = table
     this.#client = client
     this.#name = name
     this.#begin = begin
-    // PostgreSQL's own cast from bytea to text would store hexadecimal digits.
-    const isText = table?.columns.some(column => column.name === 'payload' && column.isText) === true
-    const payload = isText ? "convert_from(payload, 'UTF8')" : 'payload'
-    // In the select list, `unnest` streams its rows. In FROM, PostgreSQL would first copy each array into a temporary store.
-    this.#statement = `INSERT INTO ${name} (id, time, topic, payload, qos, retain, client_id, properties)
-      SELECT id, timestamptz 'epoch' + us * interval '1 microsecond', topic, ${payload}, qos, retain, client_id, properties::jsonb
-      FROM (SELECT unnest($1::text[]), unnest($2::int8[]), unnest($3::text[]), unnest($4::bytea[]),
-                   unnest($5::int2[]), unnest($6::bool[]), unnest($7::text[]), unnest($8::text[]))
-        AS batch (id, us, topic, payload, qos, retain, client_id, properties)`
+    this.#layout = layout
+    this.#statement = layout.isMapped ? mappedStatement(name, table, layout) : fixedStatement(name, table)
   }
 
   /** Resolves to true if every message has a row afterwards. If a trigger or rule discards one, stores nothing and resolves to false. */
@@ -71,7 +73,7 @@ export class Inserter {
       if (!(error instanceof pg.DatabaseError) || error.code !== UNIQUE_VIOLATION) throw error
       // The keys are read again, because one may have been added, and the error may name the index of a new partition.
       const table = await readTable(this.#client, this.#name)
-      const clause = table && conflictClauseOf(table)
+      const clause = table && conflictClauseOf(table, this.#layout)
       if (clause !== undefined) return this.#insert(batch, clause)
       // The sender bisects the batch, until the error shows for a single message whether it is a replay.
       if (batch.length === 1 && (await this.#isOnId(error))) return true
@@ -81,8 +83,9 @@ export class Inserter {
 
   async #insert(batch: readonly ConnectorMessage[], conflictClause: string): Promise<boolean> {
     const client = this.#client
+    const values = this.#layout.isMapped ? [rowsOf(batch)] : columnsOf(batch)
     const insert = async (): Promise<number> =>
-      (await client.query(`${this.#statement} ${conflictClause}`, columnsOf(batch))).rowCount ?? 0
+      (await client.query(`${this.#statement} ${conflictClause}`, values)).rowCount ?? 0
     const isComplete = (count: number): boolean => count >= batch.length || conflictClause !== ''
     if (this.#begin === undefined) {
       if (isComplete(await insert())) return true
@@ -115,19 +118,42 @@ export class Inserter {
   async #isOnId({ schema = '', table = '', constraint }: pg.DatabaseError): Promise<boolean> {
     if (schema === '' || table === '') return false
     const violated = await readTable(this.#client, [schema, table].map(pg.escapeIdentifier).join('.'))
-    return violated?.keys.some(key => key.name === constraint && isIdKey(key)) === true
+    return violated?.keys.some(key => key.name === constraint && isIdKey(key, this.#layout)) === true
   }
 }
 
 /** Returns a clause that skips replays and nothing else, if the table and the user's privileges allow one. */
-function conflictClauseOf(table: Table): string | undefined {
-  const key = replayKeyOf(table)
+function conflictClauseOf(table: Table, layout: Layout): string | undefined {
+  const key = replayKeyOf(table, layout)
   // With a trigger, a row that it discards could not be told from a replay.
   if (key === undefined || table.isIntercepted || table.keys.some(({ isDeferrable }) => isDeferrable))
     return undefined
-  if (table.keys.every(isIdKey)) return 'ON CONFLICT DO NOTHING'
+  if (table.keys.every(other => isIdKey(other, layout))) return 'ON CONFLICT DO NOTHING'
   const target = key.columns.map(name => pg.escapeIdentifier(name ?? '')).join()
   return key.canSelect ? `ON CONFLICT (${target}) DO NOTHING` : undefined
+}
+
+/** The table's row type converts each JSON value to the type of its column. */
+function mappedStatement(name: string, table: Table | undefined, { filled }: Layout): string {
+  const columns = filled.map(pg.escapeIdentifier).join()
+  return `INSERT INTO ${name} (${columns}) SELECT ${columns} FROM jsonb_populate_recordset(NULL::${table?.rowType ?? name}, $1)`
+}
+
+/** The mapping has replaced each payload with the row as a JSON object. */
+function rowsOf(batch: readonly ConnectorMessage[]): string {
+  return `[${batch.map(({ payload }) => asBuffer(payload).toString()).join()}]`
+}
+
+function fixedStatement(name: string, table: Table | undefined): string {
+  // PostgreSQL's own cast from bytea to text would store hexadecimal digits.
+  const isText = table?.columns.some(column => column.name === 'payload' && column.isText) === true
+  const payload = isText ? "convert_from(payload, 'UTF8')" : 'payload'
+  // In the select list, `unnest` streams its rows. In FROM, PostgreSQL would first copy each array into a temporary store.
+  return `INSERT INTO ${name} (id, time, topic, payload, qos, retain, client_id, properties)
+    SELECT id, timestamptz 'epoch' + us * interval '1 microsecond', topic, ${payload}, qos, retain, client_id, properties::jsonb
+    FROM (SELECT unnest($1::text[]), unnest($2::int8[]), unnest($3::text[]), unnest($4::bytea[]),
+                 unnest($5::int2[]), unnest($6::bool[]), unnest($7::text[]), unnest($8::text[]))
+      AS batch (id, us, topic, payload, qos, retain, client_id, properties)`
 }
 
 function columnsOf(batch: readonly ConnectorMessage[]): unknown[] {

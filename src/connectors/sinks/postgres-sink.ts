@@ -9,7 +9,7 @@ import type {
 import { connectPostgres, describePostgresError } from '../../postgres/postgres-connect.ts'
 import { readTls } from '../read-tls.ts'
 import { Inserter } from './postgres-inserter.ts'
-import { faultsOf } from './postgres-table.ts'
+import { faultsOf, layoutOf, type Layout } from './postgres-table.ts'
 import type { PostgresSink } from './sink-schemas.ts'
 
 const limits = { batchMessagesMax: 1000, batchBytesMax: 4 * 1024 * 1024, batchesMax: 1, inflightMax: 1000 }
@@ -20,7 +20,7 @@ const RECONNECT_CLASSES = ['08', '0A', '25', '28', '3D', '42', '53', '57', '58',
 /** Hints for the operator that are appended to error messages, by SQLSTATE code. */
 const advice: Readonly<Record<string, string>> = {
   '42P01': 'create the table as in docs/CONNECTORS.md',
-  '42703': 'the table needs the columns in docs/CONNECTORS.md',
+  '42703': 'the table needs the columns that the key columns names, or else those in docs/CONNECTORS.md',
   '42501': 'grant INSERT on the table to the user',
 }
 
@@ -48,10 +48,11 @@ export async function open(
     if (isOpen) events.lost(`${name}: ${describe(error)}`)
   })
 
+  const layout = layoutOf(sink.columns)
   let inserter: Inserter
   try {
-    inserter = await Inserter.prepare(client, sink)
-    const faults = inserter.table === undefined ? [] : faultsOf(inserter.table)
+    inserter = await Inserter.prepare(client, sink, layout)
+    const faults = inserter.table === undefined ? [] : faultsOf(inserter.table, layout)
     const error = `the table ${sink.table} is unsuitable: ${faults.join('; and ')}`
     if (faults.length > 0 && context.isTest) throw new Error(error)
     // A running sink goes on, because the table can store at least some messages.
@@ -76,30 +77,31 @@ export async function open(
         // `refused` keeps the backlog if the trigger discards every row.
         return batch.length === 1 ? [{ outcome: 'refused', error }] : { outcome: 'reject', error }
       } catch (cause) {
-        return failureOf(cause, `${name}: ${describe(cause)}`)
+        return failureOf(cause, layout, `${name}: ${describe(cause)}`)
       }
     },
     close,
   }
 }
 
-function failureOf(cause: unknown, error: string): SendResult {
-  if (isCausedByRow(cause)) return { outcome: 'reject', error }
+function failureOf(cause: unknown, layout: Layout, error: string): SendResult {
+  if (isCausedByRow(cause, layout)) return { outcome: 'reject', error }
   const code = cause instanceof pg.DatabaseError ? (cause.code ?? 'XX') : '08'
   const outcome = RECONNECT_CLASSES.includes(code.slice(0, 2)) ? 'suspect' : 'failed'
   return { outcome, error, isTimeout: code === QUERY_CANCELED }
 }
 
 /** True if the error is attributed to a row's content. For other errors, the sender finds out whether a row is the cause. */
-function isCausedByRow(error: unknown): boolean {
+function isCausedByRow(error: unknown, { isMapped, filled }: Layout): boolean {
   if (!(error instanceof pg.DatabaseError)) return false
-  const { code = '', constraint, routine } = error
+  const { code = '', column = '', constraint, routine } = error
   // Class 22 means invalid data in a row, except 2200H (a sequence is exhausted), which any row would cause.
   if (code.startsWith('22')) return code !== '2200H'
-  // Class 23: constraint violations. NOT NULL (23502) and a missing table partition (no constraint name) are the table's fault.
+  // A NOT NULL violation is the table's fault, unless the mapping supplied the null.
+  if (code === '23502') return isMapped && filled.includes(column)
+  // Class 23: constraint violations. A missing table partition (no constraint name) is the table's fault.
   // A trigger's RAISE (`exec_stmt_raise`) may have no constraint name either, but is attributed to the row.
-  if (code.startsWith('23'))
-    return code !== '23502' && (constraint !== undefined || routine === 'exec_stmt_raise')
+  if (code.startsWith('23')) return constraint !== undefined || routine === 'exec_stmt_raise'
   // 54000: a value is too large for an index, unless the server has run out of transaction ids.
   return code === '54000' && routine !== 'GetNewTransactionId' && routine !== 'GetNewMultiXactId'
 }

@@ -1,9 +1,27 @@
 import { z } from 'zod'
 import { POSTGRES_URL_FORMAT, postgresUrlFault } from '../../postgres/postgres-url.ts'
 import { tlsFiles, commonKeys, passwordFile, secretFile } from '../common-keys.ts'
+import { mappingKeys, mappingValues } from '../mapping.ts'
 
 /** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */
 const tls = tlsFiles.optional()
+
+const KAFKA_TOPIC_FAULT = 'expected 1–249 of A-Z a-z 0-9 . _ -'
+const kafkaTopic = z.string().regex(/^[A-Za-z0-9._-]{1,249}$/, KAFKA_TOPIC_FAULT)
+const kafkaTopics = z.array(kafkaTopic).min(1).max(32)
+
+/** The values that an HTTP header may have. */
+export const HEADER_VALUE = /^[\t\x20-\x7e]*$/
+const RESERVED_HEADER = /^(content-length|transfer-encoding|connection|upgrade|expect|webhook-.*)$/i
+
+function headerMap(value: z.ZodString) {
+  return z
+    .record(z.string(), value)
+    .refine(
+      headers => Object.keys(headers).every(name => /^[\w.-]+$/.test(name) && !RESERVED_HEADER.test(name)),
+      'a header name is invalid, or reserved for the sink',
+    )
+}
 
 export const kafkaSchema = z
   .strictObject({
@@ -14,10 +32,12 @@ export const kafkaSchema = z
       .min(1, 'expected at least one broker')
       .max(64)
       .describe('bootstrap brokers, as HOST:PORT'),
-    topic: z
-      .string()
-      .regex(/^[A-Za-z0-9._-]{1,249}$/, 'expected 1–249 of A-Z a-z 0-9 . _ -')
-      .describe('Kafka topic, which must exist'),
+    topic: mappingValues.text
+      .refine(topic => topic.includes('${') || kafkaTopic.safeParse(topic).success, KAFKA_TOPIC_FAULT)
+      .describe('Kafka topic, which must exist; with topics, a template'),
+    topics: kafkaTopics.optional().describe('the Kafka topics that the template in topic may produce'),
+    key: mappingValues.text.optional().describe('template for the record key (default: the MQTT topic)'),
+    ...mappingKeys,
     compression: z
       .enum(['none', 'gzip', 'snappy', 'lz4', 'zstd'])
       .default('none')
@@ -34,6 +54,10 @@ export const kafkaSchema = z
     path: ['passwordFile'],
     error: 'username and passwordFile go together',
   })
+  .refine(({ topic, topics }) => topic.includes('${') === (topics !== undefined), {
+    path: ['topics'],
+    error: 'topics and a template in topic go together',
+  })
 
 export const postgresSchema = z
   .strictObject({
@@ -46,6 +70,20 @@ export const postgresSchema = z
       .describe('TABLE or SCHEMA.TABLE, which must exist; case-sensitive'),
     passwordFile,
     tls,
+    ...mappingKeys,
+    columns: z
+      .record(z.string(), mappingValues.text)
+      .refine(columns => Object.keys(columns).length > 0, 'expected at least one column')
+      .refine(
+        columns => Object.keys(columns).every(name => /^[\w$ -]{1,63}$/.test(name)),
+        'expected column names of A-Z a-z 0-9 _ $ - and spaces',
+      )
+      .optional()
+      .describe('templates by column name, which replace the fixed columns'),
+  })
+  .refine(({ columns, payload }) => columns === undefined || payload === undefined, {
+    path: ['payload'],
+    error: 'cannot be combined with columns',
   })
   .superRefine(({ url, tls }, context) => {
     const message = postgresUrlFault(url, tls !== undefined)
@@ -64,7 +102,16 @@ export const httpSchema = z.strictObject({
     .describe('URL that receives batches of messages as JSON in POST requests'),
   secretFile: secretFile.optional().describe('file with the key that signs requests, as for webhooks'),
   authorizationFile: secretFile.optional().describe('file with the value of the Authorization header'),
-  tls: z.strictObject({ caFile: tlsFiles.shape.caFile }).optional(),
+  tls: tlsFiles.optional(),
+  headers: headerMap(z.string().regex(HEADER_VALUE, 'expected printable ASCII characters'))
+    .optional()
+    .describe('additional request headers, by name; secrets belong in headerFiles'),
+  headerFiles: headerMap(secretFile).optional().describe('files with the values of request headers, by name'),
+  format: z
+    .enum(['envelope', 'lines'])
+    .optional()
+    .describe('lines sends one payload per line (default: envelope, a JSON document)'),
+  ...mappingKeys,
 })
 
 export type KafkaSink = z.output<typeof kafkaSchema>

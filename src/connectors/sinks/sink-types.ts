@@ -6,6 +6,7 @@ import type {
   DriverContext,
 } from '../../../core/ports/connectors.ts'
 import { defineConnectorType } from '../common-keys.ts'
+import { withMapping } from '../mapped-driver.ts'
 import {
   kafkaSchema,
   postgresSchema,
@@ -45,7 +46,7 @@ function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
     needsPublisher: true,
     async createDriver(definition, context) {
       const driver = await load()
-      return { open: events => driver.open(definition, context, events) }
+      return withMapping(definition, { open: events => driver.open(definition, context, events) })
     },
   }
 }

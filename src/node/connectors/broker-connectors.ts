@@ -1,5 +1,5 @@
 /** Runs the connectors whose partitions this node owns, and applies and tests connector definitions. */
-import { connectorFeature, connectorQueue } from '../../../core/connector-queue.ts'
+import { connectorFeature, connectorQueue, hasMapping } from '../../../core/connector-queue.ts'
 import { errorMessage } from '../../../core/errors.ts'
 import { isLink, LINK_TO_ITSELF } from '../../../core/ports/bridges.ts'
 import type {
@@ -47,7 +47,9 @@ export class BrokerConnectors implements ConnectorControl {
     return [...this.#queues.records.all()].some(
       ({ connector }) =>
         connector !== undefined &&
-        (!types.has(connector.type) || types.get(connector.type)?.needsPublisher === true),
+        (hasMapping(connector) ||
+          !types.has(connector.type) ||
+          types.get(connector.type)?.needsPublisher === true),
     )
   }
 

@@ -50,9 +50,11 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
 /** An unreadable connector secret is only a warning: the node starts without it, and reads it again at each reconnect. */
 async function warnOfUnreadableSecrets({ connectors, node }: NodeConfig, logger: Logger): Promise<void> {
   for (const connector of connectors) {
-    const { tls } = connector as typeof connector & { readonly tls?: object }
-    for (const [key, file] of Object.entries<unknown>({ ...connector, ...tls })) {
-      if (!key.endsWith('File') || typeof file !== 'string') continue
+    const { tls, headerFiles = {} } = connector as typeof connector &
+      Partial<Record<'tls' | 'headerFiles', Record<string, unknown>>>
+    const keys = Object.entries<unknown>({ ...connector, ...tls }).filter(([key]) => key.endsWith('File'))
+    for (const [, file] of [...keys, ...Object.entries(headerFiles)]) {
+      if (typeof file !== 'string') continue
       await readSecret(node.secretsDir, file).catch((error: unknown) =>
         logger.warn('the connector cannot connect until its secret file is readable', {
           event: 'connector.secret-unreadable',

@@ -41,6 +41,27 @@ describe('Kafka sink', function () {
     await rm(directory, { recursive: true })
   })
 
+  it('derives the topic and key, and rejects only the message whose topic is not listed', async () => {
+    const keys = { topics: ['iot.cars', 'iot.vans'], key: '${clientId}' }
+    await server.createTopic('iot.cars')
+    await assert.rejects(connect('iot.${levels[1]}', keys), /no topic iot.vans/)
+    await server.createTopic('iot.vans')
+    const batch = ['cars', 'boats', 'vans', 'cars'].map((kind, at) =>
+      message(`${at}`, { topic: `fleet/${kind}`, publisher: `device-${at}` }),
+    )
+    const error = 'cannot map a message: the Kafka topic iot.boats is not listed in topics'
+    const sink = await connect('iot.${levels[1]}', keys)
+    assert.deepEqual(await sink.send(batch), [
+      'accepted',
+      { outcome: 'reject', error },
+      'accepted',
+      'accepted',
+    ])
+    const keysOf = async (topic: string) => (await recordsOf(server, topic)).map(({ key }) => key)
+    assert.deepEqual(await keysOf('iot.cars'), ['device-0', 'device-3'])
+    assert.deepEqual(await keysOf('iot.vans'), ['device-2'])
+  })
+
   it('preserves special characters and binary payloads, and prevents a user property from forging an mqtt.* header', async () => {
     await server.createTopic('fields')
     const empty = message('empty', { payload: Buffer.alloc(0), qos: 0 })

@@ -7,18 +7,23 @@ import type {
   ResyncView,
 } from '../../../admin/routes/connector-views.ts'
 import { loadConnectors } from '../../../config/load-config.ts'
+import { connectorSchema } from '../../../connectors/connector-types.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
+import { previewMapping, renderPreviews } from './connector-preview.ts'
 
 interface ConnectorsArguments extends AdminArguments {
   readonly action?: string | undefined
   readonly name?: string | undefined
   readonly file?: string | undefined
   readonly revision?: string | undefined
+  readonly topic?: string | undefined
+  readonly payload?: string | undefined
+  readonly 'client-id'?: string | undefined
   readonly force?: boolean | undefined
 }
 
@@ -47,6 +52,12 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
         ...TEXT,
         describe: 'apply only if the connector still has this revision, as printed by show',
       })
+      .option('topic', {
+        ...TEXT,
+        describe: 'print how a message on this topic is mapped, instead of connecting (test)',
+      })
+      .option('payload', { ...TEXT, implies: 'topic', describe: 'payload of that message' })
+      .option('client-id', { ...TEXT, implies: 'topic', describe: 'publisher of that message' })
       .option('force', {
         type: 'boolean',
         describe: 'let apply lower maxBytes even if stored messages will be dropped',
@@ -55,6 +66,7 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
     const client = adminClient(argv)
     const { action = 'list', name } = argv
     const timeoutMs = TIMEOUT_MS
+    if (argv.topic !== undefined) return preview(client, argv, argv.topic)
     if (action === 'apply')
       return printResult(argv, await apply(client, argv), all =>
         all
@@ -154,6 +166,20 @@ async function apply(
     applied.push(view)
   }
   return applied
+}
+
+async function preview(client: AdminClient, argv: ConnectorsArguments, topic: string): Promise<void> {
+  const { action, file, name, payload = '', 'client-id': clientId } = argv
+  if (action !== 'test') throw new UsageError('--topic is only for connectors test')
+  const stored = async () => {
+    if (name === undefined) throw new UsageError('connectors test needs the name of a connector, or --file')
+    const view = await client.ask<ConnectorView>({ path: pathOf(name), mark: 'state', timeoutMs: TIMEOUT_MS })
+    return connectorSchema.parse(view.definition)
+  }
+  const definitions = file === undefined ? [await stored()] : await definitionsOf(file, name)
+  const previews = definitions.map(definition => previewMapping(definition, { topic, payload, clientId }))
+  if (previews.some(({ outcome }) => outcome === 'rejected')) process.exitCode = 1
+  printResult(argv, previews, renderPreviews)
 }
 
 async function test(

@@ -1,0 +1,26 @@
+import type { DriverContext } from '../../../core/ports/connectors.ts'
+import { readTls } from '../read-tls.ts'
+import type { ClusterOptions } from './kafka-cluster.ts'
+import type { KafkaSink } from './sink-schemas.ts'
+
+type ConnectionKeys = Pick<
+  KafkaSink,
+  'name' | 'brokers' | 'username' | 'passwordFile' | 'saslMechanism' | 'tls'
+>
+
+/** Reads a Kafka connector's secrets, and returns the options for its connections. */
+export async function connectionOptions(
+  { name, brokers, username, passwordFile, saslMechanism: mechanism, tls }: ConnectionKeys,
+  context: DriverContext,
+): Promise<Omit<ClusterOptions, 'topic' | 'timeoutMs'>> {
+  const password = passwordFile === undefined ? undefined : await context.readSecret(passwordFile)
+  return {
+    clientId: `grapevine-${name}`,
+    seeds: brokers.map(address => {
+      const { hostname, port } = new URL(`kafka://${address}`)
+      return { host: hostname.replace(/^\[|\]$/g, ''), port: Number(port) }
+    }),
+    ...(tls !== undefined && { tls: await readTls(tls, context) }),
+    ...(username !== undefined && password !== undefined && { sasl: { mechanism, username, password } }),
+  }
+}
