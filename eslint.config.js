@@ -67,6 +67,19 @@ export default tseslint.config(
     rules: { 'no-restricted-globals': 'off', 'no-restricted-properties': 'off' },
   },
   {
+    files: ['{src,core,coordination,gossip,routing}/**/*.ts'],
+    ignores: ['src/mqtt/publish-ingress.ts'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        ...['object.name', 'object.property.name'].map(receiver => ({
+          selector: `MemberExpression[${receiver}=/^(router|retained)$/][property.name=/^(publish|repeat)$/]`,
+          message: 'Publish through PublishIngress, which applies the checks of every source.',
+        })),
+      ],
+    },
+  },
+  {
     // Tests convert arbitrary values to strings and pass methods as values.
     files: ['test/**'],
     rules: {

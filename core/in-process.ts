@@ -1,5 +1,6 @@
 /** Clients that run in the broker's own process, such as those behind `node.publish()` and `node.subscribe()`. */
 import type { ClientId } from './ids.ts'
+import type { Random } from './ports/random.ts'
 
 /** Prefix of the client ids of in-process clients. Network clients cannot use it. */
 export const IN_PROCESS_ID_PREFIX = '$in-process/'
@@ -9,4 +10,10 @@ export const IN_PROCESS_REMOTE = 'in-process:0'
 
 export function isInProcessId(clientId: ClientId): boolean {
   return clientId.startsWith(IN_PROCESS_ID_PREFIX)
+}
+
+export function inProcessId(random: Random): ClientId {
+  return (
+    IN_PROCESS_ID_PREFIX + Array.from(random.bytes(12), byte => byte.toString(16).padStart(2, '0')).join('')
+  )
 }

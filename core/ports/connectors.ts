@@ -3,12 +3,12 @@ import type { NodeId } from '../ids.ts'
 import type { Publication, RetainedStamp } from '../publication.ts'
 import type { QoS } from '../qos.ts'
 import type { Timeline } from '../timeline.ts'
-import type { ByteStream } from './byte-stream.ts'
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 import type { QueueStatus, ConnectorDefinition } from './queues.ts'
 import type { Random } from './random.ts'
 import type { RetainedEntry, RetainedReplica, TopicSet } from './retained.ts'
+import type { LocalPublisher } from './local-publisher.ts'
 
 export interface ConnectorMessage {
   /** Unique across connectors and clusters, and unchanged by retries, failover, resizes and redrives. At most 80 ASCII characters. */
@@ -164,8 +164,8 @@ export interface DriverContext {
   enqueue(publication: Publication): boolean
   /** Size of the partition, and the number of messages that it has dropped for lack of space since this node loaded it. */
   backlog(): { readonly messages: number; readonly bytes: number; readonly dropped: number }
-  /** Connects an in-process MQTT client to this node. */
-  accept(stream: ByteStream): void
+  /** Returns a publisher for inbound messages, which the driver must close. */
+  openPublisher(): LocalPublisher
   readonly broker: LocalBroker
 }
 

@@ -1,9 +1,11 @@
 import { GrapevineError } from '../../core/errors.ts'
 import { topicFilterFault } from '../../core/topic.ts'
-import { InProcessClient, nodeUnavailable } from '../mqtt/in-process/in-process-client.ts'
-import { MessageEncoder, type OutgoingMessage } from '../mqtt/in-process/messages.ts'
+import type { LocalPublisher, Refusal } from '../../core/ports/local-publisher.ts'
+import { invalidMessage, publicationOf, type OutgoingMessage } from '../mqtt/in-process/messages.ts'
+import { nodeUnavailable } from '../mqtt/in-process/ordered-publisher.ts'
+import { describeReason } from '../mqtt/bridges/remote-error.ts'
+import { sources } from '../mqtt/publish-origin.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
-import type { MqttOptions } from '../mqtt/mqtt-services.ts'
 import { reason } from '../mqtt/reason-codes.ts'
 import { isMalformedFilter, parseFilter } from '../mqtt/session/shared-filter.ts'
 import { HandlerSubscription, type SubscriptionPorts } from './handler-subscription.ts'
@@ -17,30 +19,22 @@ interface MessagingPorts extends Pick<SubscriptionPorts, 'clock' | 'random' | 'l
 const STOPPED = 'it has been stopped'
 const FILTER_BYTES_MAX = 65_535
 
-const REFUSALS: Readonly<Record<number, string>> = {
-  [reason.topicNameInvalid]: '0x90 Topic name invalid: the queue does not exist; create it first',
-  [reason.quotaExceeded]:
-    '0x97 Quota exceeded: the queue or the store of retained messages is full; retry later',
-}
+const EMBEDDED = { source: sources.embedded }
 
-/**
- * Implements `Messaging` with in-process MQTT clients, created on demand: one for all publishes, and one per
- * subscription, because a subscription stops reading its connection while messages wait for its handler.
- */
+type Broker = Pick<MqttBroker, 'sessions' | 'slow' | 'ingress' | 'publications' | 'timeline'>
+
+/** Each subscription has an in-process client of its own, because it stops reading while messages wait for its handler. */
 export class NodeMessaging implements Messaging {
   readonly #ports: SubscriptionPorts
-  readonly #encoder: MessageEncoder
+  readonly #broker: Broker
   /** Resolves when the node is ready or stopped. */
   readonly #started = Promise.withResolvers<void>()
   readonly #subscriptions = new Set<HandlerSubscription>()
-  #publisher: InProcessClient | undefined
+  #publisher: LocalPublisher | undefined
   #isClosed = false
 
-  constructor(
-    { sessions, slow }: Pick<MqttBroker, 'sessions' | 'slow'>,
-    { ready, ...ports }: MessagingPorts,
-    options: MqttOptions,
-  ) {
+  constructor(broker: Broker, { ready, ...ports }: MessagingPorts) {
+    const { sessions, slow } = broker
     this.#ports = {
       ...ports,
       accept: stream => sessions.accept(stream),
@@ -50,18 +44,21 @@ export class NodeMessaging implements Messaging {
         if (session !== undefined) slow.timeOut(session)
       },
     }
-    this.#encoder = new MessageEncoder(options)
+    this.#broker = broker
     void ready.then(this.#started.resolve)
   }
 
   async publish(message: OutgoingMessage): Promise<void> {
-    const encoded = this.#encoder.encode(message)
+    const { ingress, publications, timeline } = this.#broker
+    const publication = publicationOf(message, timeline.now())
+    const fault = ingress.validate(EMBEDDED, publication)
+    if (fault !== undefined) throw errorOf(fault)
     await this.#started.promise
     if (this.#isClosed) throw nodeUnavailable(STOPPED)
-    if (this.#publisher?.isClosed !== false) this.#publisher = new InProcessClient(this.#ports)
-    const reasonCode = await this.#publisher.publish(encoded)
-    if (reasonCode < reason.unspecifiedError) return
-    const detail = REFUSALS[reasonCode] ?? `reason code 0x${reasonCode.toString(16)}`
+    if (this.#publisher?.isClosed !== false) this.#publisher = publications.open(sources.embedded)
+    const refusal = await this.#publisher.publish(publication)
+    if (refusal === undefined) return
+    const detail = `${describeReason(refusal.reasonCode)}: ${refusal.detail}`
     throw new GrapevineError('MESSAGE_REFUSED', `the broker refused the message with ${detail}`)
   }
 
@@ -98,9 +95,16 @@ export class NodeMessaging implements Messaging {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#started.resolve()
-    const clients = [this.#publisher, ...this.#subscriptions]
-    await Promise.all(clients.map(async client => client?.close(STOPPED)))
+    this.#publisher?.close(STOPPED)
+    await Promise.all([...this.#subscriptions].map(subscription => subscription.close(STOPPED)))
   }
+}
+
+function errorOf({ reasonCode, detail }: Refusal): GrapevineError {
+  const isTopicFault = reasonCode === reason.topicNameInvalid || reasonCode === reason.notAuthorized
+  return isTopicFault
+    ? new GrapevineError('TOPIC_INVALID', `cannot publish: ${detail}`)
+    : invalidMessage(detail)
 }
 
 /** Returns why the filter is malformed, or undefined. The broker would close the connection for such a filter. */

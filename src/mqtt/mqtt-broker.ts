@@ -25,6 +25,7 @@ import { SlowSubscribers } from './session/slow-subscribers.ts'
 import { SysTopics } from './sys-topics.ts'
 import { PublishDecoder } from './wire/publish-decoder.ts'
 import { PublishEncoder } from './wire/publish-encoder.ts'
+import { PublishIngress } from './publish-ingress.ts'
 
 /** The MQTT layer's dependencies on the rest of the node. */
 export type MqttPorts = Pick<
@@ -61,6 +62,7 @@ const SWEEP_RETAINED_MS = 60_000
 export class MqttBroker {
   readonly sessions: SessionRegistry
   readonly retained: RetainedMessages
+  readonly ingress: PublishIngress
   readonly publications: OwnPublications
   /** Undefined unless `mqtt.presenceEvents` is set. */
   readonly presence: PresenceEvents | undefined
@@ -124,7 +126,29 @@ export class MqttBroker {
       stats,
       options,
     })
-    this.publications = new OwnPublications({ ...ports, retained: this.retained, options })
+    const { router, journal, queues } = ports
+    const { slow, retained } = this
+    const ingress = (this.ingress = new PublishIngress({
+      options,
+      stats,
+      router,
+      journal,
+      slow,
+      retained,
+      queues,
+    }))
+    this.publications = new OwnPublications({
+      ...shared,
+      options,
+      stats,
+      ingress,
+      scheduler: this.#scheduler,
+      phase: () => {
+        const { takesConnects, isDraining, connectionCount } = this.sessions
+        if (!takesConnects) return 'starting'
+        return isDraining && connectionCount === 0 ? 'drained' : 'serving'
+      },
+    })
     if (options.presenceEvents === true)
       this.presence = new PresenceEvents({
         ...ports,
@@ -133,6 +157,8 @@ export class MqttBroker {
       })
     this.sessions = new SessionRegistry({
       ...shared,
+      ingress,
+      publications: this.publications,
       presence: this.presence,
       options,
       stats,
@@ -210,6 +236,10 @@ export class MqttBroker {
     this.#sys = new SysTopics({ ...this.#ports, sessions, retained, stats }, version, sysIntervalMs)
   }
 
+  get timeline(): MqttPorts['timeline'] {
+    return this.#ports.timeline
+  }
+
   get access(): AccessPolicy {
     return this.#access.policy
   }
@@ -235,6 +265,7 @@ export class MqttBroker {
     this.presence?.stop()
     this.#retainedSweep.cancel()
     this.retained.stop()
+    this.publications.stop()
     this.sessions.stop()
     this.ended.summarize(true)
     this.#reader.stop()

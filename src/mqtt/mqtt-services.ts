@@ -18,7 +18,6 @@ import type {
 } from '../../core/ports/routing.ts'
 import type { SessionJournal } from '../../core/ports/storage/session-journal.ts'
 import type { SessionOwnership } from '../../core/ports/session-ownership.ts'
-import type { Publication } from '../../core/publication.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { BarrierLevel } from './connection/barrier-level.ts'
 import type { BufferPool } from './connection/buffer-pool.ts'
@@ -139,7 +138,7 @@ export interface MqttStats {
   publishersSlowed: number
   /** PUBLISH packets refused or dropped for exceeding the publish rate limit. */
   publishesOverLimit: number
-  /** MQTT 5 PUBLISH packets to a durable queue's topic that were refused because the queue was full or did not exist. */
+  /** Messages to a durable queue's topic that were refused because the queue was full or did not exist. */
   publishesUnqueued: number
   /** PUBLISH packets to reserved `$SYS` topics or denied by the ACL, and wills that it denies at CONNECT or when they are due. */
   publishesDenied: number
@@ -170,8 +169,6 @@ export interface MqttServices {
   readonly barrier: RouteBarrier
   readonly router: PublishRouter
   readonly forwarder: Pick<Forwarder, 'pendingForwardsOf' | 'whenFlushed'>
-  /** Stores retained messages; see `RetainedMessages.publish`. */
-  readonly retained: { publish(publication: Publication): boolean }
   /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
   readonly access: CurrentAccess

@@ -1,19 +1,17 @@
-/**
- * Publishes messages that do not arrive on a client connection, such as wills, presence events and messages from the
- * admin API.
- *
- * It validates nothing. Callers can wait until the journal has committed and, at QoS ≥ 1, each destination node, or the outbox for it, has
- * the message.
- */
-import type { Acceptance } from '../../core/ports/routing.ts'
+/** The ways to `PublishIngress` for messages that do not arrive on a connection. Each validates the message as its source requires. */
+import { inProcessId } from '../../core/in-process.ts'
+import type { LocalPublisher, Refusal } from '../../core/ports/local-publisher.ts'
+import type { Random } from '../../core/ports/random.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
-import { isQueueFilter } from '../../core/queue-names.ts'
-import type { MqttServices } from './mqtt-services.ts'
+import { OrderedPublisher, type PublisherServices } from './in-process/ordered-publisher.ts'
+import { PendingPublishes } from './in-process/pending-publishes.ts'
+import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
 
-const ignoredAcceptance: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }
+type OwnServices = PublisherServices & { readonly random: Random }
 
-type OwnServices = Pick<MqttServices, 'router' | 'retained' | 'options' | 'journal'>
+const BROKER: PublishOrigin = { source: sources.broker }
+const STOPPED = 'it has been stopped'
 
 /** Returns a message from the broker itself, without properties or expiry. */
 export function brokerMessage(topic: string, text: string, qos: QoS, retain: boolean): Publication {
@@ -23,82 +21,41 @@ export function brokerMessage(topic: string, text: string, qos: QoS, retain: boo
 
 export class OwnPublications {
   readonly #services: OwnServices
-  /** Acceptances to recheck after each journal commit. */
-  #uncommitted: ClusterAcceptance[] = []
+  readonly #open = new Set<LocalPublisher>()
+  #isStopped = false
 
   constructor(services: OwnServices) {
     this.#services = services
-    services.journal.onCommitted(() => {
-      if (this.#uncommitted.length > 0) this.#uncommitted = this.#uncommitted.filter(one => !one.check())
-    })
   }
 
-  /** Publishes without waiting for acceptance. */
-  publish(message: Publication, acceptance: Acceptance = ignoredAcceptance): void {
-    const { options, retained, router } = this.#services
-    if (message.retain && options.retainAvailable) retained.publish(message) // [MQTT-3.1.2-15]
-    router.publish(message, message.qos === 0 ? undefined : acceptance)
+  /** Publishes at once, without waiting for the message to be stored or accepted. */
+  publish(message: Publication, origin = BROKER): Refusal | undefined {
+    const { ingress } = this.#services
+    return ingress.validate(origin, message) ?? ingress.publish(origin, message)
   }
 
-  /**
-   * Resolves after the local commit and, at QoS ≥ 1, once each destination node, or the outbox for it, has the message. Resolves to false
-   * if the message was refused because its target queue is full or unknown.
-   */
-  publishAndWait(message: Publication): Promise<boolean> {
+  /** Publishes at once. Resolves when a client would be acknowledged, and at any QoS only after the journal has committed. */
+  publishAndWait(message: Publication, origin: PublishOrigin): Promise<Refusal | undefined> {
     return new Promise(resolve => {
-      const acceptance = new ClusterAcceptance(this.#services.journal, isQueueFilter(message.topic), resolve)
-      this.publish(message, acceptance)
-      if (!acceptance.routed()) this.#uncommitted.push(acceptance)
+      const refusal = this.#services.ingress.validate(origin, message)
+      if (refusal === undefined) new PendingPublishes(origin, this.#services).add(message, true, resolve)
+      else resolve(refusal)
     })
   }
-}
 
-/** Calls back once, after the peers have accepted and the journal has committed. */
-class ClusterAcceptance implements Acceptance {
-  readonly #journal: OwnServices['journal']
-  readonly #done: (isTaken: boolean) => void
-  readonly refuse: Acceptance['refuse']
-  #isRefused = false
-  #expected = 0
-  #sequence = 0
-  #isRouted = false
-  #isDone = false
-
-  constructor(journal: OwnServices['journal'], isRefusable: boolean, done: (isTaken: boolean) => void) {
-    this.#journal = journal
-    this.#done = done
-    if (isRefusable)
-      this.refuse = () => {
-        this.#isRefused = true
-      }
+  /** Returns a publisher for a stream of messages, with a client id of its own. The caller must close it. */
+  open(source: PublishSource): LocalPublisher {
+    const origin = { source, clientId: inProcessId(this.#services.random) }
+    const publisher: LocalPublisher = new OrderedPublisher(origin, this.#services, () =>
+      this.#open.delete(publisher),
+    )
+    this.#open.add(publisher)
+    if (this.#isStopped) publisher.close(STOPPED)
+    return publisher
   }
 
-  expect(): void {
-    this.#expected++
-  }
-
-  settle(): void {
-    this.#expected--
-    this.check()
-  }
-
-  requireCommitted(storeSequence: number): void {
-    this.#sequence = Math.max(this.#sequence, storeSequence)
-  }
-
-  /** Call once routing has finished. Returns true if the callback has run, so that no further `check` is needed. */
-  routed(): boolean {
-    this.#isRouted = true
-    // A retained message, even at QoS 0, has been appended to the journal by now.
-    this.#sequence = Math.max(this.#sequence, this.#journal.appended)
-    return this.check()
-  }
-
-  check(): boolean {
-    const isComplete = this.#isRouted && this.#expected === 0 && this.#journal.committed >= this.#sequence
-    if (!isComplete || this.#isDone) return this.#isDone
-    this.#isDone = true
-    this.#done(!this.#isRefused)
-    return true
+  stop(): void {
+    this.#isStopped = true
+    for (const publisher of this.#open) publisher.close(STOPPED)
   }
 }

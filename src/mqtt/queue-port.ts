@@ -1,27 +1,17 @@
 /** The interface through which connections, handlers and sessions use durable queues. `ClientQueues` implements it. */
 import type { ClientId, FencingToken } from '../../core/ids.ts'
-import type { Publication } from '../../core/publication.ts'
-import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
-import type { ClientConnection } from './connection/client-connection.ts'
 import type { ConnectionServices } from './connection/connection-services.ts'
 import { Session } from './session/session.ts'
 import type { RequestedSubscription, SubscribePacket } from './wire/control-decoder.ts'
+import type { QueueTopics } from './publish-ingress.ts'
 
-/** The PUBLISH handler calls this port only for topics that begin with `$`. */
-export interface QueuePort {
+export interface QueuePort extends QueueTopics {
   /** Called when another node owns the session. Returns true for a partition that must be kept until its messages have been moved. */
   disown(clientId: ClientId): boolean
   /** True while a partition is kept after `disown`. Claiming its name would replace it. */
   isDisowned(clientId: ClientId): boolean
   /** Creates a `QueueSession` if the id names a queue partition. Returns undefined for an ordinary client id. */
   createSession(...args: Parameters<typeof makeSession>): Session | undefined
-  /** Lets a full or unknown queue refuse the PUBLISH that `slot` acknowledges. */
-  allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void
-  /** Handles a PUBLISH to an ack topic, or refuses one to a connector's queue. Returns the reason code, or undefined to route it. */
-  acknowledge(
-    connection: ClientConnection,
-    message: Pick<Publication, 'topic' | 'properties'>,
-  ): number | undefined
   /** Returns the subscriptions in their stored form, with the requested group or offset appended to queue filters. */
   storedForm(packet: SubscribePacket): readonly RequestedSubscription[]
   /** Returns the SUBACK reason code for refusing a `$queue/…` or `$stream/…` subscription, or undefined to grant it. */

@@ -50,7 +50,7 @@ describe('messages in the admin API', () => {
     for (const [body, status, message] of [
       [{ topic: 'a/#' }, 400, /topic misuses a wildcard/],
       [{ topic: '' }, 400, /topic is empty/],
-      [{ topic: '$SYS/broker/uptime' }, 400, /belongs to the broker/],
+      [{ topic: '$SYS/broker/uptime' }, 400, /reserved for the broker/],
       [{ topic: 'a', payload: '#', encoding: 'base64' }, 400, /not valid base64/],
       [{ topic: 'a', qos: 3 }, 400, /"body\/qos must be one of 0, 1, 2"/],
       [{ topic: 'a', payload: 5, retained: true }, 400, /retained|payload/],

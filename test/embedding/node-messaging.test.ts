@@ -17,7 +17,7 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
     harness = new MqttHarness(options)
     logger = new MemoryLogger()
     const ports = { clock: harness.clock, random: new SeededRandom(3), logger, ready }
-    node = new NodeMessaging(harness.broker, ports, { ...defaultOptions, ...options })
+    node = new NodeMessaging(harness.broker, ports)
   }
   beforeEach(() => start())
 
@@ -112,13 +112,12 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
     await assert.rejects(publishAll(['a']), { code: 'NODE_UNAVAILABLE', message: /stopped/ })
   })
 
-  it('rejects the publishes in flight when the connection is closed, and connects again for the next one', async () => {
+  it('rejects the publishes in flight after a long suspension, and accepts new ones when it ends', async () => {
     await settled(publishAll(['connects']))
     harness.ownership.mayAct = false
     const publishes = numbers(40).map(payload => watch(publishAll([payload])))
     await harness.settle()
-    harness.broker.sessions.disconnectMatching(() => true)
-    await harness.settle()
+    await harness.clock.advance(defaultOptions.suspendHoldMs)
     assert.ok(publishes.every(({ state }) => state === 'NODE_UNAVAILABLE'))
     await assert.rejects(settled(publishAll(['refused'])), { code: 'NODE_UNAVAILABLE', message: /suspended/ })
     harness.ownership.mayAct = true

@@ -14,10 +14,18 @@ export interface OperatorMessage {
  * node has no route to it; with `retain`, the message is still retained on this node.
  *
  * With the other outcomes nothing was published. `not-serving`: the node is not serving or is suspended. `too-large`: above the size limit
- * for clients. `not-retained`: retained messages are disabled. `no-room`: no space for another retained message.
+ * for clients. `not-retained`: retained messages are disabled. `no-room`: no space for another retained message. `topicFault`: why the
+ * topic is invalid or reserved.
  */
 export type PublishOutcome =
-  'accepted' | 'under-way' | 'not-serving' | 'too-large' | 'not-retained' | 'no-room' | 'no-queue'
+  | 'accepted'
+  | 'under-way'
+  | 'not-serving'
+  | 'too-large'
+  | 'not-retained'
+  | 'no-room'
+  | 'no-queue'
+  | { readonly topicFault: string }
 
 export interface RetainedQuery {
   readonly filter: string

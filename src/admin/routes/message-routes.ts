@@ -7,7 +7,6 @@ import type {
 } from '../../../core/ports/operator/message-control.ts'
 import { limits } from '../../../core/limits.ts'
 import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
-import { isReservedTopic } from '../../../core/topic.ts'
 import {
   publishedSchema,
   publishRequestSchema,
@@ -28,7 +27,10 @@ interface TopicParameter {
 }
 
 const REFUSALS: Readonly<
-  Record<Exclude<PublishOutcome, 'accepted' | 'under-way'>, readonly [code: AdminErrorCode, message: string]>
+  Record<
+    Exclude<PublishOutcome, 'accepted' | 'under-way' | object>,
+    readonly [code: AdminErrorCode, message: string]
+  >
 > = {
   'not-serving': [
     'NOT_SERVING',
@@ -57,9 +59,8 @@ export function addMessageRoutes(
 ): void {
   const publish = async (reply: FastifyReply, message: OperatorMessage): Promise<FastifyReply> => {
     const { topic } = message
-    const fault = routing.topicFault(topic) ?? (isReservedTopic(topic) ? 'belongs to the broker' : undefined)
-    if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
     const outcome = await messages.publish(message)
+    if (typeof outcome === 'object') return sendError(reply, 'TOPIC_INVALID', outcome.topicFault)
     if (outcome === 'accepted' || outcome === 'under-way') {
       const accepted = outcome === 'accepted'
       return reply.code(accepted ? 200 : 202).send({ nodeId: nodeId(), topic, accepted })

@@ -1,28 +1,24 @@
 /**
- * Publishes a bridge's inbound messages in this cluster, through an in-process client.
+ * Publishes a bridge's inbound messages in this cluster.
  *
- * Invariant: messages are acknowledged to the remote broker in order of arrival, after the local PUBACK or a drop.
+ * Invariant: messages are acknowledged to the remote broker in order of arrival, once this cluster has accepted or dropped them.
  */
-import { isUtf8 } from 'node:buffer'
 import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { DriverContext, ImportCounters } from '../../../core/ports/connectors.ts'
-import type { Publication } from '../../../core/publication.ts'
-import { isReservedTopic, topicNameFault } from '../../../core/topic.ts'
-import { InProcessClient } from '../in-process/in-process-client.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import type { LocalPublisher, Refusal } from '../../../core/ports/local-publisher.ts'
+import { errorMessage } from '../../../core/errors.ts'
 import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'
-import { packetType } from '../wire/packet-types.ts'
-import { property, walkProperties } from '../wire/properties.ts'
-import { PublishEncoder } from '../wire/publish-encoder.ts'
-import { describeReason } from './remote-error.ts'
+import { refusals } from '../publish-refusals.ts'
 
 /** Backlog above which QoS 0 messages are dropped. Pausing reads instead would block the remote broker's PUBACKs. */
 const DROP_BYTES = 16 * 1024 * 1024
 /** Beyond this many waiting bytes, reading pauses. QoS 1 messages can get that far, as `DROP_BYTES` does not apply to them. */
 const PAUSE_BYTES = 64 * 1024 * 1024
-/** Estimated memory of a waiting message, in addition to its packet. */
+/** Estimated memory of a waiting message, in addition to its contents. */
 const OVERHEAD_BYTES = 500
 
 interface ImporterOwner {
@@ -37,8 +33,8 @@ interface ImporterOwner {
 export class BridgeImporter {
   readonly #context: DriverContext
   readonly #owner: ImporterOwner
-  readonly #local: InProcessClient
-  readonly #encoder = new PublishEncoder()
+  readonly #local: LocalPublisher
+  #isEnded = false
   readonly #dropped: ThrottledLog
   /** Resolves once the latest QoS 1 message has been handled. */
   #last: Promise<void> = Promise.resolve()
@@ -49,7 +45,7 @@ export class BridgeImporter {
   constructor(context: DriverContext, owner: ImporterOwner) {
     this.#context = context
     this.#owner = owner
-    this.#local = new InProcessClient(context, { onLost: error => owner.onLost(error.message) })
+    this.#local = context.openPublisher()
     this.#dropped = new ThrottledLog(context.clock, (detail, count) =>
       context.logger.warn('inbound messages of a bridge were dropped', {
         event: 'bridge.import-dropped',
@@ -60,7 +56,7 @@ export class BridgeImporter {
   }
 
   get connected(): Promise<void> {
-    return this.#local.connected
+    return this.#local.ready
   }
 
   get isClosed(): boolean {
@@ -91,67 +87,66 @@ export class BridgeImporter {
   /** `localTopic` is undefined if no inbound topic matches. */
   import(message: Publication, localTopic: string | undefined, acknowledge: () => void): void {
     const { qos } = message
-    const packet = this.#encode(message, localTopic)
-    if (typeof packet === 'string') return this.skip(acknowledge, describe(message, packet))
-    const byteCount = packet.bytes.length + OVERHEAD_BYTES
+    if (qos === 0 && this.#waitingBytes > DROP_BYTES)
+      return this.skip(acknowledge, describe(message, 'too many messages are waiting'))
+    if (localTopic === undefined) {
+      const fault = 'no inbound topic matches; the remote session has an older subscription'
+      return this.skip(acknowledge, describe(message, fault))
+    }
+    const local = this.#localCopy(message, localTopic)
+    const byteCount = queuedBytes(local) + OVERHEAD_BYTES
     this.#addWaiting(byteCount)
     if (message.retain) this.#waitingValues.set(localTopic, message)
     const previous = this.#last
-    const settled = this.#local.publish({ ...packet, qos }).then(
-      async first => {
-        const isRetainRefused = first === reason.quotaExceeded && message.retain
-        const code = isRetainRefused ? await this.#publishUnretained(message, localTopic) : first
+    const settled = this.#publish(local).then(
+      async refusal => {
         this.#addWaiting(-byteCount)
         if (this.#waitingValues.get(localTopic) === message) this.#waitingValues.delete(localTopic)
-        if (code === reason.quotaExceeded)
-          return this.#owner.onLost('this node lacks the disk space or memory for an inbound message')
-        if (code >= reason.unspecifiedError)
-          this.#drop(describe(message, `it was refused with ${describeReason(code)}`))
-        else this.#owner.counters.imported++
+        if (refusal?.reasonCode === reason.quotaExceeded && qos > 0)
+          return this.#lose('this node lacks the disk space or memory for an inbound message')
+        if (refusal === undefined) this.#owner.counters.imported++
+        else if (refusal !== refusals.reservedTopic) this.#drop(describe(message, refusal.detail))
+        else this.#drop(describe(message, 'the local topic is below $SYS; set a localPrefix'))
         // Keep PUBACKs in order [MQTT-4.6.0-2]: the PUBACK of a message dropped just before may not have been sent yet.
         if (qos > 0) await previous
         acknowledge()
       },
-      () => undefined, // the local connection was closed on purpose, or `onLost` reports its loss
+      (error: unknown) => this.#lose(errorMessage(error)),
     )
     if (qos > 0) this.#last = settled
   }
 
   close(): void {
-    void this.#local.close('the bridge has disconnected')
+    this.#isEnded = true
+    this.#local.close('the bridge has disconnected')
   }
 
-  /** A limit on retained messages is lasting, so waiting for space would block every other message. */
-  async #publishUnretained(message: Publication, localTopic: string | undefined): Promise<number> {
+  #lose(error: string): void {
+    if (this.#isEnded) return
+    this.close()
+    this.#owner.onLost(error)
+  }
+
+  async #publish(message: Publication): Promise<Refusal | undefined> {
+    const refusal = await this.#local.publish(message)
+    if (refusal !== refusals.retainedFull) return refusal
+    // A limit on retained messages is lasting, so waiting for space would block every other message.
     this.#dropped.note(describe(message, 'it was delivered but not retained, for lack of space'))
-    const packet = this.#encode({ ...message, retain: false }, localTopic)
-    if (typeof packet === 'string') return reason.quotaExceeded
-    return await this.#local.publish({ ...packet, qos: message.qos }).catch(() => reason.quotaExceeded)
+    return await this.#local.publish({ ...message, retain: false })
   }
 
-  /**
-   * Returns the local PUBLISH, or the reason to drop the message. An invalid PUBLISH could close the local and remote connections, and the
-   * remote broker would then resend a QoS 1 message endlessly.
-   */
-  #encode(
-    message: Publication,
-    topic: string | undefined,
-  ): { bytes: Buffer; packetIdOffset: number } | string {
-    const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#context.broker.options
-    if (message.qos === 0 && this.#waitingBytes > DROP_BYTES) return 'too many messages are waiting'
-    if (topic === undefined) return 'no inbound topic matches; the remote session has an older subscription'
-    const fault = topicNameFault(topic, topicLevelsMax)
-    if (fault !== undefined) return `the local topic ${fault}`
-    if (isReservedTopic(topic)) return 'the local topic is below $SYS; set a localPrefix'
-    if (declaresUtf8(message) && !isUtf8(message.payload))
-      return 'the payload is declared as UTF-8, but is not'
-    const local = { ...message, topic, properties: this.#owner.propertiesOf(message, topic) }
-    const byteCount = this.#encoder.measure(local, 5, message.qos)
-    if (byteCount > packetBytesMax) return `its ${byteCount} bytes exceed mqtt.packetBytesMax`
-    const bytes = Buffer.allocUnsafe(byteCount)
-    const retain = message.retain && retainAvailable
-    const nowMs = this.#context.clock.now()
-    return { bytes, packetIdOffset: this.#encoder.write(bytes, 0, local, 5, message.qos, retain, nowMs) }
+  #localCopy(message: Publication, topic: string): Publication {
+    const { clock, broker } = this.#context
+    const { expiresAtMs } = message
+    return {
+      ...message,
+      topic,
+      payload: Buffer.from(message.payload),
+      retain: message.retain && broker.options.retainAvailable,
+      properties: this.#owner.propertiesOf(message, topic),
+      // The remote client measures expiry on the clock, and the broker on its timeline.
+      expiresAtMs: expiresAtMs === undefined ? undefined : expiresAtMs - clock.now() + broker.timeline.now(),
+    }
   }
 
   #addWaiting(byteCount: number): void {
@@ -167,12 +162,4 @@ export class BridgeImporter {
 
 function describe({ topic }: Publication, fault: string): string {
   return `${printable(topic, limits.loggedNameLengthMax)}: ${fault}`
-}
-
-function declaresUtf8({ properties = new Uint8Array(0) }: Publication): boolean {
-  let isDeclared = false
-  walkProperties(properties, 0, properties.length, packetType.publish, (id, bytes, _start, valueStart) => {
-    if (id === property.payloadFormatIndicator) isDeclared = bytes[valueStart] === 1
-  })
-  return isDeclared
 }

@@ -1,9 +1,7 @@
 /** Publishes a bridge's state as a retained message: `1` while it is connected, and `0` otherwise. On the remote broker, `0` is its will. */
 import type { DriverContext } from '../../../core/ports/connectors.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { InProcessClient } from '../in-process/in-process-client.ts'
 import { brokerMessage } from '../own-publications.ts'
-import { PublishEncoder } from '../wire/publish-encoder.ts'
 import { encodePath } from './loop-marker.ts'
 import type { RemoteClient, RemoteOptions } from './remote-client.ts'
 
@@ -53,12 +51,9 @@ export class BridgeNotifier {
   }
 
   async #publish(message: Publication): Promise<void> {
-    const encoder = new PublishEncoder()
-    const bytes = Buffer.allocUnsafe(encoder.measure(message, 5, 1))
-    const packetIdOffset = encoder.write(bytes, 0, message, 5, 1, message.retain, 0)
-    const local = new InProcessClient(this.#context)
+    const local = this.#context.openPublisher()
     // This fails only on a node that is stopping. The partition's next owner begins by publishing `0`.
-    await local.publish({ bytes, packetIdOffset, qos: 1 }).catch(() => undefined)
-    void local.close('the state has been published')
+    await local.publish(message).catch(() => undefined)
+    local.close('the state has been published')
   }
 }

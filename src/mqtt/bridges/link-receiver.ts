@@ -7,6 +7,7 @@ import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
+import type { Refusal } from '../publish-refusals.ts'
 
 /** A retained timestamp further ahead of the local clock than this disconnects the sender, once its earlier messages are acknowledged. */
 const CLOCK_WAIT_MS_MAX = 5000
@@ -40,29 +41,17 @@ export class LinkReceiver {
     return 'retry'
   }
 
-  /** Routes a message that has a link header. Returns false if it has none. */
-  route(received: Publication, slot: AcknowledgementSlot): boolean {
+  /** Publishes a message with the QoS and the retained timestamp from its link header, if it has one. */
+  publish(received: Publication, slot: AcknowledgementSlot): Refusal | undefined {
+    const connection = this.#connection
+    const { ingress } = connection.services
     const header = splitHeader(received.properties)
-    if (header === undefined) return false
-    const { retained, router, journal } = this.#connection.services
-    const { qos, properties, isResync } = header
-    const plain = { ...received, qos, properties, retain: false }
-    const entry =
-      received.retain && header.stamp !== undefined
-        ? { ...plain, retain: true, stamp: header.stamp }
-        : undefined
-    const hasRoom =
-      entry !== undefined && retained.hasRoomFor(entry.topic, entry.payload.length, properties?.length)
-    if (entry !== undefined && !hasRoom) retained.limits.report(entry.topic)
-    const isNewer = hasRoom && retained.apply(entry)
-    if (entry !== undefined) slot.requireCommitted(journal.appended)
-    if (isResync && !isNewer) return true
-    // Outside a resync, a superseded message still reaches the subscribers, but not as the topic's retained value.
-    const current = retained.entryOf(plain.topic)?.stamp
-    const isCurrent =
-      entry !== undefined && current?.time === entry.stamp.time && current.origin === entry.stamp.origin
-    router.publish(isCurrent ? entry : plain, qos === 0 ? undefined : slot)
-    return true
+    if (header === undefined) return ingress.publish(connection, received, slot)
+    const { qos, properties, stamp, isResync } = header
+    if (received.retain && stamp !== undefined)
+      return ingress.publishStamped(connection, { ...received, qos, properties }, stamp, isResync, slot)
+    if (isResync) return undefined
+    return ingress.publish(connection, { ...received, qos, properties, retain: false }, slot)
   }
 
   /** Sends the interest summary, unless this connection already sent the same one or still has unsent output. */

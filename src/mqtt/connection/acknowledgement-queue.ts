@@ -8,6 +8,7 @@
  * PUBREL packets have an order of their own [MQTT-4.6.0-4]. They continue deliveries to the client, which must not wait for its publishes.
  */
 import type { Acceptance } from '../../../core/ports/routing.ts'
+import { limits } from '../../../core/limits.ts'
 import { packetType } from '../wire/packet-types.ts'
 
 const PUBACK = packetType.puback
@@ -18,6 +19,8 @@ interface AcknowledgementOwner {
   onSettled(): void
   /** Called when a slow subscriber starts or stops delaying a slot's acknowledgement. */
   onBackpressureChanged(): void
+  /** Called when a slot has been given an error code. */
+  onRefused?(slot: AcknowledgementSlot): void
 }
 
 /** The pending response to one packet. */
@@ -38,7 +41,7 @@ export class AcknowledgementSlot implements Acceptance {
   heldCount = 0
   /** True if a destination peer's forwarding queue is full, so that the publisher must pause. */
   isFull = false
-  /** Rejects a direct publish to a full or unknown queue. Set by `allowRefusal`, only for a non-retained MQTT 5 PUBLISH to a queue. */
+  /** Rejects a direct publish to a full or unknown queue. Set by `PublishIngress`. */
   refuse: Acceptance['refuse']
   /** Called after the response has been appended to the connection's output buffer. */
   afterwards: (() => void) | undefined
@@ -60,6 +63,11 @@ export class AcknowledgementSlot implements Acceptance {
   countPayload(byteCount: number): void {
     this.payloadBytes += byteCount
     this.#queue.payloadBytes += byteCount
+  }
+
+  fail(reasonCode: number): void {
+    this.reasonCode = reasonCode
+    this.#queue.owner.onRefused?.(this)
   }
 
   expect(): void {
@@ -125,6 +133,11 @@ export class AcknowledgementQueue {
   /** True if the connection can discard this queue: it is empty, and no call of a slot's `settle` or `releaseHold` is outstanding. */
   get isFinished(): boolean {
     return this.isEmpty && this.unsettledCount === 0 && this.heldCount === 0
+  }
+
+  /** True if a slow subscriber or a backlogged store is applying back-pressure to the publisher. */
+  isHeld(journal: { readonly isBacklogged: boolean }): boolean {
+    return this.heldCount > 0 || (this.payloadBytes >= limits.unacknowledgedBytesMax && journal.isBacklogged)
   }
 
   /** Appends a slot for the encoded response in `bytes`, or for an acknowledgement of `type`. */

@@ -33,6 +33,8 @@ import { acknowledgementBytes, writeAcknowledgement } from '../wire/acknowledgem
 import { responseTooLarge, encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
 import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
 import { ANY_PACKET_BYTES, packetType, type PacketFault, type ProtocolVersion } from '../wire/packet-types.ts'
+import { sources, type PublishOrigin, type PublishSource } from '../publish-origin.ts'
+import { endRefusedExchange } from '../handlers/refused-exchange.ts'
 
 export type ConnectionState = 'new' | 'authenticating' | 'claiming' | 'connected' | 'closed'
 
@@ -68,7 +70,9 @@ const SHUTDOWN_REASONS: readonly number[] = [
   reason.serverMoved,
 ]
 
-export class ClientConnection implements ByteStreamListener, PacketSink, Flushable, PacketOutput {
+export class ClientConnection
+  implements ByteStreamListener, PacketSink, Flushable, PacketOutput, PublishOrigin
+{
   readonly stream: ByteStream
   readonly services: ConnectionServices
   /** The name of the `mqtt.listeners` entry that accepted the connection; undefined for standard listeners and in-process clients. */
@@ -147,10 +151,16 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
 
   /** True if a slow subscriber or a backlogged store is applying back-pressure to this publisher. */
   get isHeld(): boolean {
-    const queue = this.#acknowledgements
-    if (queue === undefined) return false
-    if (queue.heldCount > 0) return true
-    return queue.payloadBytes >= limits.unacknowledgedBytesMax && this.services.journal.isBacklogged
+    return this.#acknowledgements?.isHeld(this.services.journal) === true
+  }
+
+  get source(): PublishSource {
+    if (this.version < 5) return sources.mqtt3Client
+    return this.link === undefined ? sources.client : sources.link
+  }
+
+  get rights(): PublishOrigin['rights'] {
+    return this.session?.rights
   }
 
   get isHeldBySubscriber(): boolean {
@@ -517,6 +527,10 @@ export class ClientConnection implements ByteStreamListener, PacketSink, Flushab
   onSettled(): void {
     if (this.state !== 'closed') this.#mark()
     else if (this.#acknowledgements?.unsettledCount === 0) this.session?.publications.settled(this)
+  }
+
+  onRefused(slot: AcknowledgementSlot): void {
+    endRefusedExchange(this, slot)
   }
 
   onBackpressureChanged(): void {

@@ -8,10 +8,14 @@ import type { ClientConnection } from './client-connection.ts'
 import type { ConnectLimits } from './connect-limits.ts'
 import type { ConnectRequest } from './connect-request.ts'
 import type { RefusedRequests } from './refused-requests.ts'
+import type { PublishIngress } from '../publish-ingress.ts'
+import type { OwnPublications } from '../own-publications.ts'
 
 /** The shared MQTT services, plus further ones that connections and packet handlers use. */
 export interface ConnectionServices extends MqttServices {
   readonly sessions: SessionsForConnections
+  readonly ingress: PublishIngress
+  readonly publications: OwnPublications
   readonly connectLimits: ConnectLimits
   readonly retained: RetainedMessages
   readonly refused: RefusedRequests

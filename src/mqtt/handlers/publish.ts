@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer'
-import { isInProcessId } from '../../../core/in-process.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { isReservedTopic, type TopicFault } from '../../../core/topic.ts'
+import type { TopicFault } from '../../../core/topic.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import type { ClientConnection } from '../connection/client-connection.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
@@ -10,9 +9,7 @@ import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
-import { endRefusedExchange } from './refused-exchange.ts'
-
-const DOLLAR = 0x24
+import { refusals, type Refusal } from '../publish-refusals.ts'
 
 /**
  * Handles PUBLISH:
@@ -20,7 +17,7 @@ const DOLLAR = 0x24
  * 1. Decodes the packet in place and resolves its topic alias.
  * 2. Refuses a message that the client may not publish (`refusalOf`). QoS 1 and 2 may have to wait (`holdOf`).
  * 3. Opens a slot for the PUBACK or PUBREC (`takeAcknowledged`) and detects QoS 2 duplicates.
- * 4. Retains the message if requested. `MeshRouter.publish` routes it to local sessions and subscribed nodes.
+ * 4. `PublishIngress.publish` retains the message and routes it to local sessions and subscribed nodes.
  * 5. Acknowledges only after the journal has committed and those nodes have accepted, or their outboxes hold the message
  *    (acknowledgement-queue.ts).
  */
@@ -46,11 +43,10 @@ export function handlePublish(
   }
   const refusal = refusalOf(connection, topic)
   if (decoder.qos === 0) {
-    if (refusal === reason.payloadFormatInvalid)
-      return { reasonCode: refusal, detail: 'the payload is not UTF-8' }
+    if (refusal === refusals.notUtf8) return refusal
     services.stats.publishesReceived++
     services.stats.payloadBytesReceived += decoder.payloadEnd - decoder.payloadStart
-    if (refusal === 0) routeUnacknowledged(connection, topic, start, bodyStart)
+    if (refusal === undefined) routeUnacknowledged(connection, topic, start, bodyStart)
   } else {
     const hold = holdOf(connection) ?? connection.link?.hold()
     if (hold !== undefined) return hold
@@ -86,23 +82,19 @@ function resolveAlias(connection: ClientConnection, topicAlias: number): string 
   return topic
 }
 
-/** Returns the reason code for refusing the message, or 0 to route it. */
-function refusalOf(connection: ClientConnection, topic: string): number {
+function refusalOf(connection: ClientConnection, topic: string): Refusal | undefined {
   const { services, session, throttle } = connection
-  const { decoder, stats } = services
-  if (decoder.isUtf8Payload && !isUtf8(decoder.payload)) return reason.payloadFormatInvalid
-  const isForbidden =
-    (topic.charCodeAt(0) === DOLLAR && isReservedTopic(topic)) ||
-    session?.rights.mayWrite(topic, decoder.qos, decoder.retain) === false
-  if (isForbidden) {
-    stats.publishesDenied++
+  const { decoder } = services
+  if (decoder.isUtf8Payload && !isUtf8(decoder.payload)) return refusals.notUtf8
+  const refusal = services.ingress.admit(connection, topic, decoder.qos, decoder.retain)
+  if (refusal !== undefined) {
     services.refused.publication(connection, topic)
-    return reason.notAuthorized
+    return refusal
   }
-  if (throttle?.isRefusing !== true || isRetransmission(decoder, session)) return 0
-  stats.publishesOverLimit++
+  if (throttle?.isRefusing !== true || isRetransmission(decoder, session)) return undefined
+  services.stats.publishesOverLimit++
   throttle.exceeded()
-  return reason.quotaExceeded
+  return refusals.overRateLimit
 }
 
 /** True if the packet retransmits a QoS 2 message that was already received. */
@@ -142,99 +134,81 @@ function routeUnacknowledged(
   const { services, session, version } = connection
   const { decoder } = services
   const { bytes, payloadStart, payloadEnd, properties } = decoder
-  if (
-    topic.charCodeAt(0) === DOLLAR &&
-    services.queues?.acknowledge(connection, { topic, properties }) !== undefined
-  )
-    return
-  if (decoder.isPlain && !isPadded(bytes, start, bodyStart)) {
-    const publisher = session?.clientId ?? ''
-    services.router.publish(
-      new PlainPublication(topic, publisher, bytes, start, payloadStart, payloadEnd, version === 5),
-      undefined,
-    )
-    return
-  }
-  const publication = publicationOf(connection, topic, decoder.payload, decoder.properties)
-  if (publication.retain) services.retained.publish(publication)
-  services.router.publish(publication, undefined)
+  const publication =
+    decoder.isPlain && !isPadded(bytes, start, bodyStart)
+      ? new PlainPublication(
+          topic,
+          session?.clientId ?? '',
+          bytes,
+          start,
+          payloadStart,
+          payloadEnd,
+          version === 5,
+        )
+      : publicationOf(connection, topic, decoder.payload, properties)
+  services.ingress.publish(connection, publication, undefined)
 }
 
 /** Handles a QoS ≥ 1 message. Returns true if a destination peer's queue is full, so reading must pause. */
-function takeAcknowledged(connection: ClientConnection, topic: string, refusal: number): boolean {
-  const { services, session } = connection
-  const { decoder, journal, slow } = services
+function takeAcknowledged(
+  connection: ClientConnection,
+  topic: string,
+  refusal: Refusal | undefined,
+): boolean {
+  const { decoder } = connection.services
   const { packetId, qos, properties } = decoder
   const slot = connection.openSlot(qos === 1 ? packetType.puback : packetType.pubrec, packetId)
   slot.countPayload(decoder.payloadEnd - decoder.payloadStart)
-  if (topic.charCodeAt(0) === DOLLAR) services.queues?.allowRefusal(connection, topic, slot)
-  if (refusal !== 0 || isRetainRefused(connection, topic)) {
-    slot.reasonCode = refusal || reason.quotaExceeded
-  } else if (qos === 1) {
+  if (refusal === undefined) {
     // Copy the payload, so that a queued message does not keep the whole network chunk alive.
     const payload = decoder.copyPayload()
-    route(connection, publicationOf(connection, topic, payload, properties && Buffer.from(properties)), slot)
-  } else {
-    connection.openReceives = (connection.openReceives ?? new Set()).add(packetId)
-    const payload = decoder.copyPayload()
     const publication = publicationOf(connection, topic, payload, properties && Buffer.from(properties))
-    // The packet identifier and every local recipient's copy of the message must be committed atomically.
-    const receipt = session?.publications.receipt(packetId)
-    if (receipt === undefined) {
-      // Forward only after the local commit; otherwise a resend after a crash would reach peers under a new id.
-      if (session?.isJournaled === true) slot.sendAfter = Infinity
-      journal.atomically(() => {
-        route(connection, publication, slot)
-        if (slot.reasonCode === 0) session?.publications.receive(packetId, publication.id, slot)
-      })
-      if (session?.isJournaled === true) slot.sendAfter = journal.appended
-    } else if (receipt.id !== undefined && receipt.acceptance.outstanding > 0) {
-      // A duplicate [MQTT-4.3.3-10]. Route it again, as peers may have missed it; they deduplicate by id.
-      const { id, isFromElsewhere = false } = receipt
-      if (session?.isJournaled === true) slot.sendAfter = journal.appended
-      journal.atomically(() => {
-        services.router.repeat({ ...publication, id }, slot, isFromElsewhere)
-        session?.publications.receive(packetId, id, slot)
-      })
-    }
-    slot.requireCommitted(session?.isJournaled === true ? journal.appended : 0)
-  }
-  if (slot.reasonCode !== 0) endRefusedExchange(connection, slot)
-  if (slow.isDue) slow.hold(slot, session)
+    if (qos === 1) route(connection, publication, slot)
+    else routeExactlyOnce(connection, publication, slot)
+  } else slot.fail(refusal.reasonCode)
   connection.slotReady()
   return slot.isFull
 }
 
-/**
- * True if a retained publish must be refused: it exceeds the node's capacity, or a limit would leave its topic with an older message. A
- * QoS 2 retransmission is never refused. MQTT 3 has no way to refuse, so its message is routed without being retained.
- */
-function isRetainRefused({ version, services, session, link }: ClientConnection, topic: string): boolean {
-  const { decoder, retained } = services
-  if (!decoder.retain || version < 5 || isRetransmission(decoder, session)) return false
-  const payloadBytes = decoder.payloadEnd - decoder.payloadStart
-  if (retained.limits.exceedsCapacity(topic, payloadBytes)) return true
-  // Links and bridges retry a refused message, which would hold up all others until an operator raises the limit.
-  if (link !== undefined || isInProcessId(session?.clientId ?? '')) return false
-  if (!retained.limits.blocksUpdate(topic, payloadBytes, decoder.properties?.length ?? 0)) return false
-  retained.limits.report(topic)
-  return true
+/** Routes a QoS 2 message. Its packet identifier and every local recipient's copy are committed atomically. */
+function routeExactlyOnce(
+  connection: ClientConnection,
+  publication: Publication,
+  slot: AcknowledgementSlot,
+): void {
+  const { services, session } = connection
+  if (session === undefined) return
+  const { journal, ingress } = services
+  const { packetId } = slot
+  connection.openReceives = (connection.openReceives ?? new Set()).add(packetId)
+  const receipt = session.publications.receipt(packetId)
+  if (receipt === undefined) {
+    // Forward only after the local commit; otherwise a resend after a crash would reach peers under a new id.
+    if (session.isJournaled) slot.sendAfter = Infinity
+    journal.atomically(() => {
+      route(connection, publication, slot)
+      if (slot.reasonCode === 0) session.publications.receive(packetId, publication.id, slot)
+    })
+    if (session.isJournaled) slot.sendAfter = journal.appended
+  } else if (receipt.id !== undefined && receipt.acceptance.outstanding > 0) {
+    // A duplicate [MQTT-4.3.3-10] that some peers have not accepted yet.
+    const { id, isFromElsewhere = false } = receipt
+    if (session.isJournaled) slot.sendAfter = journal.appended
+    journal.atomically(() => {
+      ingress.repeat(connection, { ...publication, id }, slot, isFromElsewhere)
+      session.publications.receive(packetId, id, slot)
+    })
+  }
+  if (session.isJournaled) slot.requireCommitted(journal.appended)
 }
 
 function route(connection: ClientConnection, publication: Publication, slot: AcknowledgementSlot): void {
-  const { services } = connection
-  if (connection.link?.route(publication, slot) === true) return
-  const mayBeAck = publication.topic.charCodeAt(0) === DOLLAR
-  const reasonCode = mayBeAck ? services.queues?.acknowledge(connection, publication) : undefined
-  if (reasonCode !== undefined) {
-    slot.reasonCode = reasonCode
-    return
-  }
-  if (publication.retain) {
-    services.retained.publish(publication)
-    slot.requireCommitted(services.journal.appended)
-  }
-  services.router.publish(publication, slot)
+  const { link, services } = connection
+  const refusal =
+    link === undefined
+      ? services.ingress.publish(connection, publication, slot)
+      : link.publish(publication, slot)
+  if (refusal !== undefined) slot.fail(refusal.reasonCode)
 }
 
 function publicationOf(

@@ -1,5 +1,5 @@
 /**
- * An MQTT 5 client that runs in the broker's process and connects over a `MemoryStream`.
+ * An MQTT 5 subscriber that runs in the broker's process and connects over a `MemoryStream`.
  *
  * Its packets take the same path as a network client's, so validation, lease checks, backpressure and acknowledgement guarantees all
  * apply. The broker trusts it: authentication, ACLs, the ban check at CONNECT and the rate and connection limits in `ClientLimits` do not
@@ -7,16 +7,17 @@
  */
 import { parser, type IPublishPacket, type Packet } from 'mqtt-packet'
 import generate from 'mqtt-packet/generate.js'
-import { GrapevineError } from '../../../core/errors.ts'
+import type { GrapevineError } from '../../../core/errors.ts'
 import type { ClientId } from '../../../core/ids.ts'
-import { IN_PROCESS_ID_PREFIX } from '../../../core/in-process.ts'
+import { inProcessId } from '../../../core/in-process.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { reason } from '../reason-codes.ts'
 import { MemoryStream } from './memory-stream.ts'
-import { receivedMessage, type EncodedMessage, type ReceivedMessage } from './messages.ts'
+import { receivedMessage, type ReceivedMessage } from './messages.ts'
+import { nodeUnavailable } from './ordered-publisher.ts'
 
 const PACKET_ID_MAX = 0xffff
 const VERSION_5 = { protocolVersion: 5 }
@@ -38,10 +39,6 @@ export interface InProcessListener {
 /** The pending response to a request; it resolves with the broker's reason code. */
 type Response = PromiseWithResolvers<number>
 
-interface QueuedPublish extends EncodedMessage {
-  readonly response: Response
-}
-
 export class InProcessClient {
   readonly clientId: ClientId
   /** Resolves on a successful CONNACK. Rejects with NODE_UNAVAILABLE if the connection is refused or ends first. */
@@ -50,23 +47,15 @@ export class InProcessClient {
   readonly #listener: InProcessListener
   readonly #connack = Promise.withResolvers<void>()
   readonly #closed = Promise.withResolvers<void>()
-  /** The broker's Receive Maximum; 0 until CONNACK. */
-  #inflightMax = 0
   /** Requests that await a response, by packet identifier. */
   readonly #inflight = new Map<number, Response>()
   #lastPacketId = 0
-  /** Publishes that wait for flow control, from index `#queueStart` on. */
-  #queue: QueuedPublish[] = []
-  #queueStart = 0
-  /** QoS 0 publishes that the broker has not read yet. */
-  #unread: Response[] = []
-  #isWritable = true
   #error: GrapevineError | undefined
 
   constructor(ports: InProcessPorts, listener: InProcessListener = {}) {
-    this.clientId = IN_PROCESS_ID_PREFIX + Buffer.from(ports.random.bytes(12)).toString('hex')
+    this.clientId = inProcessId(ports.random)
     this.connected = this.#connack.promise
-    this.connected.catch(() => undefined) // publishes report the failure themselves
+    this.connected.catch(() => undefined) // `subscribe` reports the failure too
     this.#listener = listener
     const [own, brokers] = MemoryStream.pair(ports.clock)
     this.#stream = own
@@ -74,7 +63,7 @@ export class InProcessClient {
     packets.on('error', (error: Error) => this.#lose(error.message))
     own.listen({
       onData: chunk => void packets.parse(chunk as Buffer),
-      onDrain: () => this.#onDrain(),
+      onDrain: () => undefined,
       onClose: () => {
         this.#lose('the broker closed the connection')
         this.#closed.resolve()
@@ -86,18 +75,6 @@ export class InProcessClient {
 
   get isClosed(): boolean {
     return this.#error !== undefined
-  }
-
-  /**
-   * Sends messages in call order, as flow control allows. Resolves with the reason code of PUBACK, PUBCOMP or a failed PUBREC; at QoS 0,
-   * with 0 once the broker has read the packet. Rejects with NODE_UNAVAILABLE if the connection ends first.
-   */
-  publish(message: EncodedMessage): Promise<number> {
-    if (this.#error !== undefined) return Promise.reject(this.#error)
-    const response = Promise.withResolvers<number>()
-    this.#queue.push({ ...message, response })
-    this.#sendQueued()
-    return response.promise
   }
 
   /** Resolves with the reason code of SUBACK. A malformed filter closes the connection. */
@@ -135,18 +112,9 @@ export class InProcessClient {
     switch (packet.cmd) {
       case 'connack':
         if (packet.reasonCode !== reason.success) return this.#lose(packet.properties?.reasonString)
-        this.#inflightMax = packet.properties?.receiveMaximum ?? PACKET_ID_MAX
-        this.#connack.resolve()
-        return this.#sendQueued()
+        return this.#connack.resolve()
       case 'publish':
         return this.#onPublish(packet)
-      case 'pubrec':
-        if ((packet.reasonCode ?? 0) < reason.unspecifiedError)
-          return this.#send({ cmd: 'pubrel', messageId })
-        return this.#settle(messageId, packet.reasonCode)
-      case 'puback':
-      case 'pubcomp':
-        return this.#settle(messageId, packet.reasonCode)
       case 'pubrel':
         return this.#send({ cmd: 'pubcomp', messageId })
       case 'suback':
@@ -163,27 +131,6 @@ export class InProcessClient {
     })
   }
 
-  #onDrain(): void {
-    for (const response of this.#unread.splice(0)) response.resolve(reason.success)
-    this.#isWritable = true
-    this.#sendQueued()
-  }
-
-  #sendQueued(): void {
-    while (this.#isWritable && this.#inflight.size < this.#inflightMax) {
-      const next = this.#queue[this.#queueStart]
-      if (next === undefined) break
-      this.#queueStart++
-      if (next.qos === 0) this.#unread.push(next.response)
-      else next.bytes.writeUInt16BE(this.#track(next.response), next.packetIdOffset)
-      this.#isWritable = this.#stream.write(next.bytes)
-    }
-    // Remove sent entries in bulk, because `shift` would copy a long queue for every message.
-    if (this.#queueStart * 2 <= this.#queue.length) return
-    this.#queue = this.#queue.slice(this.#queueStart)
-    this.#queueStart = 0
-  }
-
   /** Registers the request under a free packet identifier, which it returns. */
   #track(response: Response): number {
     do this.#lastPacketId = (this.#lastPacketId % PACKET_ID_MAX) + 1
@@ -192,10 +139,9 @@ export class InProcessClient {
     return this.#lastPacketId
   }
 
-  #settle(packetId: number, reasonCode: number = reason.success): void {
+  #settle(packetId: number, reasonCode: number): void {
     this.#inflight.get(packetId)?.resolve(reasonCode)
     this.#inflight.delete(packetId)
-    this.#sendQueued()
   }
 
   #send(packet: Packet): void {
@@ -213,15 +159,8 @@ export class InProcessClient {
     const error = (this.#error ??= nodeUnavailable(detail))
     this.#stream.end()
     this.#connack.reject(error)
-    const queued = this.#queue.map(({ response }) => response)
-    for (const response of [...this.#inflight.values(), ...this.#unread, ...queued]) response.reject(error)
+    for (const response of this.#inflight.values()) response.reject(error)
     this.#inflight.clear()
-    this.#unread = []
-    this.#queue = []
     return error
   }
-}
-
-export function nodeUnavailable(detail: string): GrapevineError {
-  return new GrapevineError('NODE_UNAVAILABLE', `the node cannot serve this request: ${detail}`)
 }

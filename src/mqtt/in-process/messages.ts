@@ -1,12 +1,10 @@
-/** The messages of in-process clients, and their conversion to and from PUBLISH packets. */
-import { isUtf8 } from 'node:buffer'
+/** The messages of the embedding API, and their conversion to and from the broker’s types. */
 import type { IPublishPacket } from 'mqtt-packet'
 import generate from 'mqtt-packet/generate.js'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { isReservedTopic, topicNameFault } from '../../../core/topic.ts'
-import type { MqttOptions } from '../mqtt-services.ts'
-import { readVarint, uint16 } from '../wire/properties.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { readVarint } from '../wire/properties.ts'
 import { PublishDecoder } from '../wire/publish-decoder.ts'
 import { asBuffer } from '../wire/utf8.ts'
 
@@ -43,50 +41,27 @@ export interface ReceivedMessage {
   readonly properties: MessageProperties
 }
 
-/** A valid PUBLISH packet. At QoS 1 and 2, the sender must still write the packet id at `packetIdOffset`. */
-export interface EncodedMessage {
-  readonly bytes: Buffer
-  readonly qos: QoS
-  readonly packetIdOffset: number
-}
+const decoder = new PublishDecoder(1)
 
-type MessageLimits = Pick<MqttOptions, 'topicLevelsMax' | 'packetBytesMax' | 'retainAvailable'>
-
-/** Validates and encodes messages. An invalid one could make the broker close the connection, failing every pending publish. */
-export class MessageEncoder {
-  readonly #limits: MessageLimits
-  readonly #decoder: PublishDecoder
-
-  constructor(limits: MessageLimits) {
-    this.#limits = limits
-    this.#decoder = new PublishDecoder(limits.topicLevelsMax)
-  }
-
-  /** Encodes a copy of the message. Throws TOPIC_INVALID or MESSAGE_INVALID; checks types for JavaScript callers. */
-  encode(message: OutgoingMessage): EncodedMessage {
-    if (typeof message?.topic !== 'string')
-      throw invalid('expected an object such as { topic: "a/b", payload: "text" }')
-    const { topic, payload, qos = 0, retain = false } = message
-    const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#limits
-    const topicFault = isReservedTopic(topic)
-      ? 'is below $SYS, which is reserved for the broker'
-      : topicNameFault(topic, topicLevelsMax)
-    if (topicFault !== undefined)
-      throw new GrapevineError('TOPIC_INVALID', `cannot publish: the topic ${topicFault}`)
-    if (typeof payload !== 'string' && !(payload instanceof Uint8Array))
-      throw invalid('the payload must be a string or a Buffer; use JSON.stringify for an object')
-    if (![0, 1, 2].includes(qos)) throw invalid('qos must be 0, 1 or 2')
-    if (typeof retain !== 'boolean') throw invalid('retain must be true or false')
-    if (retain && !retainAvailable) throw invalid('retained messages are disabled (mqtt.retainAvailable)')
-    const bytes = encodePacket({ ...message, qos, retain })
-    if (bytes.length > packetBytesMax)
-      throw invalid(`its ${bytes.length} bytes exceed the limit of ${packetBytesMax} (mqtt.packetBytesMax)`)
-    const [, bodyStart = 0] = readVarint(bytes, 1, bytes.length) ?? []
-    const fault = this.#decoder.decode(bytes, 0, bodyStart, bytes.length, 5)
-    if (fault !== undefined) throw invalid(fault.detail)
-    if (this.#decoder.isUtf8Payload && !isUtf8(this.#decoder.payload))
-      throw invalid('payloadFormatIndicator is set, but the payload is not UTF-8')
-    return { bytes, qos, packetIdOffset: bodyStart + 2 + uint16(bytes, bodyStart) }
+/** Returns a copy of the message. `nowMs` is `Timeline` time. Checks the types for JavaScript callers, and throws MESSAGE_INVALID. */
+export function publicationOf(message: OutgoingMessage, nowMs: number): Publication {
+  if (typeof message?.topic !== 'string')
+    throw invalidMessage('expected an object such as { topic: "a/b", payload: "text" }')
+  const { topic, payload, qos = 0, retain = false } = message
+  if (typeof payload !== 'string' && !(payload instanceof Uint8Array))
+    throw invalidMessage('the payload must be a string or a Buffer; use JSON.stringify for an object')
+  if (![0, 1, 2].includes(qos)) throw invalidMessage('qos must be 0, 1 or 2')
+  if (typeof retain !== 'boolean') throw invalidMessage('retain must be true or false')
+  const { properties, messageExpirySeconds } = message.properties ? encodeProperties(message.properties) : {}
+  const expiresAtMs = messageExpirySeconds === undefined ? undefined : nowMs + messageExpirySeconds * 1000
+  return {
+    topic: topic.toWellFormed(),
+    payload: Buffer.from(payload),
+    qos,
+    retain,
+    properties,
+    expiresAtMs,
+    publisher: '',
   }
 }
 
@@ -100,12 +75,22 @@ export function receivedMessage({
   return { topic, payload: payload as Buffer, qos, retain, properties }
 }
 
-function encodePacket({ topic, payload, qos, retain, properties }: OutgoingMessage): Buffer {
-  const { payloadFormatIndicator, messageExpiryInterval, contentType, responseTopic } = properties ?? {}
-  const { correlationData, userProperties } = properties ?? {}
+/** Encodes the properties in an otherwise empty PUBLISH and decodes that, so that they are validated like a client's. */
+function encodeProperties(
+  properties: MessageProperties,
+): Pick<PublishDecoder, 'properties' | 'messageExpirySeconds'> {
+  const bytes = emptyPacketWith(properties)
+  const [, bodyStart = 0] = readVarint(bytes, 1, bytes.length) ?? []
+  const fault = decoder.decode(bytes, 0, bodyStart, bytes.length, 5)
+  if (fault !== undefined) throw invalidMessage(fault.detail)
+  return { properties: decoder.properties, messageExpirySeconds: decoder.messageExpirySeconds }
+}
+
+function emptyPacketWith(properties: MessageProperties): Buffer {
+  const { payloadFormatIndicator, messageExpiryInterval, contentType, responseTopic } = properties
+  const { correlationData, userProperties } = properties
   const packet = {
-    ...{ cmd: 'publish', topic, qos, retain, dup: false, messageId: 1 },
-    payload: typeof payload === 'string' ? payload : asBuffer(payload),
+    ...{ cmd: 'publish', topic: 't', payload: '', qos: 0, retain: false, dup: false },
     properties: {
       ...{ payloadFormatIndicator, messageExpiryInterval, contentType, responseTopic },
       correlationData: correlationData instanceof Uint8Array ? asBuffer(correlationData) : correlationData,
@@ -116,10 +101,10 @@ function encodePacket({ topic, payload, qos, retain, properties }: OutgoingMessa
   try {
     return generate(packet as IPublishPacket, { protocolVersion: 5 })
   } catch (error) {
-    throw invalid(`the topic or a property is too long or has the wrong type (${errorMessage(error)})`)
+    throw invalidMessage(`a property is too long or has the wrong type (${errorMessage(error)})`)
   }
 }
 
-function invalid(detail: string): GrapevineError {
+export function invalidMessage(detail: string): GrapevineError {
   return new GrapevineError('MESSAGE_INVALID', `cannot publish the message: ${detail}`)
 }

@@ -6,7 +6,7 @@ import type { QueuePort } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
 import type { SessionClient } from '../session/session-client.ts'
 import { ClientConsumer } from './client-consumer.ts'
-import { allowRefusal, handleTopicAck } from './queue-publish.ts'
+import { handleTopicAck } from './queue-publish.ts'
 import { QueueSession } from './queue-session.ts'
 import { refusalOf, storedForm, unsubscribe } from './queue-subscribe.ts'
 
@@ -19,10 +19,9 @@ interface ClientQueuesPorts {
 }
 
 export class ClientQueues implements QueuePort {
-  readonly allowRefusal = allowRefusal
   readonly storedForm = storedForm
   readonly unsubscribe = unsubscribe
-  readonly acknowledge: QueuePort['acknowledge'] = (...args) =>
+  readonly intercept: QueuePort['intercept'] = (...args) =>
     handleTopicAck(this.#ports.declarations, this.#ports.connector, ...args)
   readonly refusalOf: QueuePort['refusalOf'] = (...args) => refusalOf(this.#ports.declarations, ...args)
   readonly #ports: ClientQueuesPorts

@@ -1,17 +1,16 @@
 /**
- * Handles PUBLISH to `$queue/…`: refusal by a full or unknown queue, and FluxMQ-style acknowledgements. Those go to `$queue/<name>/$ack`,
+ * Handles FluxMQ-style acknowledgements. They are published to `$queue/<name>/$ack`,
  * `$nack` or `$reject`, and repeat the message's user properties `message-id` and, in a consumer group, `group-id`.
  */
 import type { QueueConnector, QueueDeclarations, MessageRef } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { isQueueFilter, topicAckOf, queueBase, queueOfTopic } from '../../../core/queue-names.ts'
-import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
-import { endRefusedExchange } from '../handlers/refused-exchange.ts'
+import { topicAckOf, queueBase, queueOfTopic } from '../../../core/queue-names.ts'
 import { reason } from '../reason-codes.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed } from '../wire/properties.ts'
 import { SessionDeliveries } from './session-deliveries.ts'
+import type { PublishOrigin } from '../publish-origin.ts'
+import { refusals, type Refusal } from '../publish-refusals.ts'
 
 const MESSAGE_PROPERTY = 'message-id'
 const GROUP_PROPERTY = 'group-id'
@@ -33,11 +32,10 @@ export function ackProperties(delivery: MessageRef, queue: string): Uint8Array {
 export function handleTopicAck(
   declarations: QueueDeclarations,
   connector: QueueConnector,
-  { session, version }: ClientConnection,
+  { session }: PublishOrigin,
   { topic, properties }: Pick<Publication, 'topic' | 'properties'>,
-): number | undefined {
-  if (isQueueFilter(topic) && declarations.get(queueOfTopic(topic))?.connector !== undefined)
-    return reason.notAuthorized
+): Refusal | 'handled' | undefined {
+  if (declarations.get(queueOfTopic(topic))?.connector !== undefined) return refusals.connectorQueue
   const ack = topicAckOf(topic)
   if (ack === undefined) return undefined
   const named = (name: string): string =>
@@ -45,24 +43,12 @@ export function handleTopicAck(
   const group = named(GROUP_PROPERTY)
   const name = queueOfTopic(topic) + (group === '' ? '' : `@${group}`)
   // Without `ackTopics`, PUBACK settles the message.
-  if (declarations.get(name)?.ackTopics !== true)
-    return ack === 'ack' || version < 5 ? reason.success : reason.implementationSpecificError
+  if (declarations.get(name)?.ackTopics !== true) return ack === 'ack' ? 'handled' : refusals.invalidAck
   const messageId = named(MESSAGE_PROPERTY)
   const held = session?.queueDeliveries
-  if (held instanceof SessionDeliveries && held.settleByTopic(messageId, codes[ack])) return reason.success
+  if (held instanceof SessionDeliveries && held.settleByTopic(messageId, codes[ack])) return 'handled'
   const [, position, queueId] = MESSAGE_ID.exec(messageId) ?? []
-  if (ack !== 'ack' || queueId === undefined) return reason.implementationSpecificError
+  if (ack !== 'ack' || queueId === undefined) return refusals.invalidAck
   connector.finished(name, { queueId, position: Number(position) })
-  return reason.success
-}
-
-/** Lets a queue refuse the PUBLISH. Not in MQTT 3, which has no reason codes, nor with RETAIN, since the message is retained anyway. */
-export function allowRefusal(connection: ClientConnection, topic: string, slot: AcknowledgementSlot): void {
-  const { version, services } = connection
-  if (version < 5 || services.decoder.retain || !isQueueFilter(topic)) return
-  slot.refuse = why => {
-    slot.reasonCode = why === 'full' ? reason.quotaExceeded : reason.topicNameInvalid
-    services.stats.publishesUnqueued++
-    endRefusedExchange(connection, slot)
-  }
+  return 'handled'
 }

@@ -4,16 +4,20 @@ import type { Publication } from '../../../core/publication.ts'
 import { publishedTopic } from '../../../core/queue-names.ts'
 import { originOf, redriveOf, withoutOrigin } from './dead-letter.ts'
 import type { QueueConnections } from './queue-connections.ts'
+import { sources, type PublishSource } from '../publish-origin.ts'
+import { BACKPRESSURE_TIMEOUT_MS } from '../session/slow-subscribers.ts'
 
 const CREDIT = 100
 const POLL_MS = 20
 /** The operation ends after this many consecutive polls without progress (three seconds). */
 const IDLE_POLLS_MAX = 150
+/** Applies instead while a message is being published. Ending during backpressure would leave a published message in the queue. */
+const HELD_POLLS_MAX = IDLE_POLLS_MAX + BACKPRESSURE_TIMEOUT_MS / POLL_MS
 
 export interface RedrivePorts {
   readonly connector: Pick<QueueConnections, 'nodeId' | 'connect' | 'read'>
-  /** Resolves to true once the message is stored, and to false if its queue refuses it. */
-  readonly publish: (publication: Publication) => Promise<boolean>
+  /** Resolves to true once the message is stored, and to false if it is refused. */
+  readonly publish: (publication: Publication, source: PublishSource) => Promise<boolean>
   readonly wait: (ms: number) => Promise<void>
 }
 
@@ -31,7 +35,7 @@ export async function redrive(
   const send = async (message: Delivery): Promise<boolean> => {
     const source = originOf(message.publication)?.source
     if (source === undefined || !isReachable(source)) return false
-    return ports.publish(redriveOf(message, { name, id: message.queueId }, source))
+    return ports.publish(redriveOf(message, { name, id: message.queueId }, source), sources.transfer)
   }
   const { consumer, finish } = mover('redrive', count, ports, async message => {
     const isStored = await send(message).catch(() => false)
@@ -49,7 +53,9 @@ export function putBack(name: string, count: number, ports: RedrivePorts): Promi
   const { consumer, finish } = mover('put-back', count, ports, async ({ queueId, position, publication }) => {
     const topic = publishedTopic(publication.topic, name)
     const reset = { topic, id: undefined, publisher: '', growth: undefined, expiresAtMs: undefined }
-    const isStored = await ports.publish({ ...withoutOrigin(publication), ...reset }).catch(() => false)
+    const isStored = await ports
+      .publish({ ...withoutOrigin(publication), ...reset }, sources.republish)
+      .catch(() => false)
     attachment.settle({ queueId, position }, isStored ? 'done' : 'again')
     return isStored
   })
@@ -80,8 +86,9 @@ function mover(
       return true
     },
   }
+  const pollsMax = (): number => (received > settled ? HELD_POLLS_MAX : IDLE_POLLS_MAX)
   const finish = async (attachment: { close(): void }): Promise<number> => {
-    for (let idle = 0, before = 0; settled < count && idle < IDLE_POLLS_MAX; before = settled) {
+    for (let idle = 0, before = 0; settled < count && idle < pollsMax(); before = settled) {
       await wait(POLL_MS)
       idle = settled > before ? 0 : idle + 1
     }

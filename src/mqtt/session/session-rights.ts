@@ -79,6 +79,11 @@ export class SessionRights {
     return username === this.#username && areSame(ownRules, this.#ownRules)
   }
 
+  /** Empty for an anonymous client, and undefined if the identity is unknown. */
+  get username(): string | undefined {
+    return this.#username
+  }
+
   /** True if an ACL applies to the client. */
   get isLimited(): boolean {
     return this.#rights !== undefined

@@ -23,7 +23,7 @@ import type { SessionClient } from './session-client.ts'
 export const BACKPRESSURE_TIMEOUT_MS = 10_000
 
 /** The part of a session that backpressure needs. */
-interface Subscriber {
+export interface Subscriber {
   readonly clientId: ClientId
   readonly client: Pick<SessionClient, 'remote' | 'username' | 'onQueueFull'> | undefined
   readonly queuedCount: number

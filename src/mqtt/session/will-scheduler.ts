@@ -9,16 +9,19 @@ import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { WillRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication } from '../../../core/publication.ts'
-import type { SessionRights } from './session-rights.ts'
-import type { ConnectClaims } from '../connection/connect-request.ts'
+import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
+import { printable } from '../../../core/logging/printable.ts'
+import { limits } from '../../../core/limits.ts'
+import { SessionRights } from './session-rights.ts'
 import type { MqttServices } from '../mqtt-services.ts'
-import { OwnPublications } from '../own-publications.ts'
+import type { OwnPublications } from '../own-publications.ts'
 import { willRecord, type Will } from './will.ts'
+import { sources, type PublishOrigin } from '../publish-origin.ts'
+import type { Refusal } from '../publish-refusals.ts'
 
-type WillServices = Pick<
-  MqttServices,
-  'clock' | 'timeline' | 'router' | 'stats' | 'retained' | 'options' | 'journal' | 'ownership'
->
+interface WillServices extends Pick<MqttServices, 'clock' | 'timeline' | 'logger' | 'stats' | 'ownership'> {
+  readonly publications: Pick<OwnPublications, 'publish' | 'publishAndWait'>
+}
 
 interface WillOwner {
   readonly clientId: ClientId
@@ -27,7 +30,7 @@ interface WillOwner {
   /** The will currently stored for the session. */
   readonly will: Will | undefined
   saveWill(will: undefined): void
-  readonly rights: Pick<SessionRights, 'mayWrite'>
+  readonly rights: SessionRights
 }
 
 interface PendingWill {
@@ -39,15 +42,17 @@ interface PendingWill {
 
 export class WillScheduler {
   readonly #services: WillServices
-  readonly #claims: Pick<ConnectClaims, 'has'>
+  readonly #claims: Pick<ReadonlySet<ClientId>, 'has'>
   readonly #pending = new Map<ClientId, PendingWill>()
-  readonly #publications: OwnPublications
+  readonly #refused: ThrottledLog
 
   /** `claims` lists the clients with a session claim in progress. The claim, not this class, then updates the coordination store's will. */
-  constructor(services: WillServices, claims: Pick<ConnectClaims, 'has'>) {
+  constructor(services: WillServices, claims: Pick<ReadonlySet<ClientId>, 'has'>) {
     this.#services = services
     this.#claims = claims
-    this.#publications = new OwnPublications(services)
+    this.#refused = new ThrottledLog(services.clock, (detail, count) =>
+      services.logger.warn('wills were refused', { event: 'will.refused', detail, count }),
+    )
   }
 
   /**
@@ -98,7 +103,9 @@ export class WillScheduler {
 
   /** Publishes the will of a dead node's client. Resolves when `OwnPublications.publishAndWait` does. */
   async publishFor(will: WillRecord): Promise<void> {
-    await this.#publications.publishAndWait(this.#messageOf(will))
+    const { publisher: clientId } = will.publication
+    const origin = originOf(clientId, SessionRights.unidentified)
+    this.#report(clientId, await this.#services.publications.publishAndWait(this.#messageOf(will), origin))
   }
 
   /** Cancels the timers. Delayed wills stay stored, for the next incarnation or the leader to publish. */
@@ -110,17 +117,26 @@ export class WillScheduler {
     if (!this.#claims.has(clientId)) void this.#services.ownership.setWill(clientId, token, will, dueAtMs)
   }
 
-  #publishOf(owner: WillOwner, will: Will): void {
-    const { topic, qos, retain } = will.publication
-    if (owner.rights.mayWrite(topic, qos, retain)) this.#publications.publish(this.#messageOf(will))
-    else this.#services.stats.publishesDenied++
+  #publishOf({ clientId, rights }: WillOwner, will: Will): void {
+    this.#report(
+      clientId,
+      this.#services.publications.publish(this.#messageOf(will), originOf(clientId, rights)),
+    )
+  }
+
+  #report(clientId: ClientId, refusal: Refusal | undefined): void {
+    if (refusal === undefined) this.#services.stats.willsPublished++
+    else this.#refused.note(`${printable(clientId, limits.loggedNameLengthMax)}: ${refusal.detail}`)
   }
 
   #messageOf({ publication, messageExpirySeconds }: Will): Publication {
-    const { stats, timeline } = this.#services
-    stats.willsPublished++
+    const { timeline } = this.#services
     const expiresAtMs =
       messageExpirySeconds === undefined ? undefined : timeline.now() + messageExpirySeconds * 1000
     return { ...publication, expiresAtMs }
   }
+}
+
+function originOf(clientId: ClientId, rights: SessionRights): PublishOrigin {
+  return { source: sources.will, clientId, username: rights.username || undefined, rights }
 }

@@ -15,6 +15,7 @@ import { BrokerQueues } from '../queues/broker-queues.ts'
 import { ConfiguredQueues } from '../configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
+import { sources } from '../../mqtt/publish-origin.ts'
 
 export interface MqttParts {
   readonly retainedPlacement: RetainedPlacement
@@ -110,7 +111,7 @@ export function assembleMqtt(
     context: {
       ...{ nodeId, cluster, clock, random, logger },
       isOwner: () => coordinator.mayAcknowledge(),
-      accept: stream => mqtt.sessions.accept(stream),
+      openPublisher: () => mqtt.publications.open(sources.bridge),
       broker: { options: options.mqtt, timeline, retained: mqtt.retained },
     },
   })

@@ -42,7 +42,7 @@ export function assembleOperator(
     }),
     topics: new TopicSampler({ clock, point: parts.localRouter.point, retained }),
     messages: new OperatorMessages({
-      ...{ clock, random, timeline, retained, publications, options: options.mqtt },
+      ...{ clock, random, timeline, retained, publications },
       isServing: () => isServing() && parts.configuredQueues.isReady && coordinator.mayAcknowledge(),
     }),
   }

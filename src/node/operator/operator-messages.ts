@@ -15,16 +15,18 @@ import type { Publication } from '../../../core/publication.ts'
 import { payloadBytesOf, wholeOf } from '../../../core/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { levelsMatch } from '../../../core/topic.ts'
-import type { MqttOptions } from '../../mqtt/mqtt-services.ts'
 import type { OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
 import { Listings, type Page } from './listings.ts'
 import { widenedForWalk } from './topic-sampler.ts'
+import { sources } from '../../mqtt/publish-origin.ts'
+import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
+import { reason } from '../../mqtt/reason-codes.ts'
 
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000
-/** Allowance for a PUBLISH's fixed header, topic length and packet identifier. */
-const PACKET_OVERHEAD_BYTES = 9
+
+const ADMIN = { source: sources.admin }
 
 interface OperatorMessagesContext {
   readonly clock: Clock
@@ -32,7 +34,6 @@ interface OperatorMessagesContext {
   readonly timeline: Pick<Timeline, 'wallAt'>
   readonly retained: RetainedMessages
   readonly publications: OwnPublications
-  readonly options: Pick<MqttOptions, 'packetBytesMax' | 'retainAvailable'>
   /** True if the node serves clients and may acknowledge messages. */
   isServing(): boolean
 }
@@ -48,12 +49,8 @@ export class OperatorMessages implements MessageControl {
   }
 
   async publish({ topic, payload, qos, retain }: OperatorMessage): Promise<PublishOutcome> {
-    const { clock, retained, publications, options } = this.#context
+    const { clock, publications } = this.#context
     if (!this.#context.isServing()) return 'not-serving'
-    if (Buffer.byteLength(topic) + payload.length + PACKET_OVERHEAD_BYTES > options.packetBytesMax)
-      return 'too-large'
-    if (retain && !options.retainAvailable) return 'not-retained'
-    if (retain && !retained.hasRoomFor(topic, payload.length)) return 'no-room'
     const message = {
       topic,
       payload,
@@ -66,7 +63,7 @@ export class OperatorMessages implements MessageControl {
     const late = Promise.withResolvers<PublishOutcome>()
     const timer = clock.schedule(ACCEPTED_MS, () => late.resolve('under-way'))
     const outcome = await Promise.race([
-      publications.publishAndWait(message).then(isTaken => (isTaken ? 'accepted' : 'no-queue')),
+      publications.publishAndWait(message, ADMIN).then(outcomeOf),
       late.promise,
     ])
     timer.cancel()
@@ -119,6 +116,22 @@ export class OperatorMessages implements MessageControl {
       publishedAtMs: stamp && wallMsOf(stamp.time),
       expiresAtMs: expiresAtMs === undefined ? undefined : this.#context.timeline.wallAt(expiresAtMs),
     }
+  }
+}
+
+function outcomeOf(refusal: Refusal | undefined): PublishOutcome {
+  switch (refusal) {
+    case undefined:
+      return 'accepted'
+    case refusals.retainUnavailable:
+      return 'not-retained'
+    case refusals.retainedFull:
+      return 'no-room'
+    case refusals.queueFull:
+    case refusals.queueUnknown:
+      return 'no-queue'
+    default:
+      return refusal.reasonCode === reason.packetTooLarge ? 'too-large' : { topicFault: refusal.detail }
   }
 }
 

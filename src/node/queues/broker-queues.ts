@@ -44,6 +44,7 @@ import { updatedDeclaration } from './queue-update.ts'
 import { PartitionBalancer } from './partition-balancer.ts'
 import { ReclaimWatch } from './reclaim-watch.ts'
 import { hasRoutesTo, type PartitionRoutesPorts } from './partition-routes.ts'
+import { sources, type PublishSource } from '../../mqtt/publish-origin.ts'
 
 export { isForRoute } from '../../mqtt/queues/key-order.ts'
 
@@ -88,8 +89,13 @@ export class BrokerQueues implements QueueControl {
   /** Set by `load`, because stored partitions can lose their ownership before `start`. */
   #sessions: MqttBroker['sessions']['sessions'] | undefined
   #mqtt: MqttBroker | undefined
-  readonly #publish = (message: Publication): Promise<boolean> =>
-    this.#mqtt?.publications.publishAndWait(message) ?? Promise.reject(new Error('the node has not joined'))
+  readonly #publish = async (
+    message: Publication,
+    source: PublishSource = sources.transfer,
+  ): Promise<boolean> => {
+    if (this.#mqtt === undefined) throw new Error('the node has not joined')
+    return (await this.#mqtt.publications.publishAndWait(message, { source })) === undefined
+  }
   /** Queues from the configuration that have not been declared yet. */
   #missing: readonly QueueOptions[] = []
   #onLoaded: () => void = () => undefined

@@ -100,7 +100,7 @@ export async function openBroker(
   )
   closers.add(() => broker.stop())
   const ready = broker.configuredQueues.ready
-  const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready }, options.mqtt)
+  const messaging = new NodeMessaging(broker.mqtt, { ...ports, ready })
   closers.add(() => messaging.close())
   return { broker, mesh, replication, events, messaging, webhooks, listeners }
 }

@@ -6,6 +6,10 @@ import type { Publication } from '../../../core/publication.ts'
 import { Timeline } from '../../../core/timeline.ts'
 import { WillScheduler } from '../../../src/mqtt/session/will-scheduler.ts'
 import { willRecord, type Will } from '../../../src/mqtt/session/will.ts'
+import { SessionRights } from '../../../src/mqtt/session/session-rights.ts'
+import { OwnPublications } from '../../../src/mqtt/own-publications.ts'
+import { PublishIngress } from '../../../src/mqtt/publish-ingress.ts'
+import { OutputScheduler } from '../../../src/mqtt/connection/output-scheduler.ts'
 
 const token = { epoch: 1, revision: 7 }
 const id = { incarnation: 5, number: 9 }
@@ -32,41 +36,43 @@ class RecordedEffects {
   readonly kept: string[] = []
   journal = { appended: 0, committed: 0 }
   acceptance: Acceptance | undefined
-  #onCommitted: () => void = () => undefined
+  readonly #output = new OutputScheduler(this.clock)
   readonly scheduler: WillScheduler
 
   constructor() {
-    this.scheduler = new WillScheduler(
-      {
-        clock: this.clock,
-        timeline: new Timeline(this.clock),
-        stats: { willsPublished: 0 },
-        options: { retainAvailable: true },
-        retained: { publish: ({ topic }: Publication) => this.retained.push(topic) },
-        router: {
-          publish: (publication: Publication, acceptance: Acceptance | undefined) => {
-            this.published.push(publication)
-            this.acceptance = acceptance
-            acceptance?.expect()
-          },
+    const services = {
+      clock: this.clock,
+      timeline: new Timeline(this.clock),
+      stats: { willsPublished: 0 },
+      options: { retainAvailable: true },
+      retained: { publish: ({ topic }: Publication) => this.retained.push(topic) },
+      router: {
+        publish: (publication: Publication, acceptance: Acceptance | undefined) => {
+          this.published.push(publication)
+          this.acceptance = acceptance
+          acceptance?.expect()
         },
-        ownership: {
-          setWill: (_: string, __: unknown, record: WillRecord | undefined, dueAtMs?: number) => {
-            this.kept.push(record === undefined ? 'none' : `due ${dueAtMs}`)
-            return Promise.resolve(true)
-          },
+      },
+      ownership: {
+        mayAcknowledge: () => true,
+        setWill: (_: string, __: unknown, record: WillRecord | undefined, dueAtMs?: number) => {
+          this.kept.push(record === undefined ? 'none' : `due ${dueAtMs}`)
+          return Promise.resolve(true)
         },
-        journal: Object.assign(this.journal, {
-          onCommitted: (listener: () => void) => (this.#onCommitted = listener),
-        }),
-      } as unknown as ConstructorParameters<typeof WillScheduler>[0],
-      new Set(),
-    )
+      },
+      journal: this.journal,
+      scheduler: this.#output,
+      slow: { isDue: false },
+      access: { policy: {} },
+    }
+    const ingress = new PublishIngress(services as never)
+    const publications = new OwnPublications({ ...services, ingress } as never)
+    this.scheduler = new WillScheduler({ ...services, publications } as never, new Set())
   }
 
   commit(upTo: number): void {
     this.journal.committed = upTo
-    this.#onCommitted()
+    this.#output.onCommitted()
   }
 }
 
@@ -77,7 +83,7 @@ describe('WillScheduler', () => {
     expiryIntervalSeconds: 100,
     will: undefined,
     saveWill() {},
-    rights: { mayWrite: () => true },
+    rights: SessionRights.unidentified,
   }
 
   it('publishes a will with its preassigned message id and clears the will record', () => {

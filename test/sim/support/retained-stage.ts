@@ -5,6 +5,7 @@ import { World } from '../../../sim/world/world.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { brokerMessage } from '../../../src/mqtt/own-publications.ts'
 import type { BrokerNode } from '../../../src/node/broker-node.ts'
+import { sources } from '../../../src/mqtt/publish-origin.ts'
 
 /** A simulated cluster for scenarios with retained messages. Node 0 sends them to node 1 at once, and to the others in batches. */
 export class RetainedStage {
@@ -45,7 +46,7 @@ export class RetainedStage {
     let isAcknowledged = false
     const message = { ...brokerMessage(topic, text, 1, true), ...more }
     void this.broker(node)
-      .mqtt.publications.publishAndWait(message)
+      .mqtt.publications.publishAndWait(message, { source: sources.broker })
       .then(() => (isAcknowledged = true))
     await this.until(() => isAcknowledged, 5000)
     return this.world.clock.now() - beganMs

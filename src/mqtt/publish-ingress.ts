@@ -1,0 +1,180 @@
+/**
+ * The entry point of every message that is published on this node. Nothing else retains or routes a new message; a lint rule enforces that.
+ *
+ * A message passes `validate` (or, from a connection, the decoder and `admit`) and then `publish`. All steps are synchronous.
+ * publish-origin.ts lists the checks of each source.
+ */
+import { isUtf8 } from 'node:buffer'
+import type { RetainedEntry } from '../../core/ports/retained.ts'
+import type { Acceptance } from '../../core/ports/routing.ts'
+import type { Publication, RetainedStamp } from '../../core/publication.ts'
+import type { QoS } from '../../core/qos.ts'
+import { isQueueFilter } from '../../core/queue-names.ts'
+import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
+import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
+import type { MqttServices } from './mqtt-services.ts'
+import type { PublishOrigin, PublishSource } from './publish-origin.ts'
+import { refusals, type Refusal } from './publish-refusals.ts'
+import { reason } from './reason-codes.ts'
+import type { RetainedMessages } from './retained/retained-messages.ts'
+import { packetType } from './wire/packet-types.ts'
+import { property, walkProperties } from './wire/properties.ts'
+import { PublishEncoder } from './wire/publish-encoder.ts'
+
+export interface QueueTopics {
+  /** Handles a message to an acknowledgement topic, or refuses one to a connector's queue. Returns undefined for other messages. */
+  intercept(origin: PublishOrigin, message: Publication): Refusal | 'handled' | undefined
+}
+
+interface IngressServices extends Pick<MqttServices, 'options' | 'stats' | 'router' | 'journal' | 'slow'> {
+  readonly retained: RetainedMessages
+  readonly queues?: QueueTopics | undefined
+}
+
+const DOLLAR = 0x24
+
+const unobserved: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }
+
+export class PublishIngress {
+  readonly #services: IngressServices
+  readonly #encoder = new PublishEncoder()
+
+  constructor(services: IngressServices) {
+    this.#services = services
+  }
+
+  /** Checks a message that did not arrive as a packet for the faults that decoding would find, then calls `admit`. */
+  validate(origin: PublishOrigin, message: Publication): Refusal | undefined {
+    if (origin.source.message === 'internal') return undefined
+    const { topicLevelsMax, packetBytesMax, retainAvailable } = this.#services.options
+    const { topic, qos, retain } = message
+    const isNew = origin.source.message === 'new'
+    const fault = topicNameFault(topic, isNew ? topicLevelsMax : Infinity)
+    if (fault !== undefined) return { reasonCode: reason.topicNameInvalid, detail: `the topic ${fault}` }
+    if (isNew) {
+      const byteCount = this.#encoder.measure(message, 5, qos)
+      if (byteCount > packetBytesMax) {
+        const detail = `its ${byteCount} bytes exceed mqtt.packetBytesMax (${packetBytesMax})`
+        return { reasonCode: reason.packetTooLarge, detail }
+      }
+      if (retain && !retainAvailable) return refusals.retainUnavailable
+    }
+    if (declaresUtf8(message) && !isUtf8(message.payload)) return refusals.notUtf8
+    return this.admit(origin, topic, qos, retain)
+  }
+
+  /** Checks that the origin may publish to the topic. It takes no message, so that a refused packet is never copied. */
+  admit(origin: PublishOrigin, topic: string, qos: QoS, retain: boolean): Refusal | undefined {
+    const isReserved = topic.charCodeAt(0) === DOLLAR && isReservedTopic(topic)
+    if (!isReserved && origin.rights?.mayWrite(topic, qos, retain) !== false) return undefined
+    this.#services.stats.publishesDenied++
+    return isReserved ? refusals.reservedTopic : refusals.denied
+  }
+
+  /**
+   * Retains and routes an admitted message, or returns why it is refused. `slot` collects everything that the acknowledgement must wait
+   * for. A queue, which may be on another node, refuses through `slot.fail` instead.
+   */
+  publish(origin: PublishOrigin, message: Publication, slot?: AcknowledgementSlot): Refusal | undefined {
+    if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
+      const outcome = this.#screen(origin, message, slot)
+      if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
+      const { options, retained, journal } = this.#services
+      if (message.retain && options.retainAvailable) {
+        retained.publish(message) // [MQTT-3.1.2-15]
+        slot?.requireCommitted(journal.appended)
+      }
+    }
+    this.#route(origin, message, slot)
+    return undefined
+  }
+
+  /** Like `publish`, for a retained message that a linked cluster has stamped. During a resync, only a newer message is routed. */
+  publishStamped(
+    origin: PublishOrigin,
+    message: Publication,
+    stamp: RetainedStamp,
+    isResync: boolean,
+    slot: AcknowledgementSlot,
+  ): Refusal | undefined {
+    const outcome = this.#screen(origin, message, slot)
+    if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
+    const { retained, journal } = this.#services
+    const { topic, payload, properties } = message
+    const entry: RetainedEntry = { ...message, stamp }
+    const hasRoom = retained.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0)
+    if (!hasRoom) retained.limits.report(topic)
+    const isNewer = hasRoom && retained.apply(entry)
+    slot.requireCommitted(journal.appended)
+    if (isResync && !isNewer) return undefined
+    // A superseded message still reaches the subscribers, but not as the topic's retained value.
+    const current = retained.entryOf(topic)?.stamp
+    const isCurrent = current?.time === stamp.time && current.origin === stamp.origin
+    this.#route(origin, isCurrent ? entry : { ...message, retain: false }, slot)
+    return undefined
+  }
+
+  /** Routes a retransmitted QoS 2 message again under its original id, because peers may have missed it. They deduplicate by id. */
+  repeat(
+    origin: PublishOrigin,
+    message: Publication,
+    slot: AcknowledgementSlot,
+    isFromElsewhere: boolean,
+  ): void {
+    const { router, slow } = this.#services
+    router.repeat(message, slot, isFromElsewhere)
+    if (slow.isDue) slow.hold(slot, origin.session)
+  }
+
+  #route(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {
+    const { router, slow } = this.#services
+    router.publish(message, message.qos === 0 ? undefined : (slot ?? unobserved))
+    if (slot !== undefined && slow.isDue) slow.hold(slot, origin.session)
+  }
+
+  /** Applies the retained limits and the rules of queue topics. Returns undefined if the message is to be routed. */
+  #screen(
+    origin: PublishOrigin,
+    message: Publication,
+    slot: AcknowledgementSlot | undefined,
+  ): Refusal | 'handled' | undefined {
+    const { source } = origin
+    const { queues } = this.#services
+    if (message.retain && this.#isRetainRefused(source, message, slot !== undefined))
+      return refusals.retainedFull
+    if (queues === undefined || !isQueueFilter(message.topic)) return undefined
+    const mayRefuse =
+      source.queueRefusal === 'always' || (source.queueRefusal === 'unretained' && !message.retain)
+    if (slot !== undefined && mayRefuse) this.#allowQueueRefusal(source, slot)
+    return source.message === 'internal' ? undefined : queues.intercept(origin, message)
+  }
+
+  #allowQueueRefusal(source: PublishSource, slot: AcknowledgementSlot): void {
+    slot.refuse = why => {
+      if (source.message === 'new') this.#services.stats.publishesUnqueued++
+      slot.fail((why === 'full' ? refusals.queueFull : refusals.queueUnknown).reasonCode)
+    }
+  }
+
+  #isRetainRefused({ retainRefusal }: PublishSource, message: Publication, isAcknowledged: boolean): boolean {
+    const { limits } = this.#services.retained
+    const { topic, payload, properties } = message
+    const propertyBytes = properties?.length ?? 0
+    if (retainRefusal === 'always') return !limits.hasRoomFor(topic, payload.length, propertyBytes)
+    if (retainRefusal === 'never' || !isAcknowledged) return false
+    if (limits.exceedsCapacity(topic, payload.length)) return true
+    if (retainRefusal === 'capacity' || !limits.blocksUpdate(topic, payload.length, propertyBytes))
+      return false
+    limits.report(topic)
+    return true
+  }
+}
+
+function declaresUtf8({ properties }: Publication): boolean {
+  if (properties === undefined) return false
+  let isDeclared = false
+  walkProperties(properties, 0, properties.length, packetType.publish, (id, bytes, _start, valueStart) => {
+    if (id === property.payloadFormatIndicator) isDeclared = bytes[valueStart] === 1
+  })
+  return isDeclared
+}

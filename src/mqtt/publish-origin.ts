@@ -1,0 +1,53 @@
+/** The sources of messages, and the checks that `PublishIngress` applies to each. */
+import type { ClientId } from '../../core/ids.ts'
+import type { ClientRights } from '../../core/ports/access-policy.ts'
+import type { QueueDeliveries } from './session/session-client.ts'
+import type { Subscriber } from './session/slow-subscribers.ts'
+
+export interface PublishSource {
+  readonly kind: 'client' | 'link' | 'will' | 'admin' | 'bridge' | 'embedded' | 'queue' | 'broker'
+  /**
+   * `new`: the message is arriving now, so it is counted, validated and subject to the configured limits. `stored`: it met the limits when
+   * it arrived, and is only validated. `internal`: the broker built it, and may use `$SYS` and the topics of connectors' queues.
+   */
+  readonly message: 'new' | 'stored' | 'internal'
+  /**
+   * When a message that cannot be retained is refused, instead of only being routed. `capacity`: if the node is short of memory or disk.
+   * `update`: also if a configured limit would leave the topic with an older message. Only `always` covers unacknowledged messages.
+   */
+  readonly retainRefusal: 'never' | 'capacity' | 'update' | 'always'
+  /** When a full or unknown queue may refuse a message. Otherwise a full queue drops its oldest one. */
+  readonly queueRefusal: 'never' | 'unretained' | 'always'
+}
+
+/**
+ * MQTT 3 clients and wills cannot be told of a refusal. Links and bridges retry after one, so refusing them at a configured limit would
+ * block all their messages until an operator raises it.
+ */
+export const sources = {
+  client: { kind: 'client', message: 'new', retainRefusal: 'update', queueRefusal: 'unretained' },
+  mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'never', queueRefusal: 'never' },
+  link: { kind: 'link', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  bridge: { kind: 'bridge', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  embedded: { kind: 'embedded', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  admin: { kind: 'admin', message: 'new', retainRefusal: 'always', queueRefusal: 'always' },
+  will: { kind: 'will', message: 'stored', retainRefusal: 'never', queueRefusal: 'never' },
+  /** A queue's message that returns to its original topic. */
+  republish: { kind: 'queue', message: 'stored', retainRefusal: 'never', queueRefusal: 'always' },
+  /** A move between queues: a dead letter, a redrive, or a message of a replaced partition. */
+  transfer: { kind: 'queue', message: 'internal', retainRefusal: 'never', queueRefusal: 'always' },
+  /** Presence events, resize markers and the interest of cluster links. */
+  broker: { kind: 'broker', message: 'internal', retainRefusal: 'never', queueRefusal: 'never' },
+} as const satisfies Record<string, PublishSource>
+
+/** The source and identity of a publisher. For a client or a link, it is the connection itself. */
+export interface PublishOrigin {
+  readonly source: PublishSource
+  readonly clientId?: ClientId | undefined
+  /** The authenticated user. */
+  readonly username?: string | undefined
+  /** Absent if no ACL applies. */
+  readonly rights?: Pick<ClientRights, 'mayWrite'> | undefined
+  /** The session of a connected client. */
+  readonly session?: (Subscriber & { readonly queueDeliveries: QueueDeliveries | undefined }) | undefined
+}

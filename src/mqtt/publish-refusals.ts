@@ -1,0 +1,26 @@
+import type { Refusal } from '../../core/ports/local-publisher.ts'
+import { reason } from './reason-codes.ts'
+
+export type { Refusal }
+
+const refusal = (reasonCode: number, detail: string): Refusal => ({ reasonCode, detail })
+
+/** The refusals that have a fixed text. Callers may compare them by identity. */
+export const refusals = {
+  reservedTopic: refusal(reason.notAuthorized, 'the topic is below $SYS, which is reserved for the broker'),
+  denied: refusal(reason.notAuthorized, 'the ACL does not allow the topic'),
+  notUtf8: refusal(reason.payloadFormatInvalid, 'the payload is declared as UTF-8, but is not'),
+  overRateLimit: refusal(reason.quotaExceeded, 'the client exceeds its publish rate limit'),
+  retainUnavailable: refusal(
+    reason.retainNotSupported,
+    'retained messages are disabled (mqtt.retainAvailable)',
+  ),
+  retainedFull: refusal(reason.quotaExceeded, 'the store of retained messages is full; retry later'),
+  queueFull: refusal(reason.quotaExceeded, 'the queue is full; retry later'),
+  queueUnknown: refusal(reason.topicNameInvalid, 'the queue does not exist; create it first'),
+  connectorQueue: refusal(reason.notAuthorized, 'the topic belongs to the queue of a connector'),
+  invalidAck: refusal(
+    reason.implementationSpecificError,
+    'the topic is for acknowledgements, and the message does not name a delivery that it can settle',
+  ),
+} as const
