@@ -1,14 +1,16 @@
 /**
  * Encoding of wills in the coordination store (`wills/…` and `firing/…`), where they survive their owner. Sizes are in bytes:
  *
- *   version (1: always 1), flags (1: bits 0–1 QoS, 2 retain, 3 has properties, 4 has message expiry, 5 has a due time,
+ *   version (1: 1 or 2), flags (1: bits 0–1 QoS, 2 retain, 3 has properties, 4 has message expiry, 5 has a due time,
  *   6 left out), id incarnation (8), id number (8), delay s (4), message expiry s (4), due at wall ms (8),
- *   then, unless left out: topic (2 + n), publisher (2 + n), properties (2 + n), payload (the rest)
+ *   then, unless left out: topic (2 + n), publisher (2 + n), properties (2 + n), in version 2 the client's identity as JSON (2 + n),
+ *   payload (the rest)
  *
+ * Only nodes with `peerFeatures.identity` read version 2. A will that fits only without its identity is stored as version 1.
  * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so the leader can
  * count the will but cannot publish it. Numbers are big-endian; the 8-byte ones are doubles.
  */
-import type { WillRecord } from '../../core/ports/storage/session-journal.ts'
+import type { StoredIdentity, WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 
@@ -24,6 +26,7 @@ export interface StoredWill {
 export const WILL_BYTES_MAX = 4096
 
 const VERSION = 1
+const VERSION_WITH_IDENTITY = 2
 const HEADER_BYTES = 34
 const DELAY_AT = 18
 const RETAIN = 4
@@ -42,16 +45,19 @@ export function encodeWill(
   dueAtMs?: number,
   bytesMax = WILL_BYTES_MAX,
 ): Uint8Array {
-  const { publication, messageExpirySeconds, delaySeconds } = record
+  const { publication, messageExpirySeconds, delaySeconds, identity } = record
   const topic = new TextEncoder().encode(publication.topic)
   const publisher = new TextEncoder().encode(publication.publisher)
   const properties = publication.properties ?? new Uint8Array(0)
   const parts = [topic, publisher, properties]
+  if (identity !== undefined) parts.push(new TextEncoder().encode(JSON.stringify(identity)))
   const size = parts.reduce((sum, part) => sum + 2 + part.length, HEADER_BYTES + publication.payload.length)
   const isLeftOut = size > bytesMax
+  if (isLeftOut && identity !== undefined)
+    return encodeWill({ ...record, identity: undefined }, id, dueAtMs, bytesMax)
   const bytes = new Uint8Array(isLeftOut ? HEADER_BYTES : size)
   const view = new DataView(bytes.buffer)
-  view.setUint8(0, VERSION)
+  view.setUint8(0, identity === undefined ? VERSION : VERSION_WITH_IDENTITY)
   view.setUint8(
     1,
     publication.qos |
@@ -91,7 +97,8 @@ export function withoutDelay(bytes: Uint8Array): Uint8Array {
 
 /** Returns undefined if malformed or of another version. Payload and properties are views into `bytes`. */
 export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
-  if (bytes.length < HEADER_BYTES || bytes[0] !== VERSION) return undefined
+  const hasIdentity = bytes[0] === VERSION_WITH_IDENTITY
+  if (bytes.length < HEADER_BYTES || (bytes[0] !== VERSION && !hasIdentity)) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const flags = view.getUint8(1)
   const qos = qosOf(flags)
@@ -102,7 +109,7 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
   if ((flags & LEFT_OUT) !== 0) return { will: undefined, id, dueAtMs }
   const parts: Uint8Array[] = []
   let at = HEADER_BYTES
-  for (let i = 0; i < 3; i++) {
+  for (let i = 0; i < (hasIdentity ? 4 : 3); i++) {
     if (at + 2 > bytes.length) return undefined
     const end = at + 2 + view.getUint16(at)
     if (end > bytes.length) return undefined
@@ -122,7 +129,19 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
     id,
   }
   const messageExpirySeconds = (flags & EXPIRES) === 0 ? undefined : view.getUint32(22)
-  return { will: { publication, messageExpirySeconds, delaySeconds: view.getUint32(DELAY_AT) }, id, dueAtMs }
+  const will = { publication, messageExpirySeconds, delaySeconds: view.getUint32(DELAY_AT) }
+  if (!hasIdentity) return { will, id, dueAtMs }
+  const identity = parseIdentity(text.decode(parts[3]))
+  return identity && { will: { ...will, identity }, id, dueAtMs }
+}
+
+function parseIdentity(json: string): StoredIdentity | undefined {
+  try {
+    const identity = JSON.parse(json) as StoredIdentity
+    return typeof (identity.grant ?? identity).username === 'string' ? identity : undefined
+  } catch {
+    return undefined
+  }
 }
 
 function qosOf(flags: number): QoS | undefined {

@@ -47,6 +47,7 @@ export type MqttPorts = Pick<
   | 'journal'
   | 'queues'
   | 'links'
+  | 'storesWillIdentity'
 > & {
   readonly retainedIndex: RetainedIndex
   readonly retainedJournal: RetainedJournal

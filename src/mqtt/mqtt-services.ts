@@ -172,6 +172,8 @@ export interface MqttServices {
   /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
   readonly access: CurrentAccess
+  /** True if every member can read a will record that includes its client's identity. */
+  readonly storesWillIdentity?: (() => boolean) | undefined
   readonly scheduler: OutputScheduler
   readonly pool: BufferPool
   readonly connectMemory: ConnectMemory

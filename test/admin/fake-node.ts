@@ -45,6 +45,9 @@ import type {
 } from '../../core/ports/operator/node-status.ts'
 import { parseProxyHeader } from '../../src/listeners/proxy-header.ts'
 import { silentLogger } from '../support/silent-logger.ts'
+import { MqttHarness } from '../mqtt/support/mqtt-harness.ts'
+import { sources } from '../../src/mqtt/publish-origin.ts'
+import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 
 export class FakeNode implements NodeStatusSource {
   checks: ReadinessCheck[] = [{ name: 'mesh', ok: true, detail: '2 of 2 links up' }]
@@ -89,6 +92,9 @@ export class FakeMessages implements MessageControl {
   }
 
   publish(message: OperatorMessage): Promise<PublishOutcome> {
+    const { ingress } = new MqttHarness().broker
+    const refusal = ingress.validate({ source: sources.admin }, brokerMessage(message.topic, '', 0, false))
+    if (refusal !== undefined) return Promise.resolve({ topicFault: refusal.detail })
     this.published.push(message)
     return Promise.resolve(this.outcome)
   }

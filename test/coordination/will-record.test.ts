@@ -39,13 +39,24 @@ describe('will records', () => {
     assert.equal(decodeWill(encodeWill(topic, id))?.will, undefined)
   })
 
+  it('use version 2 only for an identity, and omit an identity that does not fit', () => {
+    assert.equal(encodeWill(will(3), id)[0], 1)
+    for (const identity of [{ username: 'ü' }, { grant: { username: 'root', rules: 'any' } }]) {
+      const bytes = encodeWill({ ...will(3), identity }, id)
+      assert.equal(bytes[0], 2)
+      assert.deepEqual(decodeWill(bytes)?.will, { ...will(3), identity })
+    }
+    const identity = { username: 'x'.repeat(WILL_BYTES_MAX) }
+    assert.deepEqual(encodeWill({ ...will(3), identity }, id), encodeWill(will(3), id))
+  })
+
   it('decode to undefined if they have another version or are truncated before the payload', () => {
     const bytes = encodeWill(will(0, Uint8Array.of(1, 2, 3)), id)
     for (let length = 0; length < bytes.length; length++) {
       assert.equal(decodeWill(bytes.subarray(0, length)), undefined)
     }
     const other = Uint8Array.from(bytes)
-    other[0] = 2
+    other[0] = 3
     assert.equal(decodeWill(other), undefined)
   })
 })

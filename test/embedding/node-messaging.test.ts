@@ -270,6 +270,7 @@ describe('the in-process client behind node.publish() and node.subscribe()', () 
     harness.barrier.isHeld = true
     let calls = 0
     const subscribed = node.subscribe('t', () => (calls++, new Promise(() => undefined))).then(() => calls)
+    await harness.settle()
     await settled(publishAll(numbers(3)))
     harness.barrier.asked[0]?.settle(true)
     assert.equal(await settled(subscribed), 0)

@@ -164,6 +164,8 @@ export interface WillRecord {
   readonly publication: Publication
   readonly messageExpirySeconds: number | undefined
   readonly delaySeconds: number
+  /** Set only in the coordination store, so that the leader can apply the current ACL. Elsewhere the session has the identity. */
+  readonly identity?: StoredIdentity | undefined
 }
 
 /** A QoS 2 PUBLISH received from the client, awaiting its PUBREL. */

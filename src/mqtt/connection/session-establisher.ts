@@ -23,9 +23,9 @@ import type { SessionArrivals } from '../migration/session-arrivals.ts'
 import type { DeferredVerification } from '../session/deferred-verification.ts'
 import type { HeldSessions } from '../session/held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
-import { willRecord } from '../session/will.ts'
 import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import type { WillScheduler } from '../session/will-scheduler.ts'
+import { SessionRights } from '../session/session-rights.ts'
 
 interface EstablisherComponents {
   readonly orphans: Pick<OrphanedMessages, 'takeDenied'>
@@ -33,7 +33,7 @@ interface EstablisherComponents {
   readonly pending: PendingEstablishments
   readonly verification: Pick<DeferredVerification, 'verify'>
   readonly held: HeldSessions
-  readonly wills: Pick<WillScheduler, 'cancel'>
+  readonly wills: Pick<WillScheduler, 'cancel' | 'recordOf'>
   readonly arrivals: Pick<SessionArrivals, 'isStaged' | 'activate'>
 }
 
@@ -114,9 +114,9 @@ export class SessionEstablisher {
   }
 
   #claim(request: ConnectRequest): void {
-    const { clientId, cleanStart, expiryIntervalSeconds, will } = request
+    const { clientId, cleanStart, expiryIntervalSeconds } = request
     const { ownership } = this.#services
-    const claim = { clientId, cleanStart, expiryIntervalSeconds, will: will && willRecord(will) }
+    const claim = { clientId, cleanStart, expiryIntervalSeconds, will: this.#willRecordOf(request) }
     const token = ownership.claimAtOnce?.(claim)
     if (token !== undefined) {
       this.#establish(request, token, false)
@@ -124,6 +124,13 @@ export class SessionEstablisher {
     }
     this.#claims.set(clientId, request)
     void this.#verifyAndClaim(claim).then(answer => this.#onClaimed(clientId, request, answer))
+  }
+
+  #willRecordOf({ will, clientId, connection }: ConnectRequest): ClaimRequest['will'] {
+    if (will === undefined) return undefined
+    const { username = '', grant } = connection
+    const rights = SessionRights.of(clientId, this.#services.access.policy, username, grant?.rules)
+    return this.#components.wills.recordOf(will, rights)
   }
 
   /** The claim overwrites the ownership record, which is the only evidence of whether a session with `mayBeStale` is current. */

@@ -154,7 +154,8 @@ function connectFault(packet: ConnectPacket, options: MqttOptions): PacketFault 
 }
 
 function willOf(
-  { will, clientId }: ConnectPacket,
+  { will }: ConnectPacket,
+  clientId: string,
   router: Pick<PublishRouter, 'reserveId'>,
 ): Will | undefined {
   if (will === undefined) return undefined
@@ -169,6 +170,7 @@ function connectRequest(connection: ClientConnection, packet: ConnectPacket): Co
   const { options, random, router } = connection.services
   const { version, cleanStart, keepAliveSeconds } = packet
   const assigned = packet.clientId === ''
+  const clientId = assigned ? `auto-${Buffer.from(random.bytes(12)).toString('hex')}` : packet.clientId
   // In MQTT 3.1.1, Clean Session 0 requests a session that never expires; `expiryIntervalMax` still applies.
   const wantedExpiry = version === 5 ? packet.sessionExpirySeconds : cleanStart ? 0 : NEVER_EXPIRES
   const { keepAliveMax } = options
@@ -177,7 +179,7 @@ function connectRequest(connection: ClientConnection, packet: ConnectPacket): Co
   return {
     connection,
     version,
-    clientId: assigned ? `auto-${Buffer.from(random.bytes(12)).toString('hex')}` : packet.clientId,
+    clientId,
     isClientIdAssigned: assigned,
     cleanStart,
     expiryIntervalSeconds: Math.min(wantedExpiry, options.expiryIntervalMax),
@@ -188,7 +190,7 @@ function connectRequest(connection: ClientConnection, packet: ConnectPacket): Co
     packetBytesMax: packet.packetBytesMax,
     topicAliasMax: packet.topicAliasMax,
     wantsResponseInformation: packet.wantsResponseInformation,
-    will: willOf(packet, router),
+    will: willOf(packet, clientId, router),
     authentication: undefined,
   }
 }

@@ -12,7 +12,7 @@ import type { OrphanedMessages } from './orphaned-messages.ts'
 import type { Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
-import { willRecord, type Will } from './will.ts'
+import type { Will } from './will.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
@@ -181,12 +181,13 @@ export class HeldSessions implements SessionHolder {
   }
 
   willOf(clientId: ClientId): StoredWill | undefined {
-    const { will, disconnectedAtMs, expiryIntervalSeconds } = this.#byId.get(clientId) ?? {}
-    if (will === undefined) return undefined
-    const delayMs = Math.min(will.delaySeconds, expiryIntervalSeconds ?? 0) * 1000
+    const session = this.#byId.get(clientId)
+    if (session?.will === undefined) return undefined
+    const { will, rights, disconnectedAtMs, expiryIntervalSeconds } = session
+    const delayMs = Math.min(will.delaySeconds, expiryIntervalSeconds) * 1000
     const dueAtMs =
       disconnectedAtMs === undefined ? undefined : this.#services.timeline.wallAt(disconnectedAtMs + delayMs)
-    return { will: willRecord(will), dueAtMs }
+    return { will: this.#wills.recordOf(will, rights), dueAtMs }
   }
 
   willPublished(clientId: ClientId): void {

@@ -19,7 +19,10 @@ import { willRecord, type Will } from './will.ts'
 import { sources, type PublishOrigin } from '../publish-origin.ts'
 import type { Refusal } from '../publish-refusals.ts'
 
-interface WillServices extends Pick<MqttServices, 'clock' | 'timeline' | 'logger' | 'stats' | 'ownership'> {
+interface WillServices extends Pick<
+  MqttServices,
+  'clock' | 'timeline' | 'logger' | 'stats' | 'ownership' | 'access' | 'storesWillIdentity'
+> {
   readonly publications: Pick<OwnPublications, 'publish' | 'publishAndWait'>
 }
 
@@ -72,12 +75,21 @@ export class WillScheduler {
     const timer = clock.schedule(delayMs, () => this.sessionEnded(clientId))
     this.#pending.set(clientId, { will, owner, token, timer })
     // If this node dies, the leader needs to know when the will is due.
-    if (!isReplaced) this.#keep(clientId, token, willRecord(will), clock.wallNow() + delayMs)
+    if (!isReplaced) this.#keep(clientId, token, this.recordOf(will, owner.rights), clock.wallNow() + delayMs)
   }
 
   /** Removes the will's copy from the coordination store, for example after a normal disconnect [MQTT-3.14.4-3]. */
   discard({ clientId, token }: WillOwner): void {
     this.#keep(clientId, token, undefined)
+  }
+
+  /** Returns the will as the coordination store keeps it. */
+  recordOf(will: Will, rights: SessionRights): WillRecord {
+    const identity = rights.record()
+    const isKnown = (identity.grant ?? identity).username !== undefined
+    return isKnown && this.#services.storesWillIdentity?.() === true
+      ? { ...willRecord(will), identity }
+      : willRecord(will)
   }
 
   isPending(clientId: ClientId): boolean {
@@ -104,7 +116,10 @@ export class WillScheduler {
   /** Publishes the will of a dead node's client. Resolves when `OwnPublications.publishAndWait` does. */
   async publishFor(will: WillRecord): Promise<void> {
     const { publisher: clientId } = will.publication
-    const origin = originOf(clientId, SessionRights.unidentified)
+    const origin = originOf(
+      clientId,
+      SessionRights.restore(clientId, this.#services.access.policy, will.identity ?? {}),
+    )
     this.#report(clientId, await this.#services.publications.publishAndWait(this.#messageOf(will), origin))
   }
 

@@ -16,6 +16,7 @@ import { ConfiguredQueues } from '../configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
+import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 
 export interface MqttParts {
   readonly retainedPlacement: RetainedPlacement
@@ -74,6 +75,7 @@ export function assembleMqtt(
       index: localIndex,
       barrier: interest,
       queues: queues.clients,
+      storesWillIdentity: () => queues.lacking(peerFeatures.identity).length === 0,
     },
     options.mqtt,
   )
