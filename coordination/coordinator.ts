@@ -272,6 +272,7 @@ export class Coordinator implements SessionOwnership {
       mayTakeFrom: (life: NodeId, incarnation: Incarnation): boolean =>
         this.promises.mayTakeFrom(life, incarnation),
       isActive: (): boolean => this.presence.isActive(),
+      ownIncarnation: (): Incarnation => this.incarnation,
       isThere,
       failoverAfterMs: standInAfterMs,
       returnGraceMs: Math.max(leaseTtlMs, standInAfterMs),

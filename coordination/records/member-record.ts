@@ -58,6 +58,12 @@ function isLoad(value: unknown): value is MemberLoad {
 
 function isMemberReplica(value: unknown): value is MemberReplica {
   if (!isFields(value)) return false
+  const { replicas = [] } = value
+  return isSyncState(value) && Array.isArray(replicas) && replicas.every(isSyncState)
+}
+
+function isSyncState(value: unknown): boolean {
+  if (!isFields(value)) return false
   const { at, behindSinceMs } = value
   return (
     (at === undefined || (typeof at === 'string' && isNodeId(at))) &&

@@ -1,4 +1,4 @@
-import { isNodeId, type NodeId } from '../../core/ids.ts'
+import { isNodeId, type Incarnation, type NodeId } from '../../core/ids.ts'
 import type { NamedReplica } from '../../core/ports/replication/replica-ledger.ts'
 import type { CoordinationEntry } from '../../core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../core/ports/storage/epoch-memory.ts'
@@ -16,6 +16,8 @@ export interface ReplicaRecord {
   readonly disks: readonly string[]
   /** After a failover: the node that hosts the promoted replica. */
   readonly standIn?: NodeId | undefined
+  /** The incarnation of `standIn` that promoted the replica. Written only by a promotion that leaves another replica in `copies`. */
+  readonly promotedBy?: Incarnation
   /** In-sync replicas: each has everything that was acknowledged. */
   readonly copies: readonly NamedReplica[]
   /** While the node's incarnation key is at this revision, the node requests immediate failover. */
@@ -27,7 +29,7 @@ export function encodeReplicaRecord(record: ReplicaRecord): Uint8Array {
 }
 
 export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>): ReplicaRecord | undefined {
-  const { nonce, epoch, generation, disks, standIn, copies, leftAt } = parseRecord(value) ?? {}
+  const { nonce, epoch, generation, disks, standIn, promotedBy, copies, leftAt } = parseRecord(value) ?? {}
   if (typeof nonce !== 'string' || !Array.isArray(disks) || !disks.every(disk => typeof disk === 'string'))
     return undefined
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(generation)) return undefined
@@ -35,6 +37,7 @@ export function decodeReplicaRecord({ value }: Pick<CoordinationEntry, 'value'>)
   return {
     ...{ nonce, epoch: epoch as number, generation: generation as number, disks, copies },
     ...(typeof standIn === 'string' ? { standIn } : {}),
+    ...(typeof promotedBy === 'number' ? { promotedBy } : {}),
     ...(typeof leftAt === 'number' ? { leftAt } : {}),
   }
 }

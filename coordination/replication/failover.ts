@@ -3,7 +3,8 @@
  *
  * It decides on and records the promotion; the listener starts the promoted replica. Invariant: one transaction checks
  * that the record lists this replica, that the node is unregistered and that no new incarnation is starting. It makes
- * the replica the node's disk and fences the last incarnation.
+ * the replica the node's disk and fences the last incarnation. Of two hosts that try at once, one succeeds, and the other's replica stays
+ * listed.
  */
 import { errorMessage } from '../../core/errors.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
@@ -28,6 +29,7 @@ export interface FailoverContext extends CoordinationContext {
   readonly returnGraceMs: number
   mayTakeFrom(nodeId: NodeId, incarnation: Incarnation): boolean
   isActive(): boolean
+  ownIncarnation(): Incarnation
   isThere: PromotedReplicas['isOwnerRunning']
 }
 
@@ -118,7 +120,8 @@ export class Failover {
     if (record.disks.includes(replica.disk)) {
       // This replica was promoted earlier and may have lost writes if this host crashed, so give its own in-sync replica time to take over.
       const isReplicated = record.epoch === epoch.current && record.copies.length > 0
-      return latest?.isRetired !== true && (!isReplicated || silentMs >= 2 * returnGraceMs)
+      const hasRestarted = record.promotedBy !== this.#context.ownIncarnation()
+      return latest?.isRetired !== true && (!isReplicated || !hasRestarted || silentMs >= 2 * returnGraceMs)
     }
     const awayMs = last !== undefined && record.leftAt === last.modRevision ? Infinity : silentMs
     // Match by replica name only: the host's node id may have changed.
@@ -128,6 +131,7 @@ export class Failover {
     if (latest.hasMoved && silentMs < MIGRATED_RETURN_GRACE_MS && !this.#context.isReplaced(nodeId))
       return false
     if (awayMs !== Infinity && postponesFailover(notice)) return false
+    if (record.promotedBy !== undefined && (await this.#isPromoterRegistered(record))) return false
     // Start this asynchronous check early; its result is read below.
     this.#context.mayTakeFrom(nodeId, latest.incarnation)
     // A node that stopped cleanly (it deleted its witness list) or whose process still runs gets `returnGraceMs` to come back.
@@ -135,6 +139,13 @@ export class Failover {
     if (awayMs < returnGraceMs && (relied === undefined || (await isThere))) return false
     if (!this.#context.mayTakeFrom(nodeId, latest.incarnation)) return false
     return this.#write(replica, { entry, record }, { entry: last, latest }, notice?.modRevision ?? 0)
+  }
+
+  /** A promoted replica is silent and unregistered while it loads. Its host's registration shows that the failover is still in progress. */
+  async #isPromoterRegistered({ standIn: host, promotedBy }: ReplicaRecord): Promise<boolean> {
+    if (host === undefined || promotedBy === undefined) return false
+    const { store, keys } = this.#context
+    return (await store.get(keys.member(host, promotedBy))).entry !== undefined
   }
 
   /** True if the incarnation key was seen to change within `failoverAfterMs`: the node is restarting and has yet to register. */
@@ -147,7 +158,7 @@ export class Failover {
   }
 
   async #write(
-    { nodeId, disk }: HostedReplica,
+    { nodeId, name, disk }: HostedReplica,
     { entry, record }: { readonly entry: CoordinationEntry; readonly record: ReplicaRecord },
     last: {
       readonly entry: CoordinationEntry
@@ -157,13 +168,15 @@ export class Failover {
   ): Promise<boolean> {
     const { store, random, keys, epoch, logger, nodeId: host } = this.#context
     const nonce = newNonce(random)
+    const remaining = record.copies.filter(replica => replica.name !== name)
     const next = {
       nonce,
       epoch: epoch.current,
       generation: record.generation + 1,
       disks: [disk],
       standIn: host,
-      copies: [],
+      ...(remaining.length > 0 && { promotedBy: this.#context.ownIncarnation() }),
+      copies: remaining,
     }
     // Treat the failed disk's incarnations as having run on the replica's disk: they are fenced, and their sessions are here.
     const { sameDirSince, incarnation, overUpTo } = last.latest

@@ -39,7 +39,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   /** The record as last read or written, ignoring one that shows this incarnation's own failover. */
   #record: ReplicaRecord | undefined
   #revision = 0
-  #wanted: NamedReplica | undefined
+  #wanted: readonly NamedReplica[] = []
   /** Replicas listed by writes that are in flight or of unknown outcome. */
   #unsettled: readonly NamedReplica[] = []
   #isWriting = false
@@ -52,15 +52,15 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   /** Reads the record left by earlier incarnations. Call once registered. Rejects with COORDINATION_UNAVAILABLE. */
   async start(): Promise<void> {
     this.#adopt(await this.#read())
-    const [named] = this.#eligible()
-    this.#wanted = named
+    this.#wanted = this.#eligible()
   }
 
   get possible(): readonly NamedReplica[] {
     const eligible = this.#eligible()
     // The usual case, which every commit reads several times.
-    if (this.#unsettled.length === 0 && eligible[0] === this.#wanted) return eligible
-    const named = [...eligible, ...this.#unsettled, ...(this.#wanted === undefined ? [] : [this.#wanted])]
+    if (this.#unsettled.length === 0 && (eligible === this.#wanted || this.#wanted.length === 0))
+      return eligible
+    const named = [...eligible, ...this.#unsettled, ...this.#wanted]
     return [...new Map(named.map(replica => [replica.name, replica])).values()]
   }
 
@@ -68,8 +68,8 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     return this.#eligible().length > 0
   }
 
-  want(replica: NamedReplica | undefined): void {
-    this.#wanted = replica
+  want(replicas: readonly NamedReplica[]): void {
+    this.#wanted = replicas
     this.#notify()
     void this.#write()
   }
@@ -96,11 +96,10 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   get #isWritten(): boolean {
     const { epoch } = this.#context
     if (epoch.claimed !== epoch.current) return true
-    const names = this.#eligible().map(({ name }) => name)
-    return this.#unsettled.length === 0 && names.join() === (this.#wanted?.name ?? '')
+    return this.#unsettled.length === 0 && namesOf(this.#eligible()) === namesOf(this.#wanted)
   }
 
-  /** Writes the record until it lists exactly the wanted replica, if any; in a new epoch, only after `epochChanged`. Never rejects. */
+  /** Writes the record until it lists exactly the wanted replicas; in a new epoch, only after `epochChanged`. Never rejects. */
   async #write(): Promise<void> {
     if (this.#isWriting) return
     this.#isWriting = true
@@ -117,7 +116,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   async #tryWrite(): Promise<boolean> {
     const { store, random, keys, nodeId, promotedOn, epoch, registered } = this.#context
     const key = keys.replicaRecord(nodeId)
-    const copies = this.#wanted === undefined ? [] : [this.#wanted]
+    const copies = this.#wanted
     const record = {
       nonce: newNonce(random),
       epoch: epoch.current,
@@ -142,7 +141,7 @@ export class ReplicaRecordWriter implements ReplicaLedger {
     if (outcome.outcome !== 'unknown') this.#unsettled = unsettled
     if (outcome.outcome !== 'done') return false
     const stored = await this.#read()
-    // Ignore a record of this node's own failover: its empty replica list would let writes commit on this disk, which is now stale.
+    // Ignore a record of this node's own failover: it omits the promoted replica, so writes could commit without reaching that one.
     if (!this.#isPromotion(stored.record)) this.#adopt(stored)
     return false
   }
@@ -180,4 +179,8 @@ export class ReplicaRecordWriter implements ReplicaLedger {
   #notify(): void {
     for (const listener of this.#onChanged) listener()
   }
+}
+
+function namesOf(replicas: readonly NamedReplica[]): string {
+  return replicas.map(({ name }) => name).join()
 }

@@ -18,10 +18,7 @@ interface ReplicationContext extends CoordinationContext {
 }
 
 /** Liveness checks and timeouts for failover. */
-type FailoverChecks = Pick<
-  FailoverContext,
-  'isMember' | 'isReplaced' | 'mayTakeFrom' | 'isActive' | 'isThere' | 'failoverAfterMs' | 'returnGraceMs'
->
+type FailoverChecks = Omit<FailoverContext, keyof ReplicationContext>
 
 /** How long a starting node retries an unresponsive coordination store. */
 const READ_TIMEOUT_MS = 10_000

@@ -10,12 +10,18 @@ export interface MemberLoad {
   readonly subscriptions: number
 }
 
-/** State of the replica of a member's store on another machine (PROTOCOL 16). */
-export interface MemberReplica {
+/** State of one replica of a member's store on another machine (PROTOCOL 16). */
+export interface ReplicaSyncState {
   /** The current or intended replica host; absent if no host is available. */
   readonly at?: NodeId
   /** When the replica fell out of sync, in wall clock ms; absent while it is in sync. */
   readonly behindSinceMs?: number
+}
+
+/** State of a member's replication. With several replicas, the inherited fields describe an in-sync one if there is any. */
+export interface MemberReplica extends ReplicaSyncState {
+  /** The state of each replica; present only with a replication factor of 3. */
+  readonly replicas?: readonly ReplicaSyncState[]
   /** True if the replica is out of sync and `sessions.inSyncReplicasMin` therefore blocks the acknowledgement of durable writes. */
   readonly isAwaited?: boolean
 }
@@ -65,12 +71,22 @@ export interface MemberDescription {
 
 /**
  * Version of the failover protocol. From version 2, a promoted replica can itself fail over (PROTOCOL 16.6), members
- * are found by their configured ids (16.7), and a node's workers may use different replica hosts.
+ * are found by their configured ids (16.7), and a node's workers may use different replica hosts. From version 3, a node can have two
+ * replicas (16.14).
  */
-export const FAILOVER_VERSION = 2
+export const FAILOVER_VERSION = 3
 
-export function supportsCurrentFailover({ failoverVersion = 1 }: Pick<Member, 'failoverVersion'>): boolean {
-  return failoverVersion >= FAILOVER_VERSION
+export function supportsRepeatedFailover({ failoverVersion = 1 }: Pick<Member, 'failoverVersion'>): boolean {
+  return failoverVersion >= 2
+}
+
+export function supportsTwoReplicas({ failoverVersion = 1 }: Pick<Member, 'failoverVersion'>): boolean {
+  return failoverVersion >= 3
+}
+
+/** True if the member reports `host` as the current or intended host of one of its replicas. */
+export function isReplicatedTo({ copy }: Pick<Member, 'copy'>, host: NodeId): boolean {
+  return copy !== undefined && (copy.replicas ?? [copy]).some(({ at }) => at === host)
 }
 
 /** The newest session journal that this release can load from a replica. Version 2 adds subscription lists (PROTOCOL 16.12). */

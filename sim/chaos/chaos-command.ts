@@ -173,7 +173,7 @@ function failureOf(
     ...(plan.minutes === 1 ? [] : [`--minutes ${plan.minutes}`]),
     ...(plan.isRoaming ? [] : ['--clients sticky']),
     ...(plan.isOperated === true ? ['--operator'] : []),
-    ...(plan.copies === 2 ? [] : ['--copies 1']),
+    ...(plan.copies === 2 ? [] : [`--copies ${plan.copies ?? 1}`]),
     ...(plan.copiesMin === 2 ? ['--copies-min 2'] : []),
     ...(plan.hasQueues === true ? ['--queues'] : []),
     ...(plan.hasConnectors === true ? ['--connectors'] : []),

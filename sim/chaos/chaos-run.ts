@@ -31,7 +31,7 @@ export interface ChaosOptions {
   readonly isRoaming: boolean
   /** True if the faults include operator actions: switching the propagation mode, draining and restarting nodes. */
   readonly isOperated?: boolean | undefined
-  /** Replication factor. Above 1, faults include permanent node loss. Default: 1. */
+  /** Replication factor. Above 1, faults include permanent node loss; with 3, also of two nodes. Default: 1. */
   readonly copies?: number | undefined
   /** Minimum in-sync replicas, counting the node itself (`sessions.inSyncReplicasMin`). */
   readonly copiesMin?: number | undefined
@@ -116,6 +116,7 @@ async function run(world: World, options: ChaosOptions): Promise<ChaosResult> {
     hasPowerCuts: options.hasPowerCuts,
     hasLongFaults: options.hasRetained,
     hasNodeLoss: (options.copies ?? 1) > 1,
+    hasDoubleLoss: (options.copies ?? 1) > 2,
   })
   const faults = planned.filter((_, index) => options.keptFaults?.includes(index) ?? true)
   const injector = new FaultInjector(world, faults)

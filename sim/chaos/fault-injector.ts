@@ -10,6 +10,8 @@ import { describeFault, type Fault } from './fault-plan.ts'
 const SLOW_LINK_MS = 400
 /** Time that nodes are given, after the coordination store is replaced, to record their in-sync replicas again. */
 const STORE_SETTLED_MS = 20_000
+/** Range of the time between a promotion and the loss of its host, which covers the promoted replica's start and its drain. */
+const SECOND_LOSS_MS = { from: 5, to: 2000 }
 const SLOW_DISK_MS = 150
 const HEALTHY_DISK_MS = 1
 /** Bandwidth of a congested link in each direction, meant to be less than the client workload needs. */
@@ -75,6 +77,10 @@ export class FaultInjector {
       case 'burn':
       case 'power-cut':
         return this.#loseData(fault.node, fault.kind)
+      case 'burn-pair':
+        return this.#losePair([fault.node, fault.other])
+      case 'burn-promoted':
+        return this.#loseWithPromotedReplica(fault.node, fault.atMs)
       case 'disk-full': {
         const { disk } = this.#world.node(fault.node)
         disk.isFull = true
@@ -178,32 +184,78 @@ export class FaultInjector {
     }
   }
 
-  /**
-   * Destroys the node's disk (`burn`) or its latest writes (`power-cut`), unless data could legitimately be lost: the node has no in-sync
-   * replica, some data is on one disk only, another node is down, or the coordination store is down or was just replaced. A power cut is
-   * also skipped if the node itself is down.
-   */
+  /** Destroys the node's disk (`burn`) or its latest writes (`power-cut`). A power cut is skipped if the node is down. */
   #loseData(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
-    const { trace, nodes } = this.#world
+    const isApplicable = kind === 'burn' || this.#world.node(nodeId).isRunning
+    return isApplicable && this.#mayLose(nodeId) ? this.#destroy(nodeId, kind) : this.#skip(nodeId, kind)
+  }
+
+  #losePair(pair: readonly [NodeId, NodeId]): () => void {
+    if (!pair.every(nodeId => this.#mayLose(nodeId) && this.#survives(this.#world.node(nodeId).name, pair)))
+      return this.#skip(pair[0], 'burn-pair')
+    const restarts = pair.map(nodeId => this.#destroy(nodeId, 'burn'))
+    return () => restarts.forEach(restart => restart())
+  }
+
+  /** Destroys the node, and then the host that promotes its replica, if that happens before the fault ends. */
+  #loseWithPromotedReplica(nodeId: NodeId, atMs: number): () => void {
+    if (!this.#mayLose(nodeId)) return this.#skip(nodeId, 'burn-promoted')
+    const { name } = this.#world.node(nodeId)
+    const restarts = [this.#destroy(nodeId, 'burn')]
+    const { from, to } = SECOND_LOSS_MS
+    const intervalMs = from * (to / from) ** this.#world.random(`second loss at ${atMs}`).fraction()
+    const poll = this.#world.clock.repeat(intervalMs, () => {
+      const promotedOn = this.#recordOf(name)?.standIn
+      const host = this.#world.nodes.find(node => node.name === promotedOn)
+      if (host === undefined) return
+      poll.cancel()
+      const promoted = this.#promotedNames().filter(other => this.#recordOf(other)?.standIn === host.name)
+      const isSafe = [host.name, ...promoted].every(held => this.#survives(held, [nodeId, host.nodeId]))
+      restarts.push(isSafe ? this.#destroy(host.nodeId, 'burn') : this.#skip(host.nodeId, 'second loss'))
+    })
+    return () => {
+      poll.cancel()
+      restarts.forEach(restart => restart())
+    }
+  }
+
+  /** True if the member has an in-sync replica outside the `lost` machines: one that is recorded, and not reported as lagging. */
+  #survives(name: NodeId, lost: readonly NodeId[]): boolean {
+    const { nodes } = this.#world
+    const recorded = this.#recordOf(name)?.copies.map(({ nodeId }) => nodeId) ?? []
+    const reported = nodes.find(node => node.name === name)?.broker?.copy?.replicas
+    return nodes.some(
+      host =>
+        !lost.includes(host.nodeId) &&
+        recorded.includes(host.name) &&
+        (reported?.some(({ at, behindSinceMs }) => at === host.name && behindSinceMs === undefined) ?? true),
+    )
+  }
+
+  /**
+   * False if losing the node could legitimately lose data: it has no in-sync replica, some data is on one disk only, another node is down,
+   * or the coordination store is down or was just replaced.
+   */
+  #mayLose(nodeId: NodeId): boolean {
     const { name, broker } = this.#world.node(nodeId)
-    const { availability, clock, storeReplacedMs } = this.#world
+    const { nodes, availability, clock, storeReplacedMs } = this.#world
     const isStoreNew = clock.now() - (storeReplacedMs.at(-1) ?? -Infinity) < STORE_SETTLED_MS
     // True if the node reports no in-sync replica and `sessions.inSyncReplicasMin` lets it continue alone. The store may still list a replica.
     const isBypassingReplica = broker?.copy?.behindSinceMs !== undefined && broker.copy.isAwaited !== true
     const isOtherDown = nodes.some(({ nodeId: other, broker }) => other !== nodeId && broker === undefined)
-    if (
-      !this.#hasInSyncReplica(name) ||
-      isBypassingReplica ||
-      !this.#isFullyReplicated() ||
-      isOtherDown ||
-      (kind === 'power-cut' && broker === undefined) ||
-      isStoreNew ||
-      availability.isDown
-    ) {
-      trace.note(nodeId, `${kind} skipped: no in-sync replica, or some data is on one disk only`)
-      return () => undefined
-    }
+    if (isBypassingReplica || isOtherDown || isStoreNew || availability.isDown) return false
+    return this.#hasInSyncReplica(name) && this.#isFullyReplicated()
+  }
+
+  #skip(nodeId: NodeId, what: string): () => void {
+    this.#world.trace.note(nodeId, `${what} skipped: no in-sync replica, or some data is on one disk only`)
+    return () => undefined
+  }
+
+  /** Returns a function that starts the node again. */
+  #destroy(nodeId: NodeId, kind: 'burn' | 'power-cut'): () => void {
     const node = this.#world.node(nodeId)
+    const { name } = node
     this.#lostNodes.set(name, this.#recordOf(name)?.generation ?? 0)
     node.shouldRestart = false
     if (kind === 'burn') node.loseMachine()
@@ -237,18 +289,21 @@ export class FaultInjector {
    * Until such a node rejoins, only the coordination store records that its disk is obsolete.
    */
   #isFullyReplicated(): boolean {
-    const { state } = this.#world.service
-    const hasPromotedReplica = state.range(keys.copies).some(entry => {
-      const name = entry.key.slice(keys.copies.length)
-      return decodeReplicaRecord(entry)?.standIn !== undefined && !this.#isRetired(name)
-    })
     const wereFailedOver = [...this.#lostNodes].every(
       ([name, ended]) => (this.#recordOf(name)?.generation ?? 0) > ended,
     )
     const hasObsoleteDisk = this.#world.nodes.some(
       ({ name, diskId }) => this.#recordOf(name)?.disks.includes(diskId) === false,
     )
-    return !hasPromotedReplica && wereFailedOver && !hasObsoleteDisk
+    return this.#promotedNames().length === 0 && wereFailedOver && !hasObsoleteDisk
+  }
+
+  /** Returns the members whose failover is in progress. */
+  #promotedNames(): readonly NodeId[] {
+    return this.#world.service.state
+      .range(keys.copies)
+      .map(({ key }) => key.slice(keys.copies.length))
+      .filter(name => this.#recordOf(name)?.standIn !== undefined && !this.#isRetired(name))
   }
 
   #recordOf(name: NodeId): ReplicaRecord | undefined {

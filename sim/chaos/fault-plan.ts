@@ -20,6 +20,8 @@ export type Fault = { readonly atMs: number; readonly durationMs: number } & (
         | 'clients-cut'
       readonly node: NodeId
     }
+  | { readonly kind: 'burn-pair'; readonly node: NodeId; readonly other: NodeId }
+  | { readonly kind: 'burn-promoted'; readonly node: NodeId }
   | { readonly kind: OperatorAction; readonly node: NodeId }
   | {
       readonly kind: 'partition' | 'one-way' | 'slow-link' | 'clogged-link'
@@ -84,6 +86,12 @@ const operatorKinds: typeof kinds = [
 /** Fault kinds that are added in runs with replication. */
 const nodeLossKinds: typeof kinds = [['burn', 25, 1000, 30_000]]
 
+/** Fault kinds that are added with a replication factor of 3. */
+const doubleLossKinds: typeof kinds = [
+  ['burn-pair', 25, 1000, 30_000],
+  ['burn-promoted', 25, 8000, 30_000],
+]
+
 const powerCutKinds: typeof kinds = [['power-cut', 25, 200, 10_000]]
 
 /** Faults that outlast the tombstones of the retained workload. A run has each at most once, so that the cluster is not always down. */
@@ -101,6 +109,7 @@ export function planFaults(
     meanGapMs,
     isOperated = false,
     hasNodeLoss = false,
+    hasDoubleLoss = false,
     hasPowerCuts = false,
     hasLongFaults = false,
   }: {
@@ -112,6 +121,7 @@ export function planFaults(
     readonly isOperated?: boolean | undefined
     /** True if nodes can be permanently lost with their disks. */
     readonly hasNodeLoss?: boolean
+    readonly hasDoubleLoss?: boolean
     /** Ignored without `hasNodeLoss`: only a replica restores the writes that a power cut loses. */
     readonly hasPowerCuts?: boolean | undefined
     readonly hasLongFaults?: boolean | undefined
@@ -125,6 +135,7 @@ export function planFaults(
     ...(isOperated ? operatorKinds : []),
     ...(hasNodeLoss ? nodeLossKinds : []),
     ...(hasNodeLoss && hasPowerCuts ? powerCutKinds : []),
+    ...(hasDoubleLoss ? doubleLossKinds : []),
   ]
   const total = allowed.reduce((sum, [, weight]) => sum + weight, 0)
   const gap = (): number => -Math.log(1 - random.fraction()) * meanGapMs
@@ -170,6 +181,10 @@ export function describeFault(fault: Fault): string {
         `burn ${fault.node}: the node and its disk are permanently lost; a new machine starts after ` +
         `${(fault.durationMs / 1000).toFixed(2)} s`
       )
+    case 'burn-pair':
+      return `burn-pair ${fault.node} and ${fault.other}: both lose their disks at once, and are down${lasting}`
+    case 'burn-promoted':
+      return `burn-promoted ${fault.node}: it loses its disk and is down${lasting}; so does the host that promotes its replica`
     case 'shutdown':
       return `shutdown of all nodes${lasting}; ${fault.node} starts first`
     case 'mode-set':

@@ -32,6 +32,10 @@ export class ReplicaDisks {
     }
   }
 
+  of(nodeId: NodeId): CrashDisk | undefined {
+    return this.#disks.get(nodeId)
+  }
+
   /** Simulates a full disk: while `isFull` is true, opening or writing to a replica fails. */
   setFull(isFull: boolean): void {
     this.#isFull = isFull

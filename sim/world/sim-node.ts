@@ -242,15 +242,17 @@ export class SimNode {
     const disks = this.#replicaDisks.places(clock)
     const places = new GuardedReplicaStores(disks)
     const context = { store, places, transport, clock, logger }
+    const settings = { ...REPLICATION, machineRun: this.#machineRun, replicaCount: this.#world.copies - 1 }
     const replication = new LocalStoreReplication(context, {
-      ...REPLICATION,
-      machineRun: this.#machineRun,
+      ...settings,
       isRequired: this.#world.copiesMin > 1,
       random: this.#world.processRandom(),
     })
     const promote = async (copy: HostedReplica): Promise<Incarnation> => {
       const { nodeId, disk: dataDirId } = copy
       const store = new ReplicatedStore(await disks.open(nodeId), clock)
+      if (settings.replicaCount > 1)
+        await store.openChangeLog({ ...settings, entriesMax: CHANGE_LOG_ENTRIES })
       // Wait while the process is paused. If it has crashed, this promise never resolves.
       await new Promise<void>(resolve => clock.deliver(resolve))
       this.#noteStart(nodeId)
@@ -258,7 +260,7 @@ export class SimNode {
       const its = { clock, logger, store, transport: this.#world.mesh.transport(this.nodeId, clock) }
       const replication = new LocalStoreReplication(
         { ...its, places: noReplicaStores },
-        { ...REPLICATION, machineRun: this.#machineRun, random: this.#world.processRandom() },
+        { ...settings, random: this.#world.processRandom() },
       )
       const part = new SimBroker(this.#world, {
         ...its,

@@ -124,7 +124,7 @@ describe('Coordinator: wills', () => {
     await cluster.settled(a.coordinator.ownership.verifyStored([]))
     b.coordinator.serveWills(() => Promise.resolve(void published.push('b')))
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want({ nodeId: 'b', name: 'copy' })
+    ledger?.want([{ nodeId: 'b', name: 'copy' }])
     await claim(a, claimOf(willOf(a, 5)))
     await a.kill()
     await cluster.advance(5000)

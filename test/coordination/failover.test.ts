@@ -44,7 +44,7 @@ describe('replica records and failover', () => {
         promotedNodes.push(nodeId)
       },
     )
-    ledger.want(COPY)
+    ledger.want([COPY])
     await cluster.advance(200)
   })
 
@@ -56,7 +56,7 @@ describe('replica records and failover', () => {
   it('treats a replica as possibly eligible for failover until the store confirms its removal from the replica record', async () => {
     assert.deepEqual([recorded(), ledger.possible], [['copy-1'], [COPY]])
     a.store.setContact('cut')
-    ledger.want(undefined)
+    ledger.want([])
     await cluster.advance(1000)
     assert.deepEqual([recorded(), ledger.possible], [['copy-1'], [COPY]])
     a.store.setContact('open')
@@ -67,7 +67,7 @@ describe('replica records and failover', () => {
   it('treats the old and the new replica as possibly eligible for failover while the response to the record update is lost', async () => {
     const other = { nodeId: 'c', name: 'copy-2' }
     a.store.setContact('deaf')
-    ledger.want(other)
+    ledger.want([other])
     await cluster.advance(1000)
     assert.deepEqual([recorded(), ledger.possible], [['copy-2'], [COPY, other]])
     a.store.setContact('open')
@@ -78,7 +78,7 @@ describe('replica records and failover', () => {
   it('keeps treating a replica as possibly eligible for failover if it was promoted while its removal was pending', async () => {
     a.store.setContact('cut')
     a.setMesh(false)
-    ledger.want(undefined)
+    ledger.want([])
     await cluster.advance(FAILURE_DETECTED_MS)
     assert.deepEqual([promotedNodes, recorded()], [['a'], []])
     a.store.setContact('open')
@@ -224,7 +224,7 @@ describe('replica records and failover', () => {
   })
 
   it('does not promote a replica that was removed from the record', async () => {
-    ledger.want(undefined)
+    ledger.want([])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)
@@ -309,7 +309,7 @@ describe('replica records and failover', () => {
 
   it('does not promote a replica listed in a restored store, because the replica may have fallen out of sync', async () => {
     const backup = cluster.backUp()
-    ledger.want(undefined)
+    ledger.want([])
     await cluster.advance(200)
     await a.kill()
     cluster.replaceStore(backup)
@@ -339,7 +339,7 @@ describe('a session whose node is down', () => {
   it('cannot be claimed without Clean Start while a member hosts the node’s replica, even if sessions.onOwnerLost is fresh', async () => {
     await begin('fresh')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want(COPY)
+    ledger?.want([COPY])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(2 * FAILURE_DETECTED_MS)
@@ -350,7 +350,7 @@ describe('a session whose node is down', () => {
   it('can be claimed after a wait if the node has a replica and restarts', async () => {
     await begin('wait')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want(COPY)
+    ledger?.want([COPY])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS / 2)
@@ -367,7 +367,7 @@ describe('a session whose node is down', () => {
   it('does not block claims for other sessions, even if more than claimsInFlightMax clients wait for the failover', async () => {
     await begin('wait')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want(COPY)
+    ledger?.want([COPY])
     const names = Array.from({ length: limits.claimsInFlightMax + 1 }, (_, i) => `waits-${i}`)
     await cluster.settled(Promise.all(names.map(name => a.claim(name, kept))))
     await a.kill()
@@ -382,7 +382,7 @@ describe('a session whose node is down', () => {
   it('is claimed as soon as the promoted replica is reachable', async () => {
     await begin('wait')
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want(COPY)
+    ledger?.want([COPY])
     await cluster.advance(200)
     await a.kill()
     await cluster.advance(FAILURE_DETECTED_MS)

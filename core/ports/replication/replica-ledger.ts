@@ -16,7 +16,7 @@ export interface ReplicaLedger {
   readonly possible: readonly NamedReplica[]
   /** True if the record, as last read or written, names an in-sync replica. */
   readonly hasInSyncReplica: boolean
-  /** Records `replica` (or none) as the in-sync replica, with retries. Meanwhile, `possible` keeps any that the record may still name. */
-  want(replica: NamedReplica | undefined): void
+  /** Records `replicas` as the in-sync replicas, with retries. Meanwhile, `possible` keeps any that the record may still name. */
+  want(replicas: readonly NamedReplica[]): void
   onChanged(listener: () => void): void
 }

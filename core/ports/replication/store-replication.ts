@@ -22,15 +22,20 @@ export interface StoreReplication {
   readonly isReplicated: boolean
   /** True if replicated writes cannot commit without an in-sync replica. */
   readonly isRequired: boolean
-  /** True if an in-sync replica holds every acknowledged write. */
-  readonly isInSync: boolean
-  /** Rows compared so far in a full resync with the replica host; 0 if none is running, as during a resync of changed rows only. */
-  readonly rowsCompared: number
+  /** How many replicas a replicated store should have: the replication factor minus one. */
+  readonly replicaCount: number
+  /** The hosts of the replicas that hold every acknowledged write and keep up with new ones. */
+  readonly inSyncHosts: readonly NodeId[]
+  /** Rows compared so far in a full resync with that host; 0 if none is running, as during a resync of changed rows only. */
+  rowsCompared(host: NodeId): number
   /** Opens the hosted replicas that are not open yet. Call before links come up; it may be called again later. */
   restore(): Promise<void>
   /** Makes commits wait for every replica that the ledger may name. Call once, before links come up. */
   begin(incarnation: Incarnation, ledger: ReplicaLedger, timeline: { now(): number }): void
-  replicateTo(nodeId: NodeId | undefined): void
+  /** Sets the host of each of the `replicaCount` replicas. A replica stays on its former host until the new one has caught up. */
+  replicateTo(hosts: readonly (NodeId | undefined)[]): void
+  /** While set, commits require an in-sync replica even without `isRequired`. */
+  requireReplica(isRequired: boolean): void
   /** Sends none of this node's rows over new links to these nodes, until a later call omits them. */
   withholdFrom(nodeIds: readonly NodeId[]): void
   /** True if that node, when its link last came up, ran a version that cannot host replicas. */

@@ -46,7 +46,9 @@ export async function removeLostReplicas(context: LostReplicasContext): Promise<
     })
     if (resultOf(outcome).succeeded)
       logger.warn(
-        'the replica of an offline node is lost: its sessions are unavailable until the node returns',
+        next.copies.length > 0
+          ? 'a replica of an offline node is lost; another one is still eligible for failover'
+          : 'the replica of an offline node is lost: its sessions are unavailable until the node returns',
         { event: 'replica.lost', of: owner },
       )
   }

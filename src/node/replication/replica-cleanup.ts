@@ -10,6 +10,7 @@ import { isAtRevision, newNonce, resultOf } from '../../../coordination/store/st
 import { errorMessage } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import { isReplicatedTo } from '../../../core/ports/membership.ts'
 import type { ReplicaStores } from '../../../core/ports/replication/replica-stores.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { HostedReplica, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
@@ -72,7 +73,7 @@ export class ReplicaCleanup {
     const { nodeId, coordinator } = this.#context
     const member = coordinator.members.find(other => other.nodeId === owner)
     if (member === undefined) return coordinator.knownNodes.retired.has(owner)
-    return member.standIn === undefined && member.copy?.at !== nodeId
+    return member.standIn === undefined && !isReplicatedTo(member, nodeId)
   }
 
   async #delete(nodeId: NodeId): Promise<void> {

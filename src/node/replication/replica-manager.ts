@@ -6,14 +6,16 @@ import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import {
   machineOf,
-  supportsCurrentFailover,
+  supportsRepeatedFailover,
+  supportsTwoReplicas,
   workerNumberOf,
   type Member,
   type MemberReplica,
 } from '../../../core/ports/membership.ts'
 import type { PromotedReplicas, StoreReplication } from '../../../core/ports/replication/store-replication.ts'
-import { FailedHosts } from './failed-hosts.ts'
-import { isBetterHost, chooseReplicaHost, type Placed } from './replica-placement.ts'
+import { HOST_OFFLINE_MS, ReplicaAssignment } from './replica-assignment.ts'
+import type { Placed } from './replica-placement.ts'
+import { nextReplicaStatus } from './replica-status.ts'
 
 interface ReplicaManagerPorts {
   readonly clock: Clock
@@ -25,39 +27,30 @@ interface ReplicaManagerPorts {
   readonly coordinator: Coordinator
 }
 
-/** An offline replica host is replaced after this long: sooner if it is failed over, and at once if acknowledgements require a replica. */
-const HOST_OFFLINE_MS = 60_000
-/** Delay before a failed-over host is replaced, since a resync would slow that failover. None if acknowledgements require a replica. */
-const FAILOVER_HEAD_START_MS = 2000
 /** Time allowed to a live host without progress, if acknowledgements require a replica. Otherwise `HOST_OFFLINE_MS` applies. */
 const REQUIRED_HOST_STALL_MS = 15_000
-/**
- * Unless `isBetterHost` holds, a replica leaves a healthy host only after another host has been preferred for this long, because a move
- * resends the whole store.
- */
-const REBALANCE_AFTER_MS = 600_000
 const CHECK_INTERVAL_MS = 5000
 const RETIRE_RETRY_MS = 500
 
-/** Decides where this node's replica is hosted, and starts the promotion of replicas hosted here. */
+/** Decides where this node's replicas are hosted, and starts the promotion of replicas hosted here. */
 export class ReplicaManager {
   readonly #ports: ReplicaManagerPorts
   readonly #nodeId: NodeId
   /** The id, machine and zone that determine the replica host: this member's, or its host's if it is a promoted replica. */
   readonly #self: Placed
   readonly #isPromoted: boolean
-  readonly #failed: FailedHosts
+  /** True for a promoted replica with a replication factor of 3; see `#protectLastReplica`. */
+  readonly #protectsLastReplica: boolean
   #members: readonly Member[] = []
-  #host: NodeId | undefined
-  #hostSeenMs = 0
-  /** The last time at which the current host was chosen, or no other host was preferred. */
-  #hostPreferredMs = 0
-  /** Wall clock time since which no replica has been in sync. */
-  #behindSinceMs: number | undefined
-  /** The replica status last published to the other members. */
-  #published: MemberReplica = {}
+  /** Set by `begin`, if the node is replicated. */
+  #ledger: ReplicaLedger | undefined
+  #assignments: readonly ReplicaAssignment[] = []
+  /** True from when a replica stalls until one is in sync. */
+  #hasStalled = false
+  #status: MemberReplica = {}
+  /** The replica status last published to the other members, as JSON. */
+  #published = ''
   #checkTimer: Timer | undefined
-  #replacing: Timer | undefined
 
   /** `promotedOn`: the host, if this member is a promoted replica. */
   constructor(ports: ReplicaManagerPorts, self: Placed, promotedOn?: Placed) {
@@ -65,28 +58,17 @@ export class ReplicaManager {
     this.#nodeId = self.nodeId
     this.#self = { ...self, ...promotedOn }
     this.#isPromoted = promotedOn !== undefined
-    const patienceMs = ports.replication.isRequired ? REQUIRED_HOST_STALL_MS : HOST_OFFLINE_MS
-    this.#failed = new FailedHosts(ports.clock, patienceMs / CHECK_INTERVAL_MS)
+    this.#protectsLastReplica = this.#isPromoted && ports.replication.replicaCount > 1
   }
 
   /** Starts replication and failover detection. Call after registering, before links come up. Rejects with COORDINATION_UNAVAILABLE. */
   async begin(incarnation: Incarnation): Promise<void> {
-    const { clock, timeline, coordinator, replication, promotedReplicas } = this.#ports
+    const { coordinator, replication, promotedReplicas } = this.#ports
     await replication.restore()
     const ledger = await coordinator.openReplicaLedger()
     if (ledger === undefined) return
-    if (replication.isReplicated) {
-      this.#behindSinceMs = clock.wallNow()
-      ledger.onChanged(() => this.#inSyncHost())
-      replication.begin(incarnation, ledger, timeline)
-      this.#host = ledger.possible[0]?.nodeId
-      this.#hostSeenMs = this.#hostPreferredMs = clock.now()
-      replication.replicateTo(this.#host)
-      this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
-        this.#choose(this.#hasHostFailed(ledger))
-        this.#publishStatus()
-      })
-    } else await withdrawReplica(ledger)
+    if (replication.isReplicated) this.#replicate(incarnation, ledger)
+    else await withdrawReplicas(ledger)
     if (promotedReplicas === undefined) return
     coordinator.startFailover(
       () => replication.held(),
@@ -100,35 +82,48 @@ export class ReplicaManager {
     )
   }
 
-  /** Status of this node's replica; undefined before `begin`, or if the node is not replicated. */
+  /** Status of this node's replicas; undefined before `begin`, or if the node is not replicated. */
   get status(): MemberReplica | undefined {
-    if (this.#checkTimer === undefined) return undefined
-    const named = this.#inSyncHost()
-    if (named !== undefined) return { at: named }
-    const behindSinceMs = this.#behindSinceMs ?? this.#ports.clock.wallNow()
-    return {
-      ...(this.#host === undefined ? {} : { at: this.#host }),
-      behindSinceMs,
-      ...(this.#ports.replication.isRequired && { isAwaited: true }),
-    }
+    return this.#ledger && this.#updateStatus()
   }
 
   setMembers(members: readonly Member[]): void {
     this.#members = members
-    if (this.#checkTimer === undefined) return
+    if (this.#ledger === undefined) return
     this.#choose()
-    const host = this.#host
-    if (!members.some(({ nodeId, standIn }) => nodeId === host && standIn !== undefined)) return
-    this.#replacing ??= this.#ports.clock.schedule(FAILOVER_HEAD_START_MS, () => {
-      this.#replacing = undefined
-      this.#choose(this.#host === host)
-    })
+    for (const assignment of this.#assignments)
+      if (members.some(({ nodeId, standIn }) => nodeId === assignment.host?.nodeId && standIn !== undefined))
+        assignment.replaceSoon(() => this.#choose())
   }
 
   stop(): void {
     this.#checkTimer?.cancel()
-    this.#replacing?.cancel()
+    for (const assignment of this.#assignments) assignment.stop()
     this.#ports.replication.stop()
+  }
+
+  #replicate(incarnation: Incarnation, ledger: ReplicaLedger): void {
+    const { clock, timeline, replication } = this.#ports
+    const stallMs =
+      replication.isRequired || this.#protectsLastReplica ? REQUIRED_HOST_STALL_MS : HOST_OFFLINE_MS
+    this.#ledger = ledger
+    this.#assignments = Array.from(
+      { length: replication.replicaCount },
+      (_, index) => new ReplicaAssignment(clock, stallMs / CHECK_INTERVAL_MS, ledger.possible[index]?.nodeId),
+    )
+    this.#updateStatus()
+    ledger.onChanged(() => {
+      this.#updateStatus()
+      this.#protectLastReplica()
+    })
+    replication.begin(incarnation, ledger, timeline)
+    replication.replicateTo(this.#hosts())
+    this.#protectLastReplica()
+    this.#checkTimer = clock.repeat(CHECK_INTERVAL_MS, () => {
+      for (const assignment of this.#assignments) this.#checkProgress(assignment)
+      this.#choose()
+      this.#publishStatus()
+    })
   }
 
   /**
@@ -144,81 +139,93 @@ export class ReplicaManager {
     }
   }
 
-  /** Updates the lag start time, and returns the host of the in-sync replica if the replica record names one. */
-  #inSyncHost(): NodeId | undefined {
+  #hosts(): readonly (NodeId | undefined)[] {
+    return this.#assignments.map(({ host }) => host?.nodeId)
+  }
+
+  /** A replica is reported as in sync only once the replica record names it. */
+  #updateStatus(): MemberReplica {
     const { clock, replication, coordinator } = this.#ports
-    const [named] = replication.isInSync ? coordinator.replication.records.inSyncHostsOf(this.#nodeId) : []
-    if (named !== undefined) this.#behindSinceMs = undefined
-    else this.#behindSinceMs ??= clock.wallNow()
-    return named
+    const recorded = coordinator.replication.records.inSyncHostsOf(this.#nodeId)
+    const inSyncHosts = replication.inSyncHosts.filter(host => recorded.includes(host))
+    const state = { hosts: this.#hosts(), inSyncHosts, isRequired: replication.isRequired }
+    this.#status = nextReplicaStatus(this.#status, state, clock.wallNow())
+    return this.#status
   }
 
   /** Publishes the replica status if it changed. Called only by the periodic check, because each write reaches every member. */
   #publishStatus(): void {
-    const { status = {} } = this
-    if (status.at === this.#published.at && status.behindSinceMs === this.#published.behindSinceMs) return
-    this.#published = status
+    const status = this.#updateStatus()
+    const json = JSON.stringify(status)
+    if (json === this.#published) return
+    this.#published = json
     this.#ports.coordinator.presence.describe({ copy: status })
   }
 
-  #hasHostFailed({ possible }: ReplicaLedger): boolean {
+  #checkProgress(assignment: ReplicaAssignment): void {
     const { replication, logger } = this.#ports
-    const host = this.#members.find(({ nodeId }) => nodeId === this.#host)
-    if (
-      host === undefined ||
-      (replication.isInSync && possible.some(({ nodeId }) => nodeId === host.nodeId))
-    ) {
-      this.#failed.reset()
-      return false
-    }
-    if (!this.#failed.recordLag(host, replication.rowsCompared)) return false
+    const host = this.#members.find(({ nodeId }) => nodeId === assignment.host?.nodeId)
+    if (host === undefined || replication.inSyncHosts.includes(host.nodeId)) return assignment.resetLag()
+    if (!assignment.recordLag(host, replication.rowsCompared(host.nodeId))) return
+    this.#hasStalled = true
     logger.warn(
       'replication is making no progress; moving the replica to another machine if one is available',
-      {
-        event: 'replica.stalled',
-        at: host.nodeId,
-      },
+      { event: 'replica.stalled', at: host.nodeId },
     )
-    return true
   }
 
-  #choose(isGivenUp = false): void {
-    const { clock, replication } = this.#ports
+  #choose(): void {
+    const { replication } = this.#ports
+    const self = this.#self
     const able = this.#members.filter(
       member =>
         member.standIn === undefined &&
-        machineOf(member) !== machineOf(this.#self) &&
+        machineOf(member) !== machineOf(self) &&
         !replication.lacksReplication(member.nodeId),
     )
-    const isMixed = !this.#members.every(supportsCurrentFailover)
-    const candidates = this.#failed.without(this.#isPromoted && isMixed ? [] : able)
+    const isMixed = !this.#members.every(supportsRepeatedFailover)
+    const candidates = this.#isPromoted && isMixed ? [] : able
     // `turn` spreads a machine's workers over different hosts. A promoted replica adds 1, to avoid the machine that holds the replica
     // of its own host. Older releases always use 0, so all members do while one of those is in the cluster.
-    const turn = isMixed ? 0 : workerNumberOf(this.#self) + Number(this.#isPromoted)
-    const next = chooseReplicaHost(this.#self, candidates, turn)
-    const present = candidates.find(({ nodeId }) => nodeId === this.#host)
-    const nowMs = clock.now()
-    if (present !== undefined) this.#hostSeenMs = nowMs
-    if (next === undefined || next.nodeId === this.#host) this.#hostPreferredMs = nowMs
-    const isWaitedFor = !replication.isRequired && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
-    const mayStay = !isGivenUp && (present !== undefined || isWaitedFor)
-    const isUrgent = next !== undefined && present !== undefined && isBetterHost(this.#self, next, present)
-    const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS
-    if (this.#host !== undefined && mayStay && !isDue) return
-    this.#host = next?.nodeId
-    this.#failed.reset()
-    this.#hostSeenMs = this.#hostPreferredMs = nowMs
-    replication.replicateTo(this.#host)
+    const turn = isMixed ? 0 : workerNumberOf(self) + Number(this.#isPromoted)
+    for (const assignment of this.#assignments) assignment.locateHost(able)
+    for (const assignment of this.#assignments) {
+      const otherHost = this.#assignments.find(other => other !== assignment)?.host
+      const addsSecond = otherHost !== undefined && assignment.host === undefined
+      if (addsSecond && !this.#members.every(supportsTwoReplicas)) continue
+      const isOtherInSync = able.some(
+        ({ nodeId }) => nodeId === otherHost?.nodeId && replication.inSyncHosts.includes(nodeId),
+      )
+      const isNeeded = replication.isRequired && !isOtherInSync
+      assignment.choose({ self, candidates, turn, otherHost, isNeeded })
+    }
+    replication.replicateTo(this.#hosts())
+    this.#protectLastReplica()
+  }
+
+  /**
+   * Makes a promoted replica wait for its last in-sync replica, which lags while the links come up and is the only protection against a
+   * second failure. It does not wait for a host that is down or has stalled, so that the failover can end on a single machine.
+   */
+  #protectLastReplica(): void {
+    if (!this.#protectsLastReplica) return
+    const { replication, coordinator } = this.#ports
+    if (replication.inSyncHosts.length > 0) this.#hasStalled = false
+    const listed = this.#ledger?.possible.map(({ nodeId }) => nodeId) ?? []
+    const isHostUp = coordinator.members.some(
+      ({ nodeId, standIn }) => standIn === undefined && listed.includes(nodeId),
+    )
+    replication.requireReplica(isHostUp && !this.#hasStalled)
   }
 }
 
-/** Withdraws an earlier incarnation's replica, which gets no more writes. Resolves when it can no longer be promoted. */
-async function withdrawReplica(ledger: ReplicaLedger): Promise<void> {
+/** Withdraws an earlier incarnation's replicas, which get no more writes. Resolves when none can be promoted. */
+async function withdrawReplicas(ledger: ReplicaLedger): Promise<void> {
   if (ledger.possible.length === 0) return
   await new Promise<void>(resolve => {
     ledger.onChanged(() => {
       if (ledger.possible.length === 0) resolve()
     })
-    ledger.want(undefined)
+    ledger.want([])
   })
 }

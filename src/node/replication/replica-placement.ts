@@ -1,6 +1,6 @@
 /**
- * Chooses the host for a member's replica. Each member decides independently. With uniform machines and zones, each member hosts one
- * replica. A machine's workers usually use different machines, so that the load of its failover is shared.
+ * Chooses the hosts for a member's replicas. Each member decides independently. With uniform machines and zones, all members host equally
+ * many replicas. A machine's workers usually use different machines, so that the load of its failover is shared.
  */
 import { machineOf, workerNumberOf, type Member } from '../../../core/ports/membership.ts'
 
@@ -12,15 +12,46 @@ export function chooseReplicaHost(
   candidates: readonly Placed[],
   turn: number,
 ): Placed | undefined {
-  const machine = machineOf(hostMachine(self, candidates, turn))
-  const workers = candidates.filter(member => machineOf(member) === machine)
-  return workers.find(worker => isCounterpart(worker, self)) ?? workers[workerNumberOf(self) % workers.length]
+  return workerOn(hostMachine(self, candidates, turn), self, candidates)
 }
 
-/** True if the replica should move at once: `next`, unlike `present`, is outside the zone of `self` or has the worker number of `self`. */
-export function isBetterHost(self: Placed, next: Placed, present: Placed): boolean {
-  if (isSameZone(self, present) && !isSameZone(self, next)) return true
+/**
+ * Picks the host of one of two replicas, given the host of the other. `candidates` are the members on all remaining machines. Applied to each
+ * replica in turn, it arrives at the same two hosts from any start.
+ */
+export function chooseHostBeside(
+  self: Placed,
+  otherHost: Placed,
+  candidates: readonly Placed[],
+  turn: number,
+): Placed | undefined {
+  const all = [otherHost, ...candidates]
+  const ring = ringOf(self, all)
+  const first = ring.indexOf(hostMachine(self, all, turn))
+  // In order of preference: the host of a sole replica, the same step along the ring again, and the machines that follow the first.
+  const positions = [first, 2 * first - ring.indexOf(self) + ring.length, ...ring.map((_, i) => first + i)]
+  const [machine] = positions
+    .map(position => cyclic(ring, position))
+    .filter(member => member !== self && member !== otherHost)
+    .sort((one, other) => zoneOverlap(one, self, otherHost) - zoneOverlap(other, self, otherHost))
+  return machine && workerOn(machine, self, candidates)
+}
+
+/** True if the replica should move at once: `next` is in a better zone than `present`, or only `next` has the worker number of `self`. */
+export function isBetterHost(self: Placed, next: Placed, present: Placed, otherHost?: Placed): boolean {
+  if (zoneOverlap(next, self, otherHost) < zoneOverlap(present, self, otherHost)) return true
   return isCounterpart(next, self) && !isCounterpart(present, self)
+}
+
+/** Ranks a host's zone; lower is better. Sharing the node's zone is worst, since the replica may be the only one in sync. */
+function zoneOverlap(host: Placed, self: Placed, otherHost: Placed | undefined): number {
+  if (isSameZone(host, self)) return 2
+  return otherHost !== undefined && isSameZone(host, otherHost) ? 1 : 0
+}
+
+function workerOn(machine: Placed, self: Placed, candidates: readonly Placed[]): Placed | undefined {
+  const workers = candidates.filter(member => machineOf(member) === machineOf(machine))
+  return workers.find(worker => isCounterpart(worker, self)) ?? workers[workerNumberOf(self) % workers.length]
 }
 
 /**
@@ -28,8 +59,7 @@ export function isBetterHost(self: Placed, next: Placed, present: Placed): boole
  * both directions. Given the same ring and `turn`, no two machines pick the same host, unless one zone has more than half of the machines.
  */
 function hostMachine(self: Placed, candidates: readonly Placed[], turn: number): Placed {
-  const machines = new Map([self, ...candidates].map(member => [machineOf(member), member]))
-  const ring = [...machines.values()].sort((one, other) => (placeOf(one) < placeOf(other) ? -1 : 1))
+  const ring = ringOf(self, candidates)
   const zones = Map.groupBy(ring, member => member.zone ?? member)
   const at = ring.indexOf(self)
   if (zones.size === 1) return cyclic(ring, at + 1 + (turn % Math.max(1, ring.length - 1)))
@@ -44,6 +74,12 @@ function hostMachine(self: Placed, candidates: readonly Placed[], turn: number):
   // Once `turn` has used every step length, higher values rotate among the machines of the chosen zone.
   const zone = zones.get(next.zone ?? next) ?? [next]
   return cyclic(zone, zone.indexOf(next) + Math.floor(turn / stepCount))
+}
+
+/** Returns one member of each machine, sorted by zone. */
+function ringOf(self: Placed, candidates: readonly Placed[]): readonly Placed[] {
+  const machines = new Map([self, ...candidates].map(member => [machineOf(member), member]))
+  return [...machines.values()].sort((one, other) => (placeOf(one) < placeOf(other) ? -1 : 1))
 }
 
 function cyclic(members: readonly Placed[], index: number): Placed {

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
-import type { Member } from '../../../core/ports/membership.ts'
+import { isReplicatedTo, type Member } from '../../../core/ports/membership.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
 
 /** Silence after which a linked node is suspected; one without a link gets no such grace. Heartbeats normally arrive every second. */
@@ -23,7 +23,7 @@ export function watchSilentOwners(context: SilentOwnersContext, onSuspected: () 
   const isSilent = ({ nodeId: owner, heardMs = Infinity }: HostedReplica): boolean => {
     if (clock.now() - heardMs < SILENCE_MS && context.isLinked(owner)) return false
     const member = context.members().find(other => other.nodeId === owner)
-    return member !== undefined && member.state !== 'joining' && member.copy?.at === nodeId
+    return member !== undefined && member.state !== 'joining' && isReplicatedTo(member, nodeId)
   }
   let wasSilent = false
   return clock.repeat(CHECK_INTERVAL_MS, () => {

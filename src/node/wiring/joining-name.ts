@@ -8,7 +8,7 @@ import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { PrimaryDiskMark } from '../../../core/ports/storage/epoch-memory.ts'
-import { supportsCurrentFailover } from '../../../core/ports/membership.ts'
+import { supportsRepeatedFailover } from '../../../core/ports/membership.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 
 /**
@@ -75,7 +75,7 @@ export async function joiningName(
 async function hasOlderMembers(store: CoordinationStore, keys: CoordinationKeys): Promise<boolean> {
   const { entries } = await store.range(keys.members)
   // The member's id is irrelevant here, so a placeholder is passed.
-  return entries.some(({ value }) => !supportsCurrentFailover(decodeMember('any', 1, value) ?? {}))
+  return entries.some(({ value }) => !supportsRepeatedFailover(decodeMember('any', 1, value) ?? {}))
 }
 
 /** True if the replica of member `name` was promoted and its record no longer lists this disk. Rejects with COORDINATION_UNAVAILABLE. */

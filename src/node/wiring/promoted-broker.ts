@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { Incarnation } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
 import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
@@ -98,6 +99,14 @@ async function openBroker(
   const { clock, logger, shedding } = ports
   const { nodeId, disk } = replica
   const replicated = new ReplicatedStore(await openReplicaStores(config, clock).open(nodeId), clock)
+  closers.add(() => replicated.close())
+  const settings = await replicationOptions(config, ports.random)
+  // The change log lets the failed node's other replica resync without a comparison of all rows.
+  if (settings.replicaCount > 1)
+    await replicated.openChangeLog({
+      machineRun: settings.machineRun,
+      entriesMax: limits.changeLogEntriesMax,
+    })
   const store = new PacedStore(replicated)
   closers.add(() => store.close())
   // The promoted replica dials the members itself: `mesh.announce` leads to its host's port, and a firewall may block its own random port.
@@ -112,7 +121,7 @@ async function openBroker(
   const replication = new LocalStoreReplication(
     { clock, logger, shedding, store: replicated, transport, places: noReplicaStores },
     // Requiring a replica would stop the failover when the host is the only machine left.
-    { ...(await replicationOptions(config, ports.random)), isRequired: false },
+    { ...settings, isRequired: false },
   )
   const { workers, configuredId, declared: _declared, ...options } = hostOptions
   const rules = ports.accessRules()

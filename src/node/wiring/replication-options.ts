@@ -10,6 +10,8 @@ export async function replicationOptions(
 ): Promise<ConstructorParameters<typeof LocalStoreReplication>[1]> {
   return {
     random,
+    // A promoted replica is replicated even if its host is not.
+    replicaCount: Math.max(1, sessions.replicationFactor - 1),
     lagMs: sessions.replicaLagMsMax,
     isRequired: sessions.inSyncReplicasMin > 1,
     machineRun: await machineRun(storage.sync),

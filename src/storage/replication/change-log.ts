@@ -141,6 +141,23 @@ export class ChangeLog {
   }
 }
 
+/**
+ * Returns the rows of a log for a replica that is about to be promoted: the last groups of its owner's `run`, and an entry for the store's
+ * current opening. With them, the promoted replica can list the rows in which the owner's other replica may differ.
+ */
+export function inheritedChangeLog(
+  run: string,
+  groups: readonly { readonly number: number; readonly keys: readonly string[] }[],
+  { current }: StoreOpenings,
+  machineRun: string,
+): StoreOperation[] {
+  const entries = [
+    ...groups.map(({ number, keys }) => ({ run, sequence: number, keys: JSON.stringify(keys) })),
+    { run: runOf(current, machineRun), sequence: 0, keys: '[]' },
+  ]
+  return entries.map((entry, index) => encode(PREFIX + String(index), { ...entry, index }))
+}
+
 function runOf(opening: string, machineRun: string): string {
   return createHash('sha256').update(`${opening} ${machineRun}`).digest('hex').slice(0, RUN_LENGTH)
 }

@@ -70,12 +70,16 @@ export class LocalStoreReplication implements StoreReplication {
     return this.#options.isRequired === true
   }
 
-  get isInSync(): boolean {
-    return this.#own?.isInSync === true
+  get replicaCount(): number {
+    return this.#options.replicaCount
   }
 
-  get rowsCompared(): number {
-    return this.#own?.rowsCompared ?? 0
+  get inSyncHosts(): readonly NodeId[] {
+    return this.#own?.inSyncHosts ?? []
+  }
+
+  rowsCompared(host: NodeId): number {
+    return this.#own?.rowsCompared(host) ?? 0
   }
 
   restore(): Promise<void> {
@@ -91,8 +95,12 @@ export class LocalStoreReplication implements StoreReplication {
     )
   }
 
-  replicateTo(nodeId: NodeId | undefined): void {
-    this.#own?.follow(nodeId)
+  replicateTo(hosts: readonly (NodeId | undefined)[]): void {
+    this.#own?.follow(hosts)
+  }
+
+  requireReplica(isRequired: boolean): void {
+    this.#own?.setRequired(isRequired || this.isRequired)
   }
 
   withholdFrom(nodeIds: readonly NodeId[]): void {
@@ -117,7 +125,7 @@ export class LocalStoreReplication implements StoreReplication {
   }
 
   release(replica: HostedReplica): Store | undefined {
-    return this.#host.release(replica)
+    return this.#host.release(replica, this.replicaCount > 1)
   }
 
   stop(): void {

@@ -27,6 +27,12 @@ export class RecentGroups {
     }
   }
 
+  /** Returns up to `count` of the last groups, preceded by an entry without keys for the state that they were applied to. */
+  last(count: number): readonly { readonly number: number; readonly keys: readonly string[] }[] {
+    const number = this.#groups.at(-count - 1)?.number ?? this.above
+    return [{ number, keys: [] }, ...this.#groups.slice(-count)]
+  }
+
   keysAbove(number: number): readonly string[] {
     return this.#groups.flatMap(group => (group.number > number ? group.keys : []))
   }

@@ -30,7 +30,7 @@ interface FeedContext {
   readonly transport: Pick<PeerTransport, 'send' | 'disconnect'>
   readonly shedding?: Pick<LoadShedding, 'backgroundTurn'> | undefined
   /** True if replicated writes cannot commit without an in-sync replica. A resync then does not pause when the node is overloaded. */
-  readonly isRequired?: boolean
+  readonly isRequired: () => boolean
   readonly incarnation: number
   /** Maximum bytes of write groups that are kept until the replica confirms them. */
   readonly backlogBytesMax: number
@@ -198,7 +198,7 @@ export class ReplicaFeed {
 
   #compare(): void {
     this.#resync('all', encodeBare('compare'), async round => {
-      const { store, shedding, isRequired = false } = this.#context
+      const { store, shedding, isRequired } = this.#context
       await store.own.flush()
       let rows: ScannedRow[] = []
       for await (const page of readReplicated(store.own))
@@ -210,7 +210,7 @@ export class ReplicaFeed {
           })
           if (rows.length < INDEX_ROWS) continue
           await this.#settleRows(round, rows, true)
-          if (!isRequired) await shedding?.backgroundTurn()
+          if (!isRequired()) await shedding?.backgroundTurn()
           if (this.#round !== round) return
           rows = []
         }

@@ -91,10 +91,11 @@ export class ReplicaHost {
   }
 
   /** Stops hosting the replica and returns its store; undefined if no replica of that node is open under this name. */
-  release({ nodeId, name }: HostedReplica): Store | undefined {
+  release({ nodeId, name }: HostedReplica, needsChangeLog: boolean): Store | undefined {
     const replica = this.#open.get(nodeId)
     if (replica === undefined || replica.name !== name) return undefined
     replica.unlinked()
+    if (needsChangeLog) replica.writeChangeLog()
     // The caller may change the rows, so a later resync must compare all of them.
     replica.distrust()
     this.#open.delete(nodeId)

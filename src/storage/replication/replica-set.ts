@@ -21,12 +21,28 @@ export interface ReplicaSetContext {
 
 export interface ReplicaSetOptions {
   readonly incarnation: number
-  /** A replica that lags by more than this is out of sync. Unless `isRequired`, commits stop waiting for it once the ledger omits it. */
+  readonly replicaCount: number
+  /** A replica that lags by more than this is out of sync. Commits stop waiting for it once the ledger omits it. */
   readonly lagMs: number
-  /** True if commits require a replica. A lagging one is then waited for until it catches up or another replaces it. */
+  /** True if commits require a replica. A lagging one then stays in the ledger, and is waited for, until another is in sync. */
   readonly isRequired?: boolean
   /** Maximum size of the groups kept for a lagging replica. Beyond it they are dropped, and a replica that misses any needs a resync. */
   readonly backlogBytesMax: number
+}
+
+/** The state of one of the store's replicas, which may be moving from one host to another. */
+interface Slot {
+  /** The chosen host. */
+  host: NodeId | undefined
+  /** The replica that the ledger should list. During a move, it is the one on the former host. */
+  listed: NamedReplica | undefined
+  /** A replica that is not in the ledger yet, although commits already wait for it. It is added once it confirms batches up to `from`. */
+  joining: { readonly replica: NamedReplica; readonly from: number } | undefined
+  /**
+   * The last confirmation from a replica whose removal from the ledger was still being recorded. It is kept so that the replica can rejoin
+   * afterwards, even if no further write prompts another confirmation.
+   */
+  confirmedDuringRemoval: { readonly nodeId: NodeId; readonly state: ReplicaState } | undefined
 }
 
 /** Interval between heartbeats to replica hosts, which use them for failure detection. */
@@ -44,28 +60,23 @@ export class ReplicaSet implements ReplicationTarget {
   readonly #options: ReplicaSetOptions
   readonly #feeds = new Map<NodeId, ReplicaFeed>()
   readonly #up = new Set<NodeId>()
-  /** When the link to each replica host failed. Unless `isRequired`, the replica's lag counts from that time. */
+  /** When the link to each replica host failed. The replica's lag counts from that time, unless it is the last one and required. */
   readonly #downSinceMs = new Map<NodeId, number>()
   /** The last write group confirmed by each replica, by replica name. A replica without an entry has confirmed nothing yet. */
   readonly #confirmed = new Map<string, number>()
   readonly #beats: Timer
   readonly #beganAt: number
   #lastGroup: number
+  #lastGroupAtMs = 0
   /** Groups up to `#due` are at least half of `lagMs` old. */
   #due: number
   #mark: number
   #markedAtMs = 0
-  #hostId: NodeId | undefined
-  /** A replica that is not in the ledger yet, although commits already wait for it. It is added once it confirms batches up to `from`. */
-  #joining: { readonly replica: NamedReplica; readonly from: number } | undefined
+  readonly #slots: readonly Slot[]
+  /** Names of the lagging replicas whose removal from the ledger is not confirmed yet. */
+  readonly #removing = new Set<string>()
+  #isRequired: boolean
   #lagCheck: Timer | undefined
-  /** True from when a lagging replica's removal from the ledger is requested until a replica rejoins (`#join`). */
-  #isRemoving = false
-  /**
-   * The last confirmation from a replica whose removal from the ledger was still being recorded. It is kept so that the replica can rejoin
-   * afterwards, even if no further write prompts another confirmation.
-   */
-  #confirmedDuringRemoval: { readonly nodeId: NodeId; readonly state: ReplicaState } | undefined
   /** The last group that a required replica failed to confirm in time. */
   #overdue = 0
 
@@ -75,6 +86,15 @@ export class ReplicaSet implements ReplicationTarget {
     this.#context = context
     this.#options = options
     this.#beganAt = this.#lastGroup = this.#due = this.#mark = store.appended
+    this.#isRequired = options.isRequired === true
+    const { possible } = ledger
+    // After the replication factor was lowered, the surplus replica gets no host, and so leaves the ledger as a lagging one.
+    this.#slots = Array.from({ length: Math.max(options.replicaCount, possible.length) }, (_, index) => ({
+      host: undefined,
+      listed: possible[index],
+      joining: undefined,
+      confirmedDuringRemoval: undefined,
+    }))
     ledger.onChanged(() => this.#ledgerChanged())
     transport.onDrain((nodeId, channel) => {
       if (channel === 'copies') this.#feeds.get(nodeId)?.drained()
@@ -86,26 +106,32 @@ export class ReplicaSet implements ReplicationTarget {
     })
   }
 
-  get isInSync(): boolean {
-    const { possible } = this.#context.ledger
-    return (
-      !this.#isRemoving &&
-      this.confirmed >= this.#overdue &&
-      this.#joining === undefined &&
-      possible.some(({ name }) => this.#confirmed.has(name))
-    )
+  get inSyncHosts(): readonly NodeId[] {
+    if (this.confirmed < this.#overdue) return []
+    return this.#context.ledger.possible
+      .filter(({ name }) => this.#confirmed.has(name) && !this.#removing.has(name))
+      .map(({ nodeId }) => nodeId)
   }
 
-  get rowsCompared(): number {
-    return this.#feeds.get(this.#hostId ?? '')?.rowsCompared ?? 0
+  rowsCompared(host: NodeId): number {
+    return this.#feeds.get(host)?.rowsCompared ?? 0
   }
 
-  /** Sets the node that is to host the replica (undefined: none), and starts replicating to it. */
-  follow(nodeId: NodeId | undefined): void {
-    if (nodeId === this.#hostId) return
-    this.#hostId = nodeId
-    if (nodeId !== undefined) this.#feedTo(nodeId)
+  /** Sets the node that is to host each replica (undefined: none), and starts replicating to them. */
+  follow(hosts: readonly (NodeId | undefined)[]): void {
+    for (const [index, slot] of this.#slots.entries()) {
+      const host = (slot.host = hosts[index])
+      if (host === undefined) continue
+      // The host may still have the replica that another slot is moving away. This slot takes it over, so that no host is listed twice.
+      const holder = this.#slots.find(({ listed }) => listed?.nodeId === host)
+      if (holder !== undefined) [slot.listed, holder.listed] = [holder.listed, slot.listed]
+      this.#feedTo(host)
+    }
     this.#dropFeeds()
+  }
+
+  setRequired(isRequired: boolean): void {
+    this.#isRequired = isRequired
   }
 
   linkUp(nodeId: NodeId): void {
@@ -146,8 +172,10 @@ export class ReplicaSet implements ReplicationTarget {
 
   get confirmed(): number {
     const { ledger, store } = this.#context
-    let least = this.#joining === undefined ? Infinity : this.#confirmedBy(this.#joining.replica.name)
-    if (this.#options.isRequired === true && !ledger.hasInSyncReplica)
+    let least = Infinity
+    for (const { joining } of this.#slots)
+      if (joining !== undefined) least = Math.min(least, this.#confirmedBy(joining.replica.name))
+    if (this.#isRequired && !ledger.hasInSyncReplica)
       least = Math.min(least, Math.max(this.#beganAt, store.committed))
     for (const { name } of ledger.possible) least = Math.min(least, this.#confirmedBy(name))
     return least >= this.#lastGroup ? Infinity : least
@@ -166,6 +194,7 @@ export class ReplicaSet implements ReplicationTarget {
 
   #noteTime(): void {
     const nowMs = this.#context.clock.now()
+    this.#lastGroupAtMs = nowMs
     if (nowMs - this.#markedAtMs < this.#options.lagMs / 2) return
     this.#due = this.#mark
     this.#mark = this.#lastGroup
@@ -181,6 +210,7 @@ export class ReplicaSet implements ReplicationTarget {
     const feed = new ReplicaFeed(nodeId, {
       ...this.#context,
       ...this.#options,
+      isRequired: () => this.#isRequired && this.inSyncHosts.length === 0,
       onConfirmed: (id, state) => this.#onConfirmed(id, state),
     })
     this.#feeds.set(nodeId, feed)
@@ -188,41 +218,51 @@ export class ReplicaSet implements ReplicationTarget {
   }
 
   #onConfirmed(nodeId: NodeId, state: ReplicaState): void {
-    const { name, number } = state
-    const { ledger, store } = this.#context
-    this.#confirmed.set(name, number)
-    const isNamed = ledger.possible.some(replica => replica.name === name)
-    if (nodeId === this.#hostId)
-      this.#confirmedDuringRemoval = isNamed && this.#isRemoving ? { nodeId, state } : undefined
-    if (!isNamed && nodeId === this.#hostId && number >= this.#due) {
-      // Committed batches after the last group have no replicated rows, so they are never sent to a replica.
-      const from = Math.min(store.committed, this.#lastGroup)
-      if (this.#joining?.replica.name !== name) this.#joining = { replica: { nodeId, name }, from }
-      if (number >= this.#joining.from) this.#join(this.#joining.replica)
-    }
-    store.settle()
+    this.#confirmed.set(state.name, state.number)
+    for (const slot of this.#slots)
+      if (slot.host === nodeId && slot.listed?.name !== state.name) this.#tryJoin(slot, nodeId, state)
+    this.#context.store.settle()
   }
 
-  #join(replica: NamedReplica): void {
-    this.#joining = undefined
-    this.#isRemoving = false
-    this.#confirmedDuringRemoval = undefined
-    this.#context.ledger.want(replica)
+  /** Adds the replica to the ledger, in place of the slot's earlier one, if it has caught up. */
+  #tryJoin(slot: Slot, nodeId: NodeId, state: ReplicaState): void {
+    const { name, number } = state
+    const isLeaving = this.#mayBeListed(name)
+    slot.confirmedDuringRemoval = isLeaving ? { nodeId, state } : undefined
+    if (isLeaving || number < this.#due) return
+    // Committed batches after the last group have no replicated rows, so they are never sent to a replica.
+    const from = Math.min(this.#context.store.committed, this.#lastGroup)
+    if (slot.joining?.replica.name !== name) slot.joining = { replica: { nodeId, name }, from }
+    if (number < slot.joining.from) return
+    slot.listed = slot.joining.replica
+    slot.joining = undefined
+    this.#context.ledger.want(this.#listed())
+  }
+
+  #listed(): NamedReplica[] {
+    return this.#slots.flatMap(({ listed }) => listed ?? [])
+  }
+
+  #mayBeListed(name: string): boolean {
+    return this.#context.ledger.possible.some(replica => replica.name === name)
   }
 
   #ledgerChanged(): void {
-    const last = this.#confirmedDuringRemoval
-    if (last !== undefined && last.state.number >= this.#lastGroup) this.#onConfirmed(last.nodeId, last.state)
+    for (const name of this.#removing) if (!this.#mayBeListed(name)) this.#removing.delete(name)
+    for (const { confirmedDuringRemoval: last } of this.#slots)
+      if (last !== undefined && last.state.number >= this.#lastGroup)
+        this.#onConfirmed(last.nodeId, last.state)
     this.#dropFeeds()
     this.#watchLag()
     this.#context.store.settle()
   }
 
-  /** Stops replicating to nodes that are neither the chosen replica host nor possibly listed as in sync. */
+  /** Stops replicating to nodes that are neither a chosen replica host nor possibly listed as in sync. */
   #dropFeeds(): void {
     const { possible } = this.#context.ledger
     for (const [nodeId, feed] of this.#feeds) {
-      if (nodeId === this.#hostId || possible.some(replica => replica.nodeId === nodeId)) continue
+      const isChosen = this.#slots.some(({ host }) => host === nodeId)
+      if (isChosen || possible.some(replica => replica.nodeId === nodeId)) continue
       feed.linkDown()
       this.#feeds.delete(nodeId)
       this.#downSinceMs.delete(nodeId)
@@ -234,25 +274,43 @@ export class ReplicaSet implements ReplicationTarget {
     if (this.#lagCheck !== undefined || this.confirmed === Infinity) return
     const { clock, store } = this.#context
     const number = this.#lastGroup
-    this.#lagCheck = clock.schedule(this.#lagTimeoutMs(), () => {
+    const { sinceMs, unlinked } = this.#lagStart()
+    this.#lagCheck = clock.schedule(Math.max(1, this.#options.lagMs - (clock.now() - sinceMs)), () => {
       this.#lagCheck = undefined
-      if (this.#joining !== undefined && this.#confirmedBy(this.#joining.replica.name) < number)
-        this.#joining = undefined
-      if (this.#options.isRequired === true) this.#noteOverdue(number)
-      else this.#removeLagging(number)
+      this.#checkLag(number, unlinked)
       store.settle()
       this.#watchLag()
     })
   }
 
-  #lagTimeoutMs(): number {
-    const { lagMs, isRequired = false } = this.#options
-    if (isRequired || this.#isRemoving) return lagMs
+  /** Returns the time from which the lag of the last group counts. If that is when a link failed, it applies only to the host `unlinked`. */
+  #lagStart(): { readonly sinceMs: number; readonly unlinked?: NodeId } {
     const nowMs = this.#context.clock.now()
-    const downSince = this.#context.ledger.possible.map(
-      ({ nodeId }) => this.#downSinceMs.get(nodeId) ?? nowMs,
-    )
-    return Math.max(1, Math.min(nowMs, ...downSince) + lagMs - nowMs)
+    const listed = this.#listed()
+    const awaited = listed.filter(({ name }) => this.#confirmedBy(name) < this.#lastGroup)
+    const isBlocked = this.#isRequired && (listed.length < 2 || this.confirmed < this.#overdue)
+    if (isBlocked || awaited.length === 0) return { sinceMs: nowMs }
+    // A sole replica gets the whole `lagMs` from now, since removing it leaves the data on one disk.
+    let start: { sinceMs: number; unlinked?: NodeId } = {
+      sinceMs: listed.length > 1 ? this.#lastGroupAtMs : nowMs,
+    }
+    for (const { nodeId } of awaited) {
+      const sinceMs = this.#downSinceMs.get(nodeId) ?? Infinity
+      if (sinceMs < start.sinceMs) start = { sinceMs, unlinked: nodeId }
+    }
+    return start
+  }
+
+  /** Stops waiting for the replicas that have not confirmed group `number`, unless a required replica would then be missing. */
+  #checkLag(number: number, onlyHost: NodeId | undefined): void {
+    const isLagging = ({ nodeId, name }: NamedReplica): boolean =>
+      this.#confirmedBy(name) < number && (onlyHost === undefined || nodeId === onlyHost)
+    for (const slot of this.#slots)
+      if (slot.joining !== undefined && isLagging(slot.joining.replica)) slot.joining = undefined
+    const listed = this.#listed()
+    const lagging = listed.filter(isLagging)
+    if (lagging.length > 0 && (!this.#isRequired || lagging.length < listed.length)) this.#remove(lagging)
+    else if (this.#isRequired && onlyHost === undefined) this.#noteOverdue(number)
   }
 
   #noteOverdue(number: number): void {
@@ -260,22 +318,24 @@ export class ReplicaSet implements ReplicationTarget {
     if (confirmed >= number) return
     if (confirmed >= this.#overdue)
       this.#context.logger.warn(
-        'replica is lagging; acknowledgements are blocked until it catches up, as required by sessions.inSyncReplicasMin',
-        { event: 'replica.blocking', at: this.#hostId },
+        this.#options.isRequired === true
+          ? 'replica is lagging; acknowledgements are blocked until it catches up, as required by sessions.inSyncReplicasMin'
+          : 'the last in-sync replica is lagging; the failover waits for it to catch up',
+        { event: 'replica.blocking', at: this.#slots.find(({ host }) => host !== undefined)?.host },
       )
     this.#overdue = number
   }
 
-  #removeLagging(number: number): void {
+  #remove(lagging: readonly NamedReplica[]): void {
     const { ledger, logger } = this.#context
-    const lagging = ledger.possible.filter(({ name }) => this.#confirmedBy(name) < number)
-    if (lagging.length === 0 || this.#isRemoving) return
-    this.#isRemoving = true
+    for (const { name } of lagging) this.#removing.add(name)
+    for (const slot of this.#slots)
+      if (slot.listed !== undefined && lagging.includes(slot.listed)) slot.listed = undefined
     logger.warn('replica is lagging and is not eligible for failover until it catches up', {
       event: 'replica.lagging',
       at: lagging.map(({ nodeId }) => nodeId),
       lagMs: this.#options.lagMs,
     })
-    ledger.want(undefined)
+    ledger.want(this.#listed())
   }
 }

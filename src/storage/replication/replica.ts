@@ -2,6 +2,7 @@ import { errorMessage } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import type { Random } from '../../../core/ports/random.ts'
 import type { Store, StoreOperation } from '../../../core/ports/storage/store.ts'
+import { inheritedChangeLog } from './change-log.ts'
 import { RecentGroups } from './recent-groups.ts'
 import { ReplicaResync } from './replica-resync.ts'
 import {
@@ -16,6 +17,8 @@ import {
 const STATE_KEY = 'copy'
 const DISK_KEY = 'copy-disk'
 const NAME_BYTES = 8
+/** Groups in the change log that a promoted replica starts with. Two in-sync replicas are normally at most one group apart. */
+const INHERITED_GROUPS = 8
 const INCOMPLETE: ReplicaState = { name: '', incarnation: 0, number: 0 }
 
 interface StoredState extends ReplicaState {
@@ -103,6 +106,15 @@ export class Replica {
     this.#parts = []
     this.#resync?.close()
     this.#resync = undefined
+  }
+
+  /** Stores the keys of the last groups as a change log, for use after a promotion. No group may be applied afterwards. */
+  writeChangeLog(): void {
+    const { run } = this.#state
+    const { openings } = this.store
+    if (run === undefined || openings === undefined) return
+    const groups = this.#recent.last(INHERITED_GROUPS)
+    this.store.append(inheritedChangeLog(run, groups, openings, this.#options.machineRun))
   }
 
   /** Makes the next resync compare all rows, and refuses groups until then. The replica keeps its name. */

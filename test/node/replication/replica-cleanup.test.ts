@@ -57,7 +57,7 @@ describe('A hosted replica', () => {
   /** Sets the replica record of `a` and the replica status that `a` announces. */
   async function record(copy: typeof COPY | undefined, told: MemberReplica): Promise<void> {
     const ledger = await cluster.settled(a.coordinator.openReplicaLedger())
-    ledger?.want(copy)
+    ledger?.want(copy === undefined ? [] : [copy])
     a.coordinator.presence.describe({ copy: told })
     await cluster.advance(200)
   }

@@ -13,8 +13,9 @@ const MINUTE_MS = 60_000
 class FakeReplication implements StoreReplication {
   readonly isReplicated = true
   readonly isRequired = false
-  isInSync = false
-  rowsCompared = 0
+  readonly replicaCount = 1
+  inSyncHosts: NodeId[] = []
+  rows = 0
   replicaHost: NodeId | undefined
   ledger: ReplicaLedger | undefined
 
@@ -22,16 +23,18 @@ class FakeReplication implements StoreReplication {
     this.ledger = ledger
   }
 
-  replicateTo(nodeId: NodeId | undefined): void {
+  replicateTo([nodeId]: readonly (NodeId | undefined)[]): void {
     this.replicaHost = nodeId
   }
 
   setInSync(inSync: boolean): void {
-    this.isInSync = inSync
     const { replicaHost: nodeId = '' } = this
-    this.ledger?.want(inSync ? { nodeId, name: `copy at ${nodeId}` } : undefined)
+    this.inSyncHosts = inSync ? [nodeId] : []
+    this.ledger?.want(inSync ? [{ nodeId, name: `copy at ${nodeId}` }] : [])
   }
 
+  rowsCompared = (): number => this.rows
+  requireReplica = (): void => undefined
   restore = (): Promise<void> => Promise.resolve()
   withholdFrom = (): void => undefined
   lacksReplication = (): boolean => false
@@ -212,11 +215,11 @@ describe('The replica of a node', () => {
   it('stays on its host while its resynchronization advances, and moves if the resynchronization starts over and does not catch up', async () => {
     meet(member('a'), member('c'))
     for (const rows of [1000, 2000, 3000, 4000, 5000, 1000]) {
-      replication.rowsCompared = rows
+      replication.rows = rows
       await cluster.advance(MINUTE_MS / 2)
       assert.equal(replication.replicaHost, 'c')
     }
-    replication.rowsCompared = 2000
+    replication.rows = 2000
     await cluster.advance(MINUTE_MS / 2)
     assert.equal(replication.replicaHost, 'a')
   })

@@ -2,20 +2,29 @@ import type { ClientProfile } from '../../../sim/clients/client-profile.ts'
 import { History } from '../../../sim/clients/history.ts'
 import { SimClient } from '../../../sim/clients/sim-client.ts'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
+import type { WorldOptions } from '../../../sim/world/environment.ts'
 import { World } from '../../../sim/world/world.ts'
 
 /** Time until every node serves and, with replication, has an in-sync replica. */
 export const READY_MS = 6000
 
-/** A simulated cluster of three nodes on a reliable network, with the history of its clients. */
+/** A simulated cluster of three nodes by default, on a reliable network, with the history of its clients. */
 export class ClusterWorld extends World {
   readonly history = new History()
 
   /** `copies` is the replication factor. */
-  static async start(copies: number): Promise<ClusterWorld> {
+  static async start(copies: number, options: Partial<WorldOptions> = {}): Promise<ClusterWorld> {
     const latency = { baseMs: 0.2, jitterMs: 0.1, tailShare: 0, tailMs: 0, bytesPerMs: 100_000 }
     const gossip = { lost: 0, doubled: 0, delayMs: 1 }
-    const world = new ClusterWorld({ seed: 1, nodes: 3, copies, latency, gossip, isDetailed: false })
+    const world = new ClusterWorld({
+      seed: 1,
+      nodes: 3,
+      copies,
+      latency,
+      gossip,
+      isDetailed: false,
+      ...options,
+    })
     for (const node of world.nodes) node.boot()
     await world.clock.advance(READY_MS)
     return world

@@ -92,7 +92,7 @@ export class ReplicationLab {
     const bounds = isTight
       ? { changesBytesMax: 60, backlogBytesMax: 300, entriesMax: 8 }
       : { changesBytesMax: 1e6, backlogBytesMax: 1e6, entriesMax: 100 }
-    this.#options = { ...bounds, random, lagMs: 1000 }
+    this.#options = { ...bounds, random, lagMs: 1000, replicaCount: 1 }
     this.ownerDisk = new CrashDisk(random, nextOpening)
     this.followerDisk = new CrashDisk(random, nextOpening)
   }
@@ -287,7 +287,7 @@ export class ReplicationLab {
       { ...this.#options, machineRun: '' },
     )
     replication.begin(incarnation, this.#ledger(clock), clock)
-    replication.replicateTo('follower')
+    replication.replicateTo(['follower'])
     this.#owner = { ...process, store }
     const rows = [...this.ownerDisk.entries].filter(([key]) => isReplicated(key))
     this.#content = new Map(rows.map(([key, value]) => [key, text(value) ?? '']))
@@ -356,7 +356,7 @@ export class ReplicationLab {
       get hasInSyncReplica() {
         return written !== undefined
       },
-      want: copy => {
+      want: ([copy]) => {
         wanted = copy
         if (copy !== undefined) ledger.possible = [...ledger.possible, copy]
         for (const listener of listeners) listener()

@@ -1,0 +1,104 @@
+import type { NodeId } from '../../../core/ids.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
+import { machineOf } from '../../../core/ports/membership.ts'
+import { FailedHosts } from './failed-hosts.ts'
+import { chooseHostBeside, chooseReplicaHost, isBetterHost, type Placed } from './replica-placement.ts'
+
+/** An offline replica host is replaced after this long: sooner if it is failed over, and at once if acknowledgements depend on it. */
+export const HOST_OFFLINE_MS = 60_000
+/** Delay before a failed-over host is replaced, since a resync would slow that failover. */
+const FAILOVER_HEAD_START_MS = 2000
+/**
+ * Unless `isBetterHost` holds, a replica leaves a healthy host only after another host has been preferred for this long, because a move
+ * resends the whole store.
+ */
+const REBALANCE_AFTER_MS = 600_000
+
+interface HostChoice {
+  readonly self: Placed
+  /** The members on other machines that can host the replica. */
+  readonly candidates: readonly Placed[]
+  /** See `chooseReplicaHost`. */
+  readonly turn: number
+  /** The host of the node's other replica, if it has two. */
+  readonly otherHost: Placed | undefined
+  /** True if acknowledgements wait for this replica. */
+  readonly isNeeded: boolean
+}
+
+/** The host of one of a node's replicas, and the rules for when the replica moves. */
+export class ReplicaAssignment {
+  readonly #clock: Clock
+  readonly #failed: FailedHosts
+  #host: Placed | undefined
+  #hostSeenMs: number
+  /** The last time at which the current host was chosen, or no other host was preferred. */
+  #hostPreferredMs: number
+  #mustMove = false
+  #replacing: Timer | undefined
+
+  /** `recordedHost` is the host that an earlier incarnation left in the replica record. */
+  constructor(clock: Clock, stalledChecksMax: number, recordedHost: NodeId | undefined) {
+    this.#clock = clock
+    this.#failed = new FailedHosts(clock, stalledChecksMax)
+    this.#host = recordedHost === undefined ? undefined : { nodeId: recordedHost }
+    this.#hostSeenMs = this.#hostPreferredMs = clock.now()
+  }
+
+  get host(): Placed | undefined {
+    return this.#host
+  }
+
+  /** Updates the host's machine and zone, which the replica record does not have. */
+  locateHost(members: readonly Placed[]): void {
+    this.#host = members.find(({ nodeId }) => nodeId === this.#host?.nodeId) ?? this.#host
+  }
+
+  /** Records a periodic check that found the replica in sync or its host offline. */
+  resetLag(): void {
+    this.#failed.reset()
+  }
+
+  /** Records a periodic check that found the replica lagging. Returns true if it has stalled; the next `choose` then moves it. */
+  recordLag(host: Placed, rowsCompared: number): boolean {
+    this.#mustMove = this.#failed.recordLag(host, rowsCompared)
+    return this.#mustMove
+  }
+
+  /** Call when the host has been failed over. `onDue` must call `choose`. */
+  replaceSoon(onDue: () => void): void {
+    const failedOver = this.#host?.nodeId
+    this.#replacing ??= this.#clock.schedule(FAILOVER_HEAD_START_MS, () => {
+      this.#replacing = undefined
+      this.#mustMove = this.#host?.nodeId === failedOver
+      onDue()
+    })
+  }
+
+  choose({ self, candidates, turn, otherHost, isNeeded }: HostChoice): void {
+    const takenMachine = otherHost && machineOf(otherHost)
+    const usable = this.#failed.without(candidates.filter(member => machineOf(member) !== takenMachine))
+    const next =
+      otherHost === undefined
+        ? chooseReplicaHost(self, usable, turn)
+        : chooseHostBeside(self, otherHost, usable, turn)
+    const present = usable.find(({ nodeId }) => nodeId === this.#host?.nodeId)
+    const nowMs = this.#clock.now()
+    if (present !== undefined) this.#hostSeenMs = nowMs
+    if (next === undefined || next === present) this.#hostPreferredMs = nowMs
+    const isWaitedFor = !isNeeded && nowMs - this.#hostSeenMs < HOST_OFFLINE_MS
+    const mayStay = !this.#mustMove && (present !== undefined || isWaitedFor)
+    const isUrgent =
+      next !== undefined && present !== undefined && isBetterHost(self, next, present, otherHost)
+    const isDue = isUrgent || nowMs - this.#hostPreferredMs >= REBALANCE_AFTER_MS
+    if (this.#host !== undefined && mayStay && !isDue) return
+    this.#host = next
+    this.#mustMove = false
+    this.#failed.reset()
+    this.#hostSeenMs = this.#hostPreferredMs = nowMs
+  }
+
+  stop(): void {
+    this.#replacing?.cancel()
+  }
+}
