@@ -23,6 +23,7 @@ const vendors = [
 /** Folders of src, and the folders above them, which they must not import. */
 const layers = {
   node: 'workers|data-tools|cli',
+  'managed-etcd': 'node|workers|data-tools|cli',
   backup: 'node|workers|data-tools|cli',
   connectors: 'config|node|cli',
   webhooks: 'config',
@@ -32,7 +33,7 @@ const layers = {
 /** The only files in src/node that may import adapters. */
 const wiring = '^src/node/wiring/'
 const adapters =
-  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|pipeline|postgres|cli|backup|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
+  '^src/(storage|mesh|listeners|admin|system|config|observability|webhooks|connectors|pipeline|postgres|cli|backup|managed-etcd|data-tools)/|^coordination/(etcd|embedded)/|^gossip/gossipsub-adapter\\.ts$'
 
 module.exports = {
   forbidden: [

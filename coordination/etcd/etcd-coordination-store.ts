@@ -59,6 +59,8 @@ export interface EtcdCoordinationOptions {
   readonly timeoutMs?: number
   /** etcd's `--quota-backend-bytes`; 0 for no quota. Default: the value etcd reports (3.6 and later), else 2 GiB. */
   readonly quotaBytes?: number | undefined
+  /** True if the endpoints are the voters of a managed etcd. */
+  readonly isManaged?: boolean
 }
 
 /**
@@ -104,7 +106,7 @@ export class EtcdCoordinationStore implements CoordinationStore {
     this.#timeoutMs = options.timeoutMs ?? 3000
     this.#probeKey = Buffer.from(options.probeKey ?? '/grapevine/')
     this.#endpoints = new EtcdEndpoints(options.endpoints, options.access)
-    this.#cluster = new OneCluster(this.#endpoints, this.#probeKey)
+    this.#cluster = new OneCluster(this.#endpoints, this.#probeKey, options.isManaged)
     this.#broken = new BrokenWatches(options.logger)
     this.#calls = new EtcdCalls(this.#endpoints, this.#cluster, this.#timeoutMs, options)
     const target = (): EtcdTarget | undefined => {
@@ -240,6 +242,12 @@ export class EtcdCoordinationStore implements CoordinationStore {
     if ('value' in answer) return this.#refusalOfVersion()
     const { name, reason } = answer.fault
     if (NEEDS_OPERATOR.has(name)) return refused(reason)
+    if (this.#options.isManaged === true)
+      return new GrapevineError(
+        'ETCD_UNREACHABLE',
+        `the managed etcd at ${endpoints} is not available; start a majority of the voters with "grapevine start" or ` +
+          '"grapevine etcd run". A new cluster also needs "grapevine etcd init" on one voter. "grapevine etcd status" shows details',
+      )
     return new GrapevineError(
       'ETCD_UNREACHABLE',
       `no etcd endpoint answered within ${this.#timeoutMs} ms (${endpoints}: ${reason}); ` +

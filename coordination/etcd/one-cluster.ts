@@ -3,6 +3,9 @@ import type { EtcdEndpoint, EtcdEndpoints } from './etcd-endpoints.ts'
 /** Error text for an endpoint of another etcd cluster. `etcdFault` matches on it. */
 const OTHER_CLUSTER = 'this endpoint belongs to another etcd cluster'
 
+/** Exists in a managed etcd once a majority of the voters has joined it. Of two new clusters, only one can get that far. */
+export const FORMED_KEY = Buffer.from('/grapevine-managed-etcd/formed')
+
 /**
  * Pins a node to one etcd cluster even if an endpoint belongs to another. Nodes that claimed a session in different
  * clusters would both own it.
@@ -14,14 +17,19 @@ const OTHER_CLUSTER = 'this endpoint belongs to another etcd cluster'
 export class OneCluster {
   readonly #endpoints: EtcdEndpoints
   readonly #probeKey: Buffer
+  readonly #isManaged: boolean
   #clusterId: string | undefined
   readonly #reportedIds = new Map<EtcdEndpoint, string>()
   readonly #admitted = new Set<EtcdEndpoint>()
 
-  /** `probeKey` is a key that the etcd user may read. */
-  constructor(endpoints: EtcdEndpoints, probeKey: Buffer) {
+  /**
+   * `probeKey` is a key that the etcd user may read. If `isManaged`, an endpoint counts as responding only if it has `FORMED_KEY`, and
+   * every endpoint counts as a former member: a voter's own member is usually not up yet when the voter starts.
+   */
+  constructor(endpoints: EtcdEndpoints, probeKey: Buffer, isManaged = false) {
     this.#endpoints = endpoints
-    this.#probeKey = probeKey
+    this.#probeKey = isManaged ? FORMED_KEY : probeKey
+    this.#isManaged = isManaged
   }
 
   /** Picks the cluster with the most responding endpoints. Returns a description of the conflict on a tie, otherwise undefined. */
@@ -49,7 +57,7 @@ export class OneCluster {
    */
   async admit(endpoint: EtcdEndpoint, deadline: number): Promise<void> {
     if (this.isAdmitted(endpoint)) return
-    const wasMember = this.#reportedIds.get(endpoint) === this.#clusterId
+    const wasMember = this.#isManaged || this.#reportedIds.get(endpoint) === this.#clusterId
     const clusterId = await this.#ask(endpoint, deadline)
     if (this.#clusterId !== undefined && clusterId !== this.#clusterId) {
       if (!wasMember || (await this.#isServed(deadline))) throw new Error(OTHER_CLUSTER)
@@ -72,10 +80,11 @@ export class OneCluster {
   async #ask(endpoint: EtcdEndpoint, deadline: number): Promise<string> {
     await endpoint.authenticate(deadline)
     // A serializable read, because a learner refuses linearizable ones.
-    const { header } = await endpoint.client.kv.range(
+    const { header, kvs } = await endpoint.client.kv.range(
       { key: this.#probeKey, serializable: true },
       { deadline },
     )
+    if (this.#isManaged && kvs.length === 0) throw new Error('a majority of the voters has not joined yet')
     this.#reportedIds.set(endpoint, header.cluster_id)
     return header.cluster_id
   }

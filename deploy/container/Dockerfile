@@ -8,7 +8,14 @@ RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
 RUN npm run build && npm prune --omit=dev --ignore-scripts --no-audit --no-fund
 
+# For managed etcd. The version is the one that scripts/build-etcd.ts builds for the tests.
+FROM golang:1 AS etcd
+WORKDIR /etcd
+RUN printf 'module etcd\nrequire go.etcd.io/etcd/server/v3 v3.6.17\n' > go.mod \
+  && CGO_ENABLED=0 go build -mod=mod -o etcd go.etcd.io/etcd/server/v3
+
 FROM node:24-slim
+COPY --from=etcd /etcd/etcd /usr/local/bin/etcd
 COPY --from=build /build/package.json /opt/grapevine/
 COPY --from=build /build/bin /opt/grapevine/bin
 COPY --from=build /build/dist /opt/grapevine/dist

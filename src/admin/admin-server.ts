@@ -2,6 +2,7 @@ import type { AddressInfo } from 'node:net'
 import fastify, { type FastifyInstance } from 'fastify'
 import type { BanControl } from '../../core/ports/operator/bans.ts'
 import type { Logger } from '../../core/ports/logger.ts'
+import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import type { ClientHistorySource } from '../../core/ports/operator/client-history.ts'
 import type { MemberRequests } from '../../core/ports/member-requests.ts'
 import type { MessageControl } from '../../core/ports/operator/message-control.ts'
@@ -31,6 +32,7 @@ import { addQueueRoutes } from './routes/queue-routes.ts'
 import { addRebalanceRoutes } from './rebalance/rebalance-routes.ts'
 import { serveBothNames } from './renamed-api.ts'
 import { errorBody, responseSchemas, routeSpec, schemaErrorFormatter, sendError } from './route-schemas.ts'
+import { addEtcdRoutes } from './routes/etcd-routes.ts'
 import { addRecoveryRoutes, type Recovery } from './routes/recovery-routes.ts'
 import { addRoutingRoutes } from './routes/routing-routes.ts'
 import { compilersFactory } from './schema-compilers.ts'
@@ -72,6 +74,7 @@ export interface AdminServerOptions extends AdminTokens {
   /** Reloads users, ACLs and certificates. Resolves with the number of clients disconnected for credentials that are now invalid. */
   readonly reload: () => Promise<number>
   readonly recovery: Recovery
+  readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
   readonly bans: BanControl
   readonly queues: QueueControl
   readonly connectors: ConnectorControl
@@ -156,6 +159,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addRebalanceRoutes(app, nodeId, options.rebalancing)
     addAccessRoutes(app, nodeId, options)
     addRecoveryRoutes(app, nodeId, options.recovery)
+    addEtcdRoutes(app, options.etcdStatus)
     addModeRoutes(app, nodeId, options.control)
     addRoutingRoutes(app, nodeId, options.routing, options.queues)
     addTraceRoutes(app, nodeId, options.routing, options.tracing)

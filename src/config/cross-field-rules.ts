@@ -1,4 +1,7 @@
+import { resolve, sep } from 'node:path'
+import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
+import { votersOf } from './etcd-voters.ts'
 import { entryFaults, givenSources, listenerFaults, type ConfigFault } from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
 
@@ -13,7 +16,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...workerFaults(config),
     ...leaseFaults(config),
     ...replicationFaults(config),
-    ...etcdFaults(config),
+    ...(config.coordination.etcd.managed.voters.length > 0 ? managedEtcdFaults(config) : etcdFaults(config)),
     ...listenerFaults(config),
     ...exposureFaults(config),
     ...adminTokenFaults(config),
@@ -174,6 +177,38 @@ function etcdFaults({ coordination: { etcd } }: NodeConfig): ConfigFault[] {
   ] as const) {
     if (etcd[key] !== undefined && etcd[other] === undefined) add(other, `is required with ${key}`)
   }
+  return faults
+}
+
+function managedEtcdFaults({ node, coordination: { store, etcd } }: NodeConfig): ConfigFault[] {
+  const faults: ConfigFault[] = []
+  const add = (key: string, message: string): void =>
+    void faults.push({ path: `coordination.${key}`, message })
+  const voters = votersOf(etcd)
+  if (store !== 'etcd') add('store', 'must be etcd with coordination.etcd.managed.voters')
+  if (voters.length !== 3 && voters.length !== 5)
+    add('etcd.managed.voters', `must list 3 or 5 nodes, got ${voters.length}`)
+  const names = voters.flatMap(({ nodeId, clientUrl, peerUrl }) => [nodeId, clientUrl, peerUrl])
+  const repeated = names.find((name, index) => names.indexOf(name) < index)
+  if (repeated !== undefined)
+    add(
+      'etcd.managed.voters',
+      `${repeated} occurs twice; each voter needs its own node id, client port and peer port`,
+    )
+  const files = ['caFile', 'certFile', 'keyFile'] as const
+  const unset = files.filter(key => etcd[key] === undefined)
+  if (unset.length < files.length || !voters.every(({ host }) => isLoopback(host)))
+    for (const key of unset)
+      add(
+        `etcd.${key}`,
+        'is required, because a managed etcd uses mTLS; set it, then create the files with grapevine etcd certs DIR',
+      )
+  for (const key of ['username', 'passwordFile'] as const)
+    if (etcd[key] !== undefined) add(`etcd.${key}`, 'a managed etcd has no users; remove it')
+  const defaultDir = resolve(node.dataDir, MANAGED_ETCD_DIR)
+  const dir = resolve(etcd.managed.dataDir ?? defaultDir)
+  if (dir !== defaultDir && (dir + sep).startsWith(resolve(node.dataDir) + sep))
+    add('etcd.managed.dataDir', 'must be outside node.dataDir; choose another directory, or remove it')
   return faults
 }
 

@@ -5,6 +5,7 @@ import { limits } from '../../core/limits.ts'
 import { isNodeId } from '../../core/ids.ts'
 import { adminSchema } from './admin-schema.ts'
 import { authSchema } from './auth-schema.ts'
+import { managedEtcdSchema, withVoterEndpoints } from './etcd-voters.ts'
 import { toHttpUrl, toMultiaddr } from './host-port.ts'
 import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
@@ -124,9 +125,11 @@ export const configSchema = z.strictObject({
           quotaBytes: integer(0, 2 ** 40)
             .optional()
             .describe(
-              'etcd’s --quota-backend-bytes; if unset, the value that etcd reports, or else 2 GiB. New persistent sessions are refused at 80% of it; 0 disables this check',
+              'etcd’s --quota-backend-bytes, which a managed etcd is started with; if unset, the value that etcd reports, or else 2 GiB. New persistent sessions are refused at 80% of it; 0 disables this check',
             ),
+          managed: managedEtcdSchema,
         })
+        .overwrite(withVoterEndpoints)
         .prefault({}),
       leaseTtlMs: milliseconds
         .min(1000)

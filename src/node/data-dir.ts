@@ -4,6 +4,7 @@ import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import type { NodeId, DataDirIdentity } from '../../core/ids.ts'
+import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
 
 const MARKER_FILE = 'grapevine.json'
 /** Holds the member id under which the node last joined, if that differs from its configured id (after a failover). */
@@ -89,10 +90,12 @@ export function assertMarkerMatches(
   }
 }
 
-/** Lists the directory's entries, except for the marker file, its temporary file and `lost+found`. Throws DATA_DIR_UNWRITABLE. */
+/** Lists the directory's entries, except for the marker files, `lost+found` and a managed etcd. Throws DATA_DIR_UNWRITABLE. */
 export async function contentsOf(dir: string): Promise<string[]> {
   const names = (await unlessMissing(dir, readdir(dir))) ?? []
-  return names.filter(name => !name.startsWith(MARKER_FILE) && name !== LOST_AND_FOUND)
+  return names.filter(
+    name => !name.startsWith(MARKER_FILE) && name !== LOST_AND_FOUND && name !== MANAGED_ETCD_DIR,
+  )
 }
 
 /**

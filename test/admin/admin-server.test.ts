@@ -94,6 +94,7 @@ describe('createAdminServer', () => {
       '/api/v1/connectors/{name}/resync/here',
       '/api/v1/connectors/{name}/test',
       '/api/v1/drain',
+      '/api/v1/etcd',
       '/api/v1/explain',
       '/api/v1/fence',
       '/api/v1/history',

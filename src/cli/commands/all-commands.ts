@@ -8,6 +8,7 @@ import { devCommand } from './dev.ts'
 import { devEtcdGuardCommand } from './dev-etcd-guard.ts'
 import { devNodeCommand } from './dev-node.ts'
 import { drainCommand } from './admin/drain.ts'
+import { etcdCommand } from './etcd.ts'
 import { explainCommand } from './admin/explain.ts'
 import { leaderCommand } from './admin/leader.ts'
 import { modeCommand } from './admin/mode.ts'
@@ -54,6 +55,7 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(backupCommand)
     .command(restoreCommand)
     .command(migrateCommand)
+    .command(etcdCommand)
     .command(benchCommand)
     .command(simCommand)
     .command(devNodeCommand)

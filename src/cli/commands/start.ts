@@ -1,11 +1,16 @@
 import type { CommandModule } from 'yargs'
+import { votersOf } from '../../config/etcd-voters.ts'
 import { loadConfig } from '../../config/load-config.ts'
+import { workerCount } from '../../config/worker-count.ts'
+import { workerConfig } from '../../config/worker-plan.ts'
+import { writeEarlyRestartNotice } from '../../node/wiring/early-restart-notice.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { hasWorkers } from '../../workers/former-workers.ts'
 import { addConfigFlags, addHiddenConfigFlags, configSources } from '../config-flags.ts'
 import { nodeLine } from '../views/node-line.ts'
 import { runNode } from '../run-node.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
+import { withEtcdMember } from '../with-etcd-member.ts'
 import { CONFIG_OPTION } from '../common-options.ts'
 
 interface StartArguments {
@@ -22,14 +27,24 @@ export const startCommand: CommandModule<object, StartArguments> = {
     const { config } = await loadConfig(configSources(argv.config, argv)).then(withStoredNodeId)
     const logger = createLogger(config.log)
     const run = (await hasWorkers(config)) ? (await import('../run-workers.ts')).runWorkers : runNode
-    process.exitCode = await run(
-      config,
-      { logger },
-      {
-        onListening: ({ nodeId, mqttAddress, adminUrl }) =>
-          console.log(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
-        onReady: () => console.log('ready'),
-      },
-    )
+    const serve = (): Promise<number> =>
+      run(
+        config,
+        { logger },
+        {
+          onListening: ({ nodeId, mqttAddress, adminUrl }) =>
+            console.log(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),
+          onReady: () => console.log('ready'),
+        },
+      )
+    const isVoter = votersOf(config.coordination.etcd).some(({ nodeId }) => nodeId === config.node.id)
+    // Postpone the failover first, because loading the etcd supervisor takes time.
+    if (isVoter)
+      await Promise.all(
+        Array.from({ length: workerCount(config) }, (_, index) =>
+          writeEarlyRestartNotice(workerConfig(config, index, '')),
+        ),
+      )
+    process.exitCode = await (isVoter ? withEtcdMember(config, logger, serve) : serve())
   },
 }

@@ -29,6 +29,7 @@ import { listenerOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
 import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
+import { managedEtcdStatus } from './open-coordination.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import type { NodeComponents, Startup } from './startup.ts'
@@ -109,6 +110,7 @@ async function openAdmin(
       backup: () => backup.take(),
       fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
     },
+    etcdStatus: () => managedEtcdStatus(config, ports),
     bans: broker.bans,
     queues: broker.queues,
     connectors: broker.connectors,

@@ -4,6 +4,7 @@ import { StoreSize } from '../../../coordination/store/store-size.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { LeaseStandby } from '../../../core/ports/lease-standby.ts'
+import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
 import type { Store } from '../../../core/ports/storage/store.ts'
 import type { BasePorts } from '../broker-ports.ts'
 import type { Closers } from './closers.ts'
@@ -32,6 +33,7 @@ export async function connectEtcd(
   const { readEtcdAccess } = await import('../../../coordination/etcd/etcd-access.ts')
   const coordinationStore = await EtcdCoordinationStore.connect({
     ...etcd,
+    isManaged: etcd.managed.voters.length > 0,
     access: await readEtcdAccess(etcd, etcd.endpoints),
     probeKey: new CoordinationKeys(cluster).epoch,
     ...ports,
@@ -56,4 +58,14 @@ export function guardCoordination(
   closers.add(() => guard.refusal.close())
   storeSize.start()
   return { coordinationStore: guard, storeSize, storeRefusal: guard.refusal }
+}
+
+/** Asks the voters for their state. Only a node with a managed etcd loads that code. */
+export async function managedEtcdStatus(
+  config: NodeConfig,
+  { clock }: BasePorts,
+): Promise<ManagedEtcdStatus> {
+  if (config.coordination.etcd.managed.voters.length === 0) return { members: [], warnings: [] }
+  const { readEtcdStatus } = await import('../../managed-etcd/operator-commands.ts')
+  return readEtcdStatus(config, clock)
 }

@@ -2,10 +2,12 @@ import type { CommandModule } from 'yargs'
 import type { ConnectorsView } from '../../../admin/routes/connector-views.ts'
 import type { NodeStatusView } from '../../../admin/routes/status-schemas.ts'
 import { errorMessage } from '../../../../core/errors.ts'
+import type { ManagedEtcdStatus } from '../../../../core/ports/managed-etcd.ts'
 import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchStatus } from '../../admin/admin-requests.ts'
 import { connectorWarning } from '../../views/connectors-view.ts'
+import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../print-result.ts'
 
@@ -15,8 +17,16 @@ export const statusCommand: CommandModule<object, AdminArguments> = {
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
     const client = adminClient(argv)
-    const [status, warnings] = await Promise.all([fetchStatus(client), fetchConnectorWarnings(client)])
-    printResult(argv, { ...status, checks: [...status.checks, ...warnings] }, renderStatus)
+    const [status, warnings, etcd] = await Promise.all([
+      fetchStatus(client),
+      fetchConnectorWarnings(client),
+      fetchEtcd(client),
+    ])
+    printResult(
+      argv,
+      { ...status, checks: [...status.checks, ...warnings], ...(etcd && { etcd }) },
+      (result, nowMs) => renderStatus(result, nowMs) + (etcd === undefined ? '' : `\n\n${renderEtcd(etcd)}`),
+    )
   },
 }
 
@@ -36,5 +46,17 @@ async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusVi
     return error instanceof UnknownRouteError
       ? []
       : [warning('connectors', `their state is unknown: ${errorMessage(error)}`)]
+  }
+}
+
+/** Returns undefined unless etcd is managed. Never rejects. */
+async function fetchEtcd(client: AdminClient): Promise<ManagedEtcdStatus | undefined> {
+  try {
+    const etcd = await client.ask<ManagedEtcdStatus>({ path: '/api/v1/etcd', mark: 'warnings' })
+    return etcd.members.length === 0 ? undefined : etcd
+  } catch (error) {
+    return error instanceof UnknownRouteError
+      ? undefined
+      : { members: [], warnings: [`the state of etcd is unknown: ${errorMessage(error)}`] }
   }
 }

@@ -1,0 +1,50 @@
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import { planSettings, readSettings, writeSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
+import type { NodeConfig } from '../config/schema.ts'
+import { Closers } from '../node/wiring/closers.ts'
+import { connectEtcd } from '../node/wiring/open-coordination.ts'
+import { SystemClock } from '../system/system-clock.ts'
+import { SystemRandom } from '../system/system-random.ts'
+
+/**
+ * Copies the settings of a stopped cluster to an etcd that the cluster has never used. The nodes write all other records when they start
+ * (PROTOCOL 14). Safe to repeat. Throws CONFIG_INVALID or CLUSTER_CONFLICT, or if either etcd is unusable.
+ */
+export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Logger): Promise<SettingsPlan> {
+  const { cluster } = to.node
+  if (from.node.cluster !== cluster || [from, to].some(({ coordination }) => coordination.store !== 'etcd'))
+    throw new GrapevineError(
+      'CONFIG_INVALID',
+      'both configurations must have coordination.store: etcd, and the same node.cluster',
+    )
+  const closers = new Closers(logger)
+  const connect = async (config: NodeConfig) => {
+    const etcd = await connectEtcd(config, { clock: new SystemClock(), random: new SystemRandom(), logger })
+    closers.add(() => etcd.close())
+    return etcd.coordinationStore
+  }
+  try {
+    const keys = new CoordinationKeys(cluster)
+    const source = await connect(from)
+    const target = await connect(to)
+    if ((await source.range(keys.incarnations)).entries.length === 0)
+      throw conflict(`the old etcd has no cluster named ${cluster}; check --from`)
+    if ((await source.range(keys.members)).entries.length > 0)
+      throw conflict(
+        'nodes are still registered in the old etcd; stop all of them, or they would form a second cluster',
+      )
+    if ((await target.range(keys.incarnations)).entries.length > 0)
+      throw conflict(`a cluster named ${cluster} has already used the new etcd; use an empty one`)
+    const plan = await planSettings(target, keys, await readSettings(source, keys))
+    await writeSettings(target, plan)
+    return plan
+  } finally {
+    await closers.closeAll()
+  }
+}
+
+function conflict(message: string): GrapevineError {
+  return new GrapevineError('CLUSTER_CONFLICT', message)
+}

@@ -1,0 +1,130 @@
+import { spawn, type ChildProcess } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Voter } from '../config/etcd-voters.ts'
+import type { NodeConfig } from '../config/schema.ts'
+import { bindHost } from './voter-ports.ts'
+
+/** How a member without data finds its cluster. etcd ignores this once the member has data. */
+export interface Bootstrap {
+  readonly peers: readonly { readonly name: string; readonly peerUrl: string }[]
+  /** Set only to create a cluster. It makes the cluster id unique. */
+  readonly token?: string
+}
+
+/**
+ * Replaces the shell with etcd, beside a subshell that kills their process group when stdin closes. The kernel closes stdin when this
+ * process ends, even by SIGKILL, so etcd is never orphaned.
+ */
+const GUARD = 'exec 3<&0; (read -r _ <&3; kill -9 0) 2>/dev/null & exec "$@" 3<&- </dev/null'
+/** etcd waits for its clients' watches to end, which they never do. Killing it is safe, because it has synced its log. */
+const STOP_GRACE_MS = 2000
+/** etcd repeats some warnings many times per second while a peer is down. */
+const REPEAT_INTERVAL_MS = 60_000
+
+export function etcdCommand(
+  { managed, caFile, certFile, keyFile, quotaBytes }: NodeConfig['coordination']['etcd'],
+  self: Voter,
+  dataDir: string,
+  { peers, token }: Bootstrap,
+): string[] {
+  const bound = (url: string): string => url.replace(`//${self.host}:`, `//${bindHost(self)}:`)
+  const isSecure = caFile !== undefined
+  const flags = {
+    name: self.nodeId,
+    'data-dir': dataDir,
+    'listen-client-urls': bound(self.clientUrl),
+    'advertise-client-urls': self.clientUrl,
+    'listen-peer-urls': bound(self.peerUrl),
+    'initial-advertise-peer-urls': self.peerUrl,
+    'initial-cluster': peers.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(),
+    'initial-cluster-state': token === undefined ? 'existing' : 'new',
+    'initial-cluster-token': token,
+    'strict-reconfig-check': true,
+    'pre-vote': true,
+    'auto-compaction-mode': 'periodic',
+    'auto-compaction-retention': '5m',
+    'quota-backend-bytes': quotaBytes,
+    'enable-grpc-gateway': false,
+    logger: 'zap',
+    'log-level': 'warn',
+    'client-cert-auth': isSecure,
+    'trusted-ca-file': caFile,
+    'cert-file': certFile,
+    'key-file': keyFile,
+    'peer-client-cert-auth': isSecure,
+    'peer-trusted-ca-file': caFile,
+    'peer-cert-file': certFile,
+    'peer-key-file': keyFile,
+  }
+  const given = Object.entries(flags).filter(([, value]) => value !== undefined)
+  return [managed.program, ...given.map(([flag, value]) => `--${flag}=${String(value)}`)]
+}
+
+/** Leaves out the node's secrets, proxy settings, and `ETCD_` variables, which could reconfigure the member. */
+export function etcdEnvironment(): NodeJS.ProcessEnv {
+  return { PATH: process.env['PATH'], ...(process.arch !== 'x64' && { ETCD_UNSUPPORTED_ARCH: process.arch }) }
+}
+
+/** One run of etcd, whose output goes to the node's log. */
+export class EtcdProcess {
+  /** Resolves with the reason for the exit. */
+  readonly exited: Promise<string>
+  readonly #child: ChildProcess
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #logged = new Set<string>()
+  #loggedSinceMs = 0
+  #lastLine = ''
+  #fatalLine: string | undefined
+
+  constructor(command: readonly string[], clock: Clock, logger: Logger) {
+    this.#clock = clock
+    this.#logger = logger
+    // `detached` gives the guard its own process group, and keeps Ctrl-C from stopping etcd before the broker.
+    const child = spawn('/bin/sh', ['-c', GUARD, 'etcd-guard', ...command], {
+      detached: true,
+      stdio: ['pipe', 'ignore', 'pipe'],
+      env: etcdEnvironment(),
+    })
+    this.#child = child
+    this.exited = new Promise(resolve => {
+      child.once('error', error => resolve(error.message))
+      child.once('close', (code, signal) =>
+        resolve(signal ?? `exit code ${String(code)}: ${this.#fatalLine ?? this.#lastLine}`),
+      )
+    })
+    createInterface({ input: child.stderr }).on('line', line => this.#log(line))
+    logger.info('started the etcd member', { event: 'etcd.member-started', etcdPid: child.pid })
+  }
+
+  async stop(): Promise<void> {
+    this.#child.kill('SIGTERM')
+    const timer = this.#clock.schedule(STOP_GRACE_MS, () => this.#child.kill('SIGKILL'))
+    await this.exited
+    timer.cancel()
+  }
+
+  #log(line: string): void {
+    const { level, msg, error } = parseLogLine(line)
+    const text = [msg ?? line, error].filter(part => part !== undefined).join(': ')
+    this.#lastLine = text
+    if (level === 'fatal' || level === 'panic' || line.startsWith('panic:')) this.#fatalLine ??= text
+    if (this.#clock.now() - this.#loggedSinceMs > REPEAT_INTERVAL_MS) {
+      this.#logged.clear()
+      this.#loggedSinceMs = this.#clock.now()
+    }
+    if (msg === undefined || this.#logged.has(msg)) return
+    this.#logged.add(msg)
+    this.#logger.info('output of the etcd member', { event: 'etcd.output', etcdLevel: level, text })
+  }
+}
+
+function parseLogLine(line: string): { level?: string; msg?: string; error?: string } {
+  try {
+    return { ...(JSON.parse(line) as object) }
+  } catch {
+    return {}
+  }
+}

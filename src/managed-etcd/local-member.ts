@@ -1,0 +1,192 @@
+import { randomUUID } from 'node:crypto'
+import type { EtcdAdmin, MemberReport } from '../../coordination/etcd/etcd-admin.ts'
+import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
+import { Backoff } from '../../core/backoff.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+import type { Random } from '../../core/ports/random.ts'
+import type { Voter } from '../config/etcd-voters.ts'
+import type { NodeConfig } from '../config/schema.ts'
+import { etcdCommand, EtcdProcess, type Bootstrap } from './etcd-process.ts'
+import { hexId } from './etcd-status.ts'
+import type { MemberDirectory, MemberIdentity, MemberRequest } from './member-directory.ts'
+import { refusalOf } from './operator-commands.ts'
+import { isMemberOf, isResponding, majorityOf, votingMembers, type Survey } from './survey.ts'
+import { assertPortsFree } from './voter-ports.ts'
+
+export interface MemberContext {
+  readonly etcd: NodeConfig['coordination']['etcd']
+  readonly self: Voter
+  readonly directory: MemberDirectory
+  readonly admin: EtcdAdmin
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+}
+
+const RESTART_DELAY_FIRST_MS = 500
+const RESTART_DELAY_MAX_MS = 30_000
+
+/**
+ * This voter's etcd member. Each call of `reconcile` takes one step towards a running, voting member, and a crash between any two steps
+ * is harmless.
+ *
+ * Invariants: only an operator's request creates a cluster or discards the data of another cluster. A member id is never resumed without
+ * its data, which records its Raft votes.
+ */
+export class LocalMember {
+  readonly #context: MemberContext
+  readonly #backoff: Backoff
+  #process: EtcdProcess | undefined
+  #nextStartMs = -Infinity
+  #isClosed = false
+
+  constructor(context: MemberContext) {
+    this.#context = context
+    this.#backoff = new Backoff(context.clock, context.random, RESTART_DELAY_FIRST_MS, RESTART_DELAY_MAX_MS)
+  }
+
+  get isRunning(): boolean {
+    return this.#process !== undefined
+  }
+
+  /** Rejects with the reason why the step is not possible at present. */
+  async reconcile(survey: Survey): Promise<void> {
+    const { directory, self, clock } = this.#context
+    const request = await directory.readRequest()
+    if (request !== undefined) return this.#carryOut(request, survey)
+    const identity = await directory.readIdentity()
+    if (directory.hasData && isSuperseded(identity, survey)) {
+      // Otherwise enough of such members could revive their cluster beside the one in use.
+      await this.#stop()
+      throw new Error(
+        `the etcd data of ${self.nodeId} belongs to a different cluster than the one in use; run "grapevine etcd join --force" on this node`,
+      )
+    }
+    if (this.isRunning) return this.#completeJoin(identity, survey)
+    if (clock.now() < this.#nextStartMs) return
+    if (directory.hasData && !this.#hasLostMembership(identity, survey)) {
+      await assertPortsFree(self)
+      this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }] })
+    } else if (survey.cluster !== undefined) await this.#join(survey.cluster, survey)
+  }
+
+  /** Stops etcd for good, without changing the membership. */
+  close(): Promise<void> {
+    this.#isClosed = true
+    return this.#stop()
+  }
+
+  async #carryOut(request: MemberRequest, survey: Survey): Promise<void> {
+    const { directory, self, logger } = this.#context
+    if (!this.isRunning) await assertPortsFree(self)
+    // The command has checked this too, but possibly long ago.
+    const reason = await refusalOf(request, survey, self, directory)
+    await directory.saveRequest(undefined)
+    if (reason !== undefined)
+      return logger.warn('ignored a grapevine etcd command', {
+        event: 'etcd.request-ignored',
+        request,
+        reason,
+      })
+    logger.info('carrying out a grapevine etcd command', { event: 'etcd.request-accepted', request })
+    await this.#stop()
+    await directory.setDataAside()
+    await directory.saveIdentity({ isForced: request === 'init --force' })
+    this.#nextStartMs = -Infinity
+    if (request !== 'join --force')
+      this.#start({ peers: [{ name: self.nodeId, peerUrl: self.peerUrl }], token: randomUUID() })
+  }
+
+  /** True if the data's own cluster lists no such voter: it was removed or replaced, has a new address, or never finished joining. */
+  #hasLostMembership({ clusterId, memberId }: MemberIdentity, { cluster }: Survey): boolean {
+    if (cluster === undefined || cluster.clusterId !== clusterId) return false
+    return !votingMembers(cluster).some(
+      ({ id, peerUrl }) => id === memberId && peerUrl === this.#context.self.peerUrl,
+    )
+  }
+
+  /** Replaces this node's former member, if there is one, with a learner. */
+  async #join({ url, clusterId, members }: MemberReport, survey: Survey): Promise<void> {
+    const { admin, directory, self, logger } = this.#context
+    await assertPortsFree(self)
+    for (const former of members.filter(member => isMemberOf(self, member))) {
+      if (isResponding(survey, former))
+        throw new Error(
+          `the etcd member ${former.name} is already running at ${former.clientUrl}; each node needs its own node.id`,
+        )
+      await admin.remove(url, former.id).catch(postponed)
+      logger.info('removed the former etcd member of this node', {
+        event: 'etcd.member-removed',
+        memberId: hexId(former),
+      })
+    }
+    await directory.setDataAside()
+    const added = await admin.addLearner(url, self.peerUrl).catch(postponed)
+    await directory.saveIdentity({ clusterId, memberId: added.id })
+    const peers = added.members.map(({ id, name, peerUrl }) => ({
+      name: id === added.id ? self.nodeId : name || id,
+      peerUrl,
+    }))
+    this.#start({ peers })
+  }
+
+  /** Promotes the running member if it is a learner, and opens a new cluster to the brokers once enough voters have joined. */
+  async #completeJoin(identity: MemberIdentity, survey: Survey): Promise<void> {
+    const { admin, directory, self, logger } = this.#context
+    const { reports, voters } = survey
+    const own = reports.find(({ url }) => url === self.clientUrl)
+    if (own === undefined) {
+      const peer = reports.find(({ clusterId }) => clusterId === identity.clusterId)
+      const member = peer?.members.find(({ id }) => id === identity.memberId)
+      if (peer === undefined || member?.isLearner !== true)
+        return this.#hasLostMembership(identity, survey) ? this.#stop() : undefined
+      if (member.name === '') return
+      await admin.promote(peer.url, member.id).catch(postponed)
+      return logger.info('this node is now an etcd voter', {
+        event: 'etcd.member-promoted',
+        memberId: hexId(member),
+      })
+    }
+    this.#backoff.reset()
+    if (identity.memberId !== own.memberId)
+      await directory.saveIdentity({ ...identity, clusterId: own.clusterId, memberId: own.memberId })
+    const hasMajority = votingMembers(own).length >= majorityOf(voters.length)
+    if (!own.isFormed && (hasMajority || identity.isForced === true)) await admin.markFormed(own.url)
+  }
+
+  #start(bootstrap: Bootstrap): void {
+    if (this.#isClosed) return
+    const { etcd, self, directory, clock, logger } = this.#context
+    const started = new EtcdProcess(etcdCommand(etcd, self, directory.dataPath, bootstrap), clock, logger)
+    this.#process = started
+    void started.exited.then(reason => {
+      if (this.#process !== started) return
+      this.#process = undefined
+      this.#nextStartMs = clock.now() + this.#backoff.next()
+      logger.error(
+        'the etcd member exited and will be restarted; if its data is corrupt or outdated, run "grapevine etcd join --force" on this node',
+        { event: 'etcd.member-exited', reason },
+      )
+    })
+  }
+
+  async #stop(): Promise<void> {
+    const running = this.#process
+    this.#process = undefined
+    await running?.stop()
+  }
+}
+
+/** True if brokers use another cluster, and cannot be using the one that this data belongs to. */
+function isSuperseded({ clusterId }: MemberIdentity, { reports }: Survey): boolean {
+  const inUse = reports.filter(({ isFormed }) => isFormed)
+  return clusterId !== undefined && inUse.length > 0 && inUse.every(report => report.clusterId !== clusterId)
+}
+
+function postponed(error: unknown): never {
+  throw new Error(
+    `etcd has postponed the join (${faultReason(error)}). It admits one voter at a time, and none while a member is down; ` +
+      'remove a member that is permanently lost with "grapevine etcd remove NODE"',
+  )
+}

@@ -1,0 +1,85 @@
+import type { EtcdAdmin, MemberReport } from '../../coordination/etcd/etcd-admin.ts'
+import { faultReason } from '../../coordination/etcd/etcd-faults.ts'
+import { DEFAULT_QUOTA_BYTES } from '../../coordination/etcd/status-response.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { Logger } from '../../core/ports/logger.ts'
+
+/** Smaller files are not defragmented, unless they take half of the quota. */
+const DEFRAGMENT_BYTES_MIN = 100 * 2 ** 20
+/** Above this share of the quota, only `SHORT_HISTORY_MS` of history is kept. Nodes refuse persistent sessions at 0.8. */
+const SHORT_HISTORY_SHARE = 0.6
+const SHORT_HISTORY_MS = 30_000
+/** NOSPACE is disarmed when every file is below this share of the quota. */
+const DISARM_SHARE = 0.9
+const RETRY_MS = 60_000
+
+/** Keeps etcd below its quota. Only the supervisor of etcd's leader calls it, so one member is defragmented at a time. */
+export class Maintenance {
+  readonly #admin: EtcdAdmin
+  readonly #quotaBytes: number
+  readonly #clock: Clock
+  readonly #logger: Logger
+  #sample: { readonly revision: number; readonly atMs: number } | undefined
+  #nextRunMs = -Infinity
+
+  constructor(admin: EtcdAdmin, quotaBytes: number | undefined, clock: Clock, logger: Logger) {
+    this.#admin = admin
+    this.#quotaBytes = quotaBytes === undefined || quotaBytes === 0 ? DEFAULT_QUOTA_BYTES : quotaBytes
+    this.#clock = clock
+    this.#logger = logger
+  }
+
+  /** Takes the next step, unless the previous one is still running. Never rejects. */
+  async run(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
+    if (this.#clock.now() < this.#nextRunMs) return
+    this.#nextRunMs = Infinity
+    try {
+      await this.#compactEarly(leader)
+      if (leader.isFull && healthy.every(({ sizeBytes }) => sizeBytes < this.#quotaBytes * DISARM_SHARE)) {
+        await this.#admin.disarmNoSpace(leader.url)
+        this.#logger.info('etcd has free space again; disarmed NOSPACE', { event: 'etcd.alarm-disarmed' })
+      } else if (healthy.length === leader.members.length) await this.#defragmentOne(leader, healthy)
+      this.#nextRunMs = -Infinity
+    } catch (error) {
+      this.#nextRunMs = this.#clock.now() + RETRY_MS
+      this.#logger.warn('etcd maintenance failed; retrying in a minute', {
+        event: 'etcd.maintenance-failed',
+        reason: faultReason(error),
+      })
+    }
+  }
+
+  async #compactEarly({ url, revision, sizeInUseBytes }: MemberReport): Promise<void> {
+    const sample = this.#sample
+    if (sample !== undefined && this.#clock.now() - sample.atMs < SHORT_HISTORY_MS) return
+    this.#sample = { revision, atMs: this.#clock.now() }
+    if (sample === undefined || sizeInUseBytes < this.#quotaBytes * SHORT_HISTORY_SHARE) return
+    await this.#admin.compact(url, sample.revision).catch((error: unknown) => {
+      if (!faultReason(error).includes('has been compacted')) throw error
+    })
+  }
+
+  /** Defragmentation blocks a member, so the leader hands over its leadership and leaves its own turn to its successor. */
+  async #defragmentOne(leader: MemberReport, healthy: readonly MemberReport[]): Promise<void> {
+    const followers = healthy.filter(member => member !== leader)
+    // With fewer than three members, a blocked one stalls the cluster.
+    if (followers.length < 2 && !leader.isFull) return
+    const target = [...followers, leader].find(member => this.#isFragmented(member))
+    if (target === undefined) return
+    if (target === leader && followers[0] !== undefined)
+      return this.#admin.moveLeader(leader.url, followers[0].memberId)
+    await this.#admin.defragment(target.url)
+    this.#logger.info('defragmented an etcd member', {
+      event: 'etcd.defragmented',
+      endpoint: target.url,
+      freedBytes: target.sizeBytes - target.sizeInUseBytes,
+    })
+  }
+
+  #isFragmented({ sizeBytes, sizeInUseBytes }: MemberReport): boolean {
+    if (sizeBytes < Math.min(DEFRAGMENT_BYTES_MIN, this.#quotaBytes / 2)) return false
+    // etcd compares the quota with the size of the file, so near the quota a small gain is worthwhile too.
+    const freeShareMin = sizeBytes >= this.#quotaBytes * DISARM_SHARE ? 0.1 : 0.5
+    return sizeBytes - sizeInUseBytes >= sizeBytes * freeShareMin
+  }
+}

@@ -1,0 +1,99 @@
+import { existsSync } from 'node:fs'
+import { mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import { parseRecord } from '../../coordination/records/json-record.ts'
+import { errorMessage, GrapevineError } from '../../core/errors.ts'
+import { MANAGED_ETCD_DIR } from '../../core/ports/managed-etcd.ts'
+import type { NodeConfig } from '../config/schema.ts'
+
+const REQUESTS = ['init', 'init --force', 'join --force'] as const
+/** A `grapevine etcd` command that waits in the directory until the supervisor carries it out, once. */
+export type MemberRequest = (typeof REQUESTS)[number]
+
+/** The member that the data belongs to. A founder learns its ids only when its etcd responds. */
+export interface MemberIdentity {
+  readonly clusterId?: string
+  readonly memberId?: string
+  /** True after `init --force`: the cluster may be used before a majority of the voters has joined. */
+  readonly isForced?: boolean
+}
+
+const REQUEST_FILE = 'request'
+const IDENTITY_FILE = 'member.json'
+
+/** `coordination.etcd.managed.dataDir`: etcd's own data, the member's identity, and a pending request. */
+export class MemberDirectory {
+  /** etcd's `--data-dir`. */
+  readonly dataPath: string
+  readonly #path: string
+  readonly #nodeId: string
+
+  constructor({ node, coordination }: NodeConfig) {
+    this.#path = resolve(coordination.etcd.managed.dataDir ?? join(node.dataDir, MANAGED_ETCD_DIR))
+    this.#nodeId = node.id
+    this.dataPath = join(this.#path, 'etcd-data')
+  }
+
+  get hasData(): boolean {
+    return existsSync(join(this.dataPath, 'member', 'wal'))
+  }
+
+  /** Creates the directory, or checks that it is this node's. Throws DATA_DIR_UNWRITABLE or DATA_DIR_FOREIGN. */
+  async open(): Promise<void> {
+    await mkdir(this.#path, { recursive: true }).catch((error: unknown) => {
+      throw new GrapevineError(
+        'DATA_DIR_UNWRITABLE',
+        `cannot create the etcd directory (${errorMessage(error)}); check node.dataDir or coordination.etcd.managed.dataDir`,
+      )
+    })
+    await this.readIdentity()
+  }
+
+  async readIdentity(): Promise<MemberIdentity> {
+    const text = await this.#read(IDENTITY_FILE)
+    if (text === undefined) return {}
+    const identity = parseRecord(Buffer.from(text))
+    if (identity?.['nodeId'] === this.#nodeId) return identity
+    throw new GrapevineError(
+      'DATA_DIR_FOREIGN',
+      `${join(this.#path, IDENTITY_FILE)} is corrupt or belongs to a node other than ${this.#nodeId}; correct node.id, or move that directory away`,
+    )
+  }
+
+  saveIdentity(identity: MemberIdentity): Promise<void> {
+    return this.#write(IDENTITY_FILE, JSON.stringify({ ...identity, nodeId: this.#nodeId }))
+  }
+
+  async readRequest(): Promise<MemberRequest | undefined> {
+    const text = await this.#read(REQUEST_FILE)
+    return REQUESTS.find(request => request === text)
+  }
+
+  saveRequest(request: MemberRequest | undefined): Promise<void> {
+    return this.#write(REQUEST_FILE, request)
+  }
+
+  /** Moves the data, if any, to `etcd-data.old`, replacing what was set aside before. etcd must not be running. */
+  async setDataAside(): Promise<void> {
+    if (!existsSync(this.dataPath)) return
+    await rm(`${this.dataPath}.old`, { recursive: true, force: true })
+    await rename(this.dataPath, `${this.dataPath}.old`)
+  }
+
+  async #read(name: string): Promise<string | undefined> {
+    const file = join(this.#path, name)
+    return existsSync(file) ? readFile(file, 'utf8') : undefined
+  }
+
+  /** Replaces the file, or deletes it if `text` is undefined. Both are durable, so that a power failure cannot revive a request. */
+  async #write(name: string, text: string | undefined): Promise<void> {
+    const file = join(this.#path, name)
+    if (text === undefined) await rm(file, { force: true })
+    else {
+      await writeFile(`${file}.new`, text, { flush: true })
+      await rename(`${file}.new`, file)
+    }
+    const folder = await open(this.#path)
+    await folder.sync().finally(() => folder.close())
+  }
+}

@@ -1,0 +1,102 @@
+/** The `grapevine etcd` commands that inspect or change the membership. They work whether or not the node is running. */
+import type { EtcdAdmin } from '../../coordination/etcd/etcd-admin.ts'
+import { faultReason, NEEDS_OPERATOR } from '../../coordination/etcd/etcd-faults.ts'
+import { GrapevineError } from '../../core/errors.ts'
+import type { Clock } from '../../core/ports/clock.ts'
+import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
+import { votersOf, type Voter } from '../config/etcd-voters.ts'
+import type { NodeConfig } from '../config/schema.ts'
+import { hexId, NO_QUORUM, statusOf } from './etcd-status.ts'
+import { MemberDirectory, type MemberRequest } from './member-directory.ts'
+import { checkVoter } from './preflight.ts'
+import { hasQuorumWithout, isResponding, openEtcdAdmin, takeSurvey, type Survey } from './survey.ts'
+import { isListening } from './voter-ports.ts'
+
+export function readEtcdStatus(config: NodeConfig, clock: Clock): Promise<ManagedEtcdStatus> {
+  return withSurvey(config, clock, statusOf)
+}
+
+/** Leaves a request for this voter's supervisor. Throws CLUSTER_CONFLICT if it is unsafe, and like `checkVoter`. */
+export async function submitRequest(config: NodeConfig, request: MemberRequest, clock: Clock): Promise<void> {
+  const self = ownVoter(config)
+  await checkVoter(config, clock.wallNow())
+  const directory = new MemberDirectory(config)
+  await directory.open()
+  const refusal = await withSurvey(config, clock, survey => refusalOf(request, survey, self, directory))
+  if (refusal !== undefined) throw new GrapevineError('CLUSTER_CONFLICT', refusal)
+  await directory.saveRequest(request)
+}
+
+/** Returns why the request could create a second cluster or end a quorum, or undefined if it is safe. */
+export async function refusalOf(
+  request: MemberRequest,
+  survey: Survey,
+  self: Voter,
+  { hasData }: MemberDirectory,
+): Promise<string | undefined> {
+  if (request === 'join --force')
+    return hasQuorumWithout(survey, self)
+      ? undefined
+      : `the other voters have no quorum without ${self.nodeId}, so its data is kept; start them first`
+  if (survey.cluster !== undefined)
+    return `an etcd cluster with a quorum is already running at ${survey.cluster.url}; the other voters join it when they start`
+  if (request === 'init --force') {
+    const unusable = [...survey.faults].find(([, { name }]) => name !== 'learner' && NEEDS_OPERATOR.has(name))
+    return unusable && `cannot tell whether ${unusable[0]} has a quorum: ${unusable[1].reason}`
+  }
+  const remedy =
+    'if a majority of the voters has permanently lost its data, use --force on one surviving voter'
+  if (hasData) return `${self.nodeId} already has etcd data; start the voters, or ${remedy}`
+  const listening = await Promise.all(survey.voters.map(isListening))
+  const found = survey.voters[listening.indexOf(true)]
+  return found && `${found.nodeId} already listens at ${found.peerUrl}, so a cluster may exist; ${remedy}`
+}
+
+/** Removes a member that does not respond. Throws CLUSTER_CONFLICT or ETCD_UNREACHABLE. */
+export function removeMember(config: NodeConfig, nodeId: string, clock: Clock): Promise<void> {
+  return withSurvey(config, clock, async (survey, admin) => {
+    const { cluster } = survey
+    if (cluster === undefined) throw new GrapevineError('ETCD_UNREACHABLE', NO_QUORUM)
+    const { memberId } = statusOf(survey).members.find(status => status.nodeId === nodeId) ?? {}
+    const member = cluster.members.find(candidate => hexId(candidate) === memberId)
+    if (member === undefined)
+      throw new GrapevineError(
+        'CLUSTER_CONFLICT',
+        `${nodeId} is not an etcd member; see "grapevine etcd status"`,
+      )
+    if (isResponding(survey, member))
+      throw new GrapevineError(
+        'CLUSTER_CONFLICT',
+        `the etcd member of ${nodeId} is running and would join again; stop that node, or restart it with a list of voters that omits it`,
+      )
+    await admin.remove(cluster.url, member.id).catch((error: unknown) => {
+      throw new GrapevineError(
+        'CLUSTER_CONFLICT',
+        `etcd did not confirm the removal (${faultReason(error)}); retry`,
+      )
+    })
+  })
+}
+
+/** Throws CONFIG_INVALID unless the node is a voter. */
+export function ownVoter({ node, coordination: { etcd } }: NodeConfig): Voter {
+  const self = votersOf(etcd).find(({ nodeId }) => nodeId === node.id)
+  if (self !== undefined) return self
+  throw new GrapevineError(
+    'CONFIG_INVALID',
+    `node.id: ${node.id} is not in coordination.etcd.managed.voters; run this command on a voter, with that node's configuration`,
+  )
+}
+
+async function withSurvey<T>(
+  config: NodeConfig,
+  clock: Clock,
+  use: (survey: Survey, admin: EtcdAdmin) => T | Promise<T>,
+): Promise<T> {
+  const admin = await openEtcdAdmin(config, clock)
+  try {
+    return await use(await takeSurvey(admin, votersOf(config.coordination.etcd)), admin)
+  } finally {
+    admin.close()
+  }
+}

@@ -1,0 +1,76 @@
+/** Checks that a voter can run an etcd member, before it changes the membership. */
+import { execFile } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { promisify } from 'node:util'
+import { readEtcdAccess } from '../../coordination/etcd/etcd-access.ts'
+import { isSupportedVersion } from '../../coordination/etcd/etcd-versions.ts'
+import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { votersOf } from '../config/etcd-voters.ts'
+import type { NodeConfig } from '../config/schema.ts'
+import { etcdEnvironment } from './etcd-process.ts'
+
+const VERSION_TIMEOUT_MS = 30_000
+const HOW_TO_INSTALL =
+  'install etcd 3.4 or later (on Debian or Ubuntu: apt-get install etcd-server; elsewhere see https://etcd.io/docs/latest/install), ' +
+  'and put it on PATH or set coordination.etcd.managed.program'
+/** Object ids of the extended key usages serverAuth and clientAuth. */
+const USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
+
+/** Does nothing unless the node is a voter. Throws ETCD_NOT_FOUND, ETCD_UNSUPPORTED or ETCD_FILES_UNUSABLE. */
+export async function checkVoter({ node, coordination: { etcd } }: NodeConfig, nowMs: number): Promise<void> {
+  const self = votersOf(etcd).find(({ nodeId }) => nodeId === node.id)
+  if (self === undefined) return
+  const { tls } = await readEtcdAccess(etcd, etcd.endpoints)
+  const fault = tls?.certChain && certificateFault(tls.certChain, tls.rootCertificate, self.host, nowMs)
+  if (fault !== undefined)
+    throw new GrapevineError(
+      'ETCD_FILES_UNUSABLE',
+      `coordination.etcd.certFile: ${etcd.certFile ?? ''} ${fault}; use the files that "grapevine etcd certs DIR" creates in DIR/voters/${node.id}`,
+    )
+  await checkProgram(etcd.managed.program)
+}
+
+async function checkProgram(program: string): Promise<void> {
+  const options = { env: etcdEnvironment(), timeout: VERSION_TIMEOUT_MS }
+  const { stdout } = await promisify(execFile)(program, ['--version'], options).catch((error: unknown) => {
+    const reason = systemErrorCode(error) ?? 'it fails with --version'
+    throw new GrapevineError(
+      'ETCD_NOT_FOUND',
+      `this node is a voter, but cannot run ${program} (${reason}); ${HOW_TO_INSTALL}`,
+    )
+  })
+  const version = /^etcd Version: (\S+)/m.exec(stdout)?.[1]
+  if (version === undefined)
+    throw new GrapevineError('ETCD_NOT_FOUND', `${program} is not etcd; ${HOW_TO_INSTALL}`)
+  if (!isSupportedVersion(version))
+    throw new GrapevineError(
+      'ETCD_UNSUPPORTED',
+      `${program} is etcd ${version}, which is too old; ${HOW_TO_INSTALL}`,
+    )
+}
+
+function certificateFault(
+  chain: Buffer,
+  authorities: Buffer,
+  host: string,
+  nowMs: number,
+): string | undefined {
+  const own = new X509Certificate(chain)
+  const trusted = certificatesOf(authorities)
+  if (!certificatesOf(chain).some(link => trusted.some(({ publicKey }) => link.verify(publicKey))))
+    return 'is not signed by the CA in coordination.etcd.caFile'
+  if (nowMs < Date.parse(own.validFrom) || nowMs > Date.parse(own.validTo))
+    return `is valid only from ${own.validFrom} to ${own.validTo}`
+  if ((isIP(host) === 0 ? own.checkHost(host, { subject: 'never' }) : own.checkIP(host)) === undefined)
+    return `does not have this voter's host, ${host}, as a subject alternative name`
+  const usages = (own.keyUsage as string[] | undefined) ?? USAGES
+  return USAGES.every(usage => usages.includes(usage))
+    ? undefined
+    : 'must allow both serverAuth and clientAuth'
+}
+
+function certificatesOf(bundle: Buffer): X509Certificate[] {
+  const blocks = String(bundle).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []
+  return blocks.map(pem => new X509Certificate(pem))
+}

@@ -1,0 +1,113 @@
+import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
+import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { get } from 'node:https'
+import { votersOf } from '../../src/config/etcd-voters.ts'
+import { createCertificates } from '../../src/managed-etcd/create-certificates.ts'
+import { ownVoter } from '../../src/managed-etcd/operator-commands.ts'
+import { checkVoter } from '../../src/managed-etcd/preflight.ts'
+import { assertPortsFree } from '../../src/managed-etcd/voter-ports.ts'
+import { connectEtcd } from '../../src/node/wiring/open-coordination.ts'
+import { SystemRandom } from '../../src/system/system-random.ts'
+import { silentLogger } from '../support/silent-logger.ts'
+import { clock, eachWithCluster, eventually, type ManagedCluster } from './managed-cluster.ts'
+
+describe('a managed etcd', function () {
+  this.timeout(180_000)
+  let cluster: ManagedCluster
+  eachWithCluster(created => (cluster = created))
+
+  it('says how to get etcd if the program is missing, too old or something else', async () => {
+    const program = cluster.path('program')
+    cluster.etcd = { managed: { ...cluster.config('a').coordination.etcd.managed, program } }
+    const message = /apt-get install etcd-server/
+    await assert.rejects(cluster.supervise('a'), { code: 'ETCD_NOT_FOUND', message })
+    for (const [output, code] of [
+      ['etcd Version: 3.3.25', 'ETCD_UNSUPPORTED'],
+      ['etcdctl version: 3.6.1', 'ETCD_NOT_FOUND'],
+    ]) {
+      await writeFile(program, `#!/bin/sh\necho ${output}\n`, { mode: 0o755 })
+      await assert.rejects(cluster.request('a', 'init'), { code, message })
+    }
+    await assert.rejects(cluster.request('d', 'init'), /d is not in coordination.etcd.managed.voters/)
+  })
+
+  it('refuses a certificate that has expired, lacks the host or is from another CA', async () => {
+    const code = 'ETCD_FILES_UNUSABLE'
+    await assert.rejects(checkVoter(cluster.config('a'), Date.UTC(2200, 0)), {
+      code,
+      message: /is valid only from/,
+    })
+    await createCertificates(
+      cluster.path('other'),
+      votersOf(cluster.config('a').coordination.etcd),
+      Date.now(),
+    )
+    for (const [folder, message] of [
+      ['certs/client', /subject alternative name/],
+      ['other/voters/a', /not signed by the CA/],
+    ] as const) {
+      cluster.etcd = { certFile: cluster.path(folder, 'node.pem'), keyFile: cluster.path(folder, 'node.key') }
+      await assert.rejects(cluster.supervise('a'), { code, message })
+    }
+  })
+
+  it('adds certificates under the existing CA, and never starts a second CA beside them', async () => {
+    const dir = cluster.path('certs')
+    const ca = new X509Certificate(await readFile(`${dir}/ca.pem`))
+    for (const [index, host] of ['::1', 'fd00::', 'fd00:1::a:2', '1:2:3:4:5:6:7:8', 'f.example'].entries()) {
+      const folder = `${dir}/voters/n${index}`
+      const voters = [
+        { nodeId: 'a', host: '127.0.0.1' },
+        { nodeId: `n${index}`, host },
+      ]
+      assert.deepEqual(await createCertificates(dir, voters, Date.now()), [folder])
+      const created = new X509Certificate(await readFile(`${folder}/node.pem`))
+      assert(created.verify(ca.publicKey) && !created.ca)
+      assert.equal(host.includes(':') ? created.checkIP(host) : created.checkHost(host), host)
+      assert.equal((await stat(`${folder}/node.key`)).mode & 0o777, 0o600)
+    }
+    for (const name of ['ca.pem', 'ca.key']) await rm(`${dir}/${name}`)
+    await assert.rejects(createCertificates(dir, [], Date.now()), { code: 'ETCD_FILES_UNUSABLE' })
+  })
+
+  it('is used once a majority has joined, requires certificates, is founded once, and is not orphaned by kill -9', async () => {
+    cluster.etcd = { timeoutMs: 1500 }
+    const connect = async (): Promise<void> =>
+      (
+        await connectEtcd(cluster.config('d'), { clock, random: new SystemRandom(), logger: silentLogger })
+      ).close()
+    for (const id of ['a', 'b']) await cluster.request(id, 'init')
+    await cluster.launch('a', ['etcd', 'run'])
+    await eventually(async () =>
+      assert.match((await cluster.status()).warnings.join(), /not used until 2 voters/),
+    )
+    await assert.rejects(connect(), { code: 'ETCD_UNREACHABLE' })
+    await assert.rejects(cluster.request('c', 'init'), { code: 'CLUSTER_CONFLICT' })
+    await cluster.supervise('b')
+    await eventually(connect)
+    assert.match(cluster.log('b'), /etcd.request-ignored/)
+    await assert.rejects(cluster.request('b', 'join --force'), /no quorum without b/)
+
+    const voter = ownVoter(cluster.config('a'))
+    const [ca, cert, key] = await Promise.all(
+      ['ca.pem', 'node.pem', 'node.key'].map(name => readFile(cluster.path('certs/voters/b', name))),
+    )
+    for (const url of [voter.clientUrl, voter.peerUrl]) {
+      assert.equal(await httpStatus(`${url}/version`, { ca, cert, key }), 200)
+      await assert.rejects(httpStatus(`${url}/version`, { ca }))
+    }
+
+    await assert.rejects(assertPortsFree(voter), /EADDRINUSE/)
+    await cluster.stop('a', 'SIGKILL')
+    await eventually(() => assertPortsFree(voter))
+    await rename(cluster.path('a/etcd'), cluster.path('c/etcd'))
+    await assert.rejects(cluster.supervise('c'), { code: 'DATA_DIR_FOREIGN' })
+  })
+})
+
+function httpStatus(url: string, tls: object): Promise<number | undefined> {
+  return new Promise((resolve, reject) => {
+    get(url, { ...tls, agent: false }, response => resolve(response.resume().statusCode)).on('error', reject)
+  })
+}
