@@ -10,11 +10,11 @@ import type { ClientId } from '../../core/ids.ts'
 import type { EndCause } from '../../core/logging/connection-end-log.ts'
 import type { SessionRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
 import { queueNameOf } from '../../core/queue-names.ts'
-import type { ClientConnection } from './connection/client-connection.ts'
 import type { ConnectRequest } from './connection/connect-request.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { brokerMessage, type OwnPublications } from './own-publications.ts'
 import { reason } from './reason-codes.ts'
+import type { ClientIdentity } from './connection/connection-roles.ts'
 
 /** Crash reports (`disconnected` events after a restart) per event loop turn, so that lease renewal is not delayed. */
 const CRASH_REPORTS_PER_TURN = 500
@@ -34,7 +34,7 @@ interface ConnectedClient {
 
 export class PresenceEvents {
   readonly #services: PresenceServices
-  readonly #connected = new Map<ClientConnection, ConnectedClient>()
+  readonly #connected = new Map<ClientIdentity, ConnectedClient>()
   /** User names by client id, for the stored sessions whose client was connected when this node crashed and has not been reported yet. */
   readonly #unreported = new Map<ClientId, SessionRecord['username']>()
   /** Timestamp of crash reports. It precedes any reconnect that resumes a session stored on this node. */
@@ -89,7 +89,7 @@ export class PresenceEvents {
   }
 
   /** Called when a connection closes, unless its CONNECT was refused. Only `ClientConnection.disconnect` passes `reasonCode`. */
-  closed(connection: ClientConnection, cause: EndCause | 'left', reasonCode?: number): void {
+  closed(connection: ClientIdentity, cause: EndCause | 'left', reasonCode?: number): void {
     const client = this.#connected.get(connection)
     if (client === undefined) return
     this.#connected.delete(connection)
@@ -156,7 +156,7 @@ const UNKNOWN_CONNECTION = {
   connected_at: null,
 }
 
-function connectionFields(connection: ClientConnection, client: ConnectedClient): object {
+function connectionFields(connection: ClientIdentity, client: ConnectedClient): object {
   return {
     clientid: client.clientId,
     username: connection.username ?? connection.claimedUsername ?? null,

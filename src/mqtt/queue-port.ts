@@ -1,6 +1,6 @@
 /** The interface through which connections, handlers and sessions use durable queues. `ClientQueues` implements it. */
 import type { ClientId, FencingToken } from '../../core/ids.ts'
-import type { ConnectionServices } from './connection/connection-services.ts'
+import type { MqttServices } from './mqtt-services.ts'
 import { Session } from './session/session.ts'
 import type { RequestedSubscription, SubscribePacket } from './wire/control-decoder.ts'
 import type { QueueTopics } from './publish-ingress.ts'
@@ -11,7 +11,12 @@ export interface QueuePort extends QueueTopics {
   /** True while a partition is kept after `disown`. Claiming its name would replace it. */
   isDisowned(clientId: ClientId): boolean
   /** Creates a `QueueSession` if the id names a queue partition. Returns undefined for an ordinary client id. */
-  createSession(...args: Parameters<typeof makeSession>): Session | undefined
+  createSession(
+    clientId: ClientId,
+    token: FencingToken,
+    isClaimed: boolean,
+    services: MqttServices,
+  ): Session | undefined
   /** Returns the subscriptions in their stored form, with the requested group or offset appended to queue filters. */
   storedForm(packet: SubscribePacket): readonly RequestedSubscription[]
   /** Returns the SUBACK reason code for refusing a `$queue/…` or `$stream/…` subscription, or undefined to grant it. */
@@ -27,7 +32,7 @@ export function makeSession(
   clientId: ClientId,
   token: FencingToken,
   isClaimed: boolean,
-  services: ConnectionServices,
+  services: MqttServices & { readonly queues?: QueuePort | undefined },
 ): Session {
   return (
     services.queues?.createSession(clientId, token, isClaimed, services) ??

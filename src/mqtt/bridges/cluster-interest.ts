@@ -6,14 +6,19 @@
  */
 import type { NodeId } from '../../../core/ids.ts'
 import type { Publication } from '../../../core/publication.ts'
-import type { MqttBroker } from '../mqtt-broker.ts'
-import { brokerMessage } from '../own-publications.ts'
+import { brokerMessage, type OwnPublications } from '../own-publications.ts'
 import { InterestSummary } from './interest-summary.ts'
 import { INTEREST_TOPIC } from './link-protocol.ts'
 import { NodeInterest, REMOVAL_DELAY_MS, type NodeInterestPorts } from './node-interest.ts'
+import type { RetainedMessages } from '../retained/retained-messages.ts'
 
 const PUBLISH_INTERVAL_MS = 1000
 const EVERYTHING = JSON.stringify(['#'])
+
+export interface InterestBroker {
+  readonly retained: RetainedMessages
+  readonly publications: OwnPublications
+}
 
 export interface ClusterInterestPorts extends NodeInterestPorts {
   readonly nodeId: NodeId
@@ -31,7 +36,7 @@ interface Announcement {
 
 export class ClusterInterest {
   readonly #ports: ClusterInterestPorts
-  readonly #mqtt: Pick<MqttBroker, 'retained' | 'publications'>
+  readonly #mqtt: InterestBroker
   readonly #announced = new Map<NodeId, Announcement>()
   /** This node's interest; undefined until the first `step`. */
   own: NodeInterest | undefined
@@ -39,7 +44,7 @@ export class ClusterInterest {
   #publishedAtMs = -Infinity
   #union: string | undefined
 
-  constructor(ports: ClusterInterestPorts, mqtt: Pick<MqttBroker, 'retained' | 'publications'>) {
+  constructor(ports: ClusterInterestPorts, mqtt: InterestBroker) {
     this.#ports = ports
     this.#mqtt = mqtt
   }

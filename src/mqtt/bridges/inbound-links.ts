@@ -2,14 +2,15 @@
 import { isLink, type LinkDefinition } from '../../../core/ports/bridges.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { InterestListener } from '../../../core/ports/routing.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
-import { effectiveUsername } from '../connection/credential-check.ts'
-import type { MqttBroker } from '../mqtt-broker.ts'
+import { effectiveUsername, type AuthenticatedConnection } from '../connection/credential-check.ts'
 import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
-import { ClusterInterest, type ClusterInterestPorts } from './cluster-interest.ts'
+import { ClusterInterest, type ClusterInterestPorts, type InterestBroker } from './cluster-interest.ts'
 import { greeting, LINK_VERSION } from './link-protocol.ts'
-import { LinkReceiver } from './link-receiver.ts'
+import { LinkReceiver, type LinkConnection } from './link-receiver.ts'
+import type { Closable } from '../connection/connection-roles.ts'
+
+type InboundConnection = LinkConnection & AuthenticatedConnection & Closable
 
 const STEP_INTERVAL_MS = 200
 
@@ -19,8 +20,8 @@ interface InboundLinkPorts extends ClusterInterestPorts {
 
 export class InboundLinks {
   readonly #ports: InboundLinkPorts
-  readonly #connections = new Set<ClientConnection>()
-  #mqtt: MqttBroker | undefined
+  readonly #connections = new Set<InboundConnection>()
+  #mqtt: InterestBroker | undefined
   #running: { readonly interest: ClusterInterest; readonly timer: Timer } | undefined
 
   constructor(ports: InboundLinkPorts) {
@@ -46,7 +47,7 @@ export class InboundLinks {
   }
 
   /** Call when the node begins to serve. */
-  start(mqtt: MqttBroker): void {
+  start(mqtt: InterestBroker): void {
     this.#mqtt = mqtt
     this.declarationsChanged()
   }
@@ -76,7 +77,7 @@ export class InboundLinks {
   }
 
   /** Accepts an authenticated connection as a link, or returns a refusal. `offered` is CONNECT's link property. */
-  accept(connection: ClientConnection, offered: string): PacketFault | undefined {
+  accept(connection: InboundConnection, offered: string): PacketFault | undefined {
     const { cluster } = this.#ports
     const [version, from = '', to] = offered.split(' ')
     const refusal = (detail: string): PacketFault => ({ reasonCode: reason.notAuthorized, detail })
@@ -91,7 +92,7 @@ export class InboundLinks {
     return undefined
   }
 
-  #authorize(connection: ClientConnection, remoteCluster: string | undefined): string | undefined {
+  #authorize(connection: InboundConnection, remoteCluster: string | undefined): string | undefined {
     const acceptUser = this.#links().find(({ name }) => name === remoteCluster)?.acceptUser
     if (acceptUser !== undefined && acceptUser === effectiveUsername(connection)) return undefined
     return `${this.#ports.cluster} needs a link that is named after the connecting cluster and has this user as acceptUser`

@@ -2,25 +2,36 @@
 import { STAMP_AHEAD_MS_MAX, wallMsOf } from '../../../core/hybrid-clock.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { brokerMessage } from '../own-publications.ts'
 import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import { INTEREST_TOPIC, splitHeader } from './link-protocol.ts'
 import type { Refusal } from '../publish-refusals.ts'
+import type { InputControl, Responder } from '../connection/connection-roles.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import type { PublishOrigin } from '../publish-origin.ts'
+import type { PublishIngress } from '../publish-ingress.ts'
+
+export interface LinkConnection extends InputControl, Responder, PublishOrigin {
+  link: LinkReceiver | undefined
+  readonly pendingBytes: number
+  readonly services: Pick<MqttServices, 'clock' | 'decoder' | 'encoder'> & {
+    readonly ingress: PublishIngress
+  }
+}
 
 /** A retained timestamp further ahead of the local clock than this disconnects the sender, once its earlier messages are acknowledged. */
 const CLOCK_WAIT_MS_MAX = 5000
 const CLOCK_RETRY_MS = 100
 
 export class LinkReceiver {
-  readonly #connection: ClientConnection
+  readonly #connection: LinkConnection
   readonly remoteCluster: string
   /** The value of the link property in CONNACK. */
   readonly greeting: string
   #sentInterest: string | undefined
 
-  constructor(connection: ClientConnection, remoteCluster: string, greeting: string) {
+  constructor(connection: LinkConnection, remoteCluster: string, greeting: string) {
     this.#connection = connection
     this.remoteCluster = remoteCluster
     this.greeting = greeting

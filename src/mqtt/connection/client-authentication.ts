@@ -9,10 +9,14 @@ import type {
   AuthenticationMethod,
   AuthenticationOutcome,
 } from '../../../core/ports/enhanced-authentication.ts'
-import type { ClientConnection } from './client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { encodeAuth } from '../wire/control-encoder.ts'
+import type { InputControl } from './connection-roles.ts'
+
+interface ChallengedConnection extends InputControl {
+  send(bytes: Uint8Array): void
+}
 
 export interface AuthenticationEnd {
   onSuccess(username: string, data: Uint8Array | undefined, proof: unknown): void
@@ -22,12 +26,12 @@ export interface AuthenticationEnd {
 export class ClientAuthentication {
   method: AuthenticationMethod
   username: string | undefined
-  readonly #connection: ClientConnection
+  readonly #connection: ChallengedConnection
   readonly #clientId: string
   #exchange: AuthenticationExchange | undefined
   #end: AuthenticationEnd | undefined
 
-  constructor(method: AuthenticationMethod, connection: ClientConnection, clientId: string) {
+  constructor(method: AuthenticationMethod, connection: ChallengedConnection, clientId: string) {
     this.method = method
     this.#connection = connection
     this.#clientId = clientId

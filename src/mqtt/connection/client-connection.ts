@@ -1,10 +1,9 @@
 /**
  * One client's network connection.
  *
- * It frames input, dispatches each packet to its handler in `handlers/`, batches output, and owns the connection state
- * (`new` → `authenticating`, if required → `claiming` → `connected` → `closed`). State that outlives the connection is
- * in `Session`. Invariants: CONNECT is the first packet processed; acknowledgements and QoS 1 and 2 deliveries are sent
- * only in an event loop turn in which the node may acknowledge; nothing is sent after the connection has closed.
+ * It frames input, dispatches each packet to its handler in `handlers/`, and owns the connection state (`new` → `authenticating`, if
+ * required → `claiming` → `connected` → `closed`). Output is in `ConnectionOutput`, and state that outlives the connection in `Session`.
+ * Invariant: CONNECT is the first packet processed.
  */
 import type { EndCause } from '../../../core/logging/connection-end-log.ts'
 import type { ClientId } from '../../../core/ids.ts'
@@ -13,43 +12,27 @@ import type { Grant } from '../../../core/ports/access-policy.ts'
 import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
-import { AcknowledgementQueue, type AcknowledgementSlot } from './acknowledgement-queue.ts'
+import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
 import type { ClientAuthentication } from './client-authentication.ts'
 import { faultBeforeConnect } from '../handlers/before-connect.ts'
 import { foreignProtocolOf } from './foreign-protocol.ts'
 import { InputBacklog } from './input-backlog.ts'
 import { handlePacket } from '../handlers/packet.ts'
 import type { ConnectionServices } from './connection-services.ts'
-import { OUTPUT_CHUNK_BYTES, OutputBuffer } from './output-buffer.ts'
-import type { Flushable } from './output-scheduler.ts'
 import { PublishThrottle } from './publish-throttle.ts'
-import { PublishSender, type PacketOutput, type SendingTerms } from './publish-sender.ts'
+import { PublishSender, type PacketOutput } from './publish-sender.ts'
 import { needsReadAhead, readAhead } from './read-ahead.ts'
 import { endCauseOf, reason } from '../reason-codes.ts'
-import { RetainedDelivery } from '../retained/retained-delivery.ts'
 import type { Session } from '../session/session.ts'
 import type { Will } from '../session/will.ts'
-import { acknowledgementBytes, writeAcknowledgement } from '../wire/acknowledgement-codec.ts'
-import { responseTooLarge, encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
+import { encodeDisconnect, encodeFaultConnack, pingresp } from '../wire/control-encoder.ts'
 import { PacketFramer, type PacketSink, type SinkAction } from '../wire/packet-framer.ts'
-import { ANY_PACKET_BYTES, packetType, type PacketFault, type ProtocolVersion } from '../wire/packet-types.ts'
+import type { PacketFault } from '../wire/packet-types.ts'
 import { sources, type PublishOrigin, type PublishSource } from '../publish-origin.ts'
 import { endRefusedExchange } from '../handlers/refused-exchange.ts'
-
-export type ConnectionState = 'new' | 'authenticating' | 'claiming' | 'connected' | 'closed'
-
-/** The values negotiated in CONNECT and CONNACK. */
-export interface ConnectionTerms extends SendingTerms {
-  /** 1.5 × the effective keep-alive; 0 disables the timeout. */
-  readonly silenceMaxMs: number
-}
-
-interface DisconnectOptions {
-  readonly withWill?: boolean
-  readonly serverReference?: string | undefined
-  /** Logged instead of `detail`; may contain information that the client must not see. */
-  readonly inLog?: string
-}
+import { ConnectionOutput } from './connection-output.ts'
+import type { ConnectionTerms, DisconnectOptions } from './connection-roles.ts'
+import { reportEnd } from './end-report.ts'
 
 /** The client has stopped sending. Closing may wait for unprocessed input and pending acknowledgements; see `#closeWhenDrained`. */
 interface InputEnd {
@@ -70,22 +53,23 @@ const SHUTDOWN_REASONS: readonly number[] = [
   reason.serverMoved,
 ]
 
+export interface ClientServices extends ConnectionServices {
+  readonly sessions: ConnectionServices['sessions'] & {
+    onConnectionClosed(connection: ClientConnection, detail: string, withWill: boolean): void
+  }
+}
+
 export class ClientConnection
-  implements ByteStreamListener, PacketSink, Flushable, PacketOutput, PublishOrigin
+  extends ConnectionOutput<ClientServices>
+  implements ByteStreamListener, PacketSink, PacketOutput, PublishOrigin
 {
-  readonly stream: ByteStream
-  readonly services: ConnectionServices
   /** The name of the `mqtt.listeners` entry that accepted the connection; undefined for standard listeners and in-process clients. */
   readonly listener: string | undefined
   readonly openedAtMs: number
-  state: ConnectionState = 'new'
-  version: ProtocolVersion = 4
   /** True if subscriptions use bridge semantics: Retain As Published and, unless they are shared, No Local. */
   isBridge = false
   /** Set if the connection is an inbound link from another cluster. */
   link: LinkReceiver | undefined
-  /** The client's maximum packet size; larger packets are never sent [MQTT-3.1.2-24]. */
-  packetBytesMax = ANY_PACKET_BYTES
   silenceMaxMs = 0
   hasCopied = false
   lastReceivedAtMs: number
@@ -93,7 +77,6 @@ export class ClientConnection
   clientId: ClientId | undefined
   /** The unverified user name from CONNECT; undefined if it looks like a token, which must not be logged. */
   claimedUsername: string | undefined
-  session: Session | undefined
   will: Will | undefined
   /** The authenticated user name; undefined for an anonymous client. */
   username: string | undefined
@@ -109,27 +92,17 @@ export class ClientConnection
   throttle: PublishThrottle | undefined
   /** Input that was read ahead while processing was paused (read-ahead.ts). Dropped once processing has caught up. */
   backlog: InputBacklog | undefined
-  #sender: PublishSender | undefined
-  pendingRetained: RetainedDelivery | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
   #framer: PacketFramer | undefined
-  /** Exists only while output is pending or the stream may still be using its buffers. */
-  #output: OutputBuffer | undefined
-  #acknowledgements: AcknowledgementQueue | undefined
   #inputEnd: InputEnd | undefined
   #hasReceived = false
   #mayAcknowledge: boolean | undefined
-  #isMarked = false
-  /** True if the session has messages that are waiting for a journal commit. */
-  #awaitsStore = false
   #isReading = true
-  /** True if reading is to resume once enough pending acknowledgements have been sent; see `awaitAcknowledgements`. */
-  #awaitsAcknowledgements = false
-  #droppedCount = 0
+  /** QoS 0 messages that were dropped for this client. */
+  droppedCount = 0
 
-  constructor(stream: ByteStream, services: ConnectionServices, listener?: string) {
-    this.stream = stream
-    this.services = services
+  constructor(stream: ByteStream, services: ClientServices, listener?: string) {
+    super(stream, services)
     this.listener = listener
     this.openedAtMs = this.lastReceivedAtMs = this.#now()
     stream.listen(this)
@@ -140,18 +113,13 @@ export class ClientConnection
    * may send all its PUBRELs last, so for MQTT 3 this is instead the number of queued acknowledgements of any type, including SUBACK.
    */
   get unacknowledgedCount(): number {
-    if (this.version < 5) return this.#acknowledgements?.length ?? 0
-    return (this.#acknowledgements?.pubackCount ?? 0) + (this.openReceives?.size ?? 0)
+    if (this.version < 5) return this.acknowledgements?.length ?? 0
+    return (this.acknowledgements?.pubackCount ?? 0) + (this.openReceives?.size ?? 0)
   }
 
   /** Whether the node may acknowledge, cached per input chunk. The lease is checked again before output is sent. */
   get mayAcknowledge(): boolean {
     return (this.#mayAcknowledge ??= this.services.ownership.mayAcknowledge())
-  }
-
-  /** True if a slow subscriber or a backlogged store is applying back-pressure to this publisher. */
-  get isHeld(): boolean {
-    return this.#acknowledgements?.isHeld(this.services.journal) === true
   }
 
   get source(): PublishSource {
@@ -163,10 +131,6 @@ export class ClientConnection
     return this.session?.rights
   }
 
-  get isHeldBySubscriber(): boolean {
-    return (this.#acknowledgements?.heldCount ?? 0) > 0
-  }
-
   /** False while the broker has paused processing, during which the keep-alive timeout does not apply. */
   get isReading(): boolean {
     return this.#isReading
@@ -174,7 +138,7 @@ export class ClientConnection
 
   /** True if this is the session's current connection. */
   get isAttached(): boolean {
-    return this.session !== undefined && this.session.client === this.#sender
+    return this.session !== undefined && this.session.client === this.sender
   }
 
   get remote(): string {
@@ -183,14 +147,6 @@ export class ClientConnection
 
   get isLimited(): boolean {
     return this.throttle?.isExceeded === true
-  }
-
-  get outputLength(): number {
-    return this.#output?.length ?? 0
-  }
-
-  get pendingBytes(): number {
-    return this.stream.pendingBytes
   }
 
   onData(chunk: Uint8Array): void {
@@ -225,11 +181,6 @@ export class ClientConnection
     return answer
   }
 
-  onDrain(): void {
-    this.#sender?.drained()
-    this.continueSending()
-  }
-
   onEnd(): void {
     this.#endInput(undefined, true)
   }
@@ -250,8 +201,8 @@ export class ClientConnection
       this.#framer.packetBytesMax = this.services.options.packetBytesMax
     }
     this.throttle = PublishThrottle.of(this)
-    this.#sender = new PublishSender(terms, this, this.services)
-    session.client = this.#sender
+    this.sender = new PublishSender(terms, this, this.services)
+    session.client = this.sender
     this.continueReading()
   }
 
@@ -269,97 +220,8 @@ export class ClientConnection
     if (this.#inputEnd !== undefined) this.#closeWhenDrained(this.#inputEnd)
   }
 
-  /** Resumes deliveries after the client has read or acknowledged earlier ones. */
-  continueSending(): void {
-    this.session?.pump()
-    this.pendingRetained?.pump()
-  }
-
-  /** Returns the sender of new subscriptions' retained messages, creating it on first use. */
-  retainedDelivery(session: Session): RetainedDelivery {
-    return (this.pendingRetained ??= new RetainedDelivery(session, this.services.retained))
-  }
-
-  /** Resumes reading when a node-wide condition clears: the node begins to serve, a suspension ends, or forwarding queues have space. */
-  awaitWake(): void {
-    this.services.scheduler.awaitWake(this)
-  }
-
-  /** Resumes reading once fewer than half of `receiveMax` acknowledgements are pending and `isHeld` is false. */
-  awaitAcknowledgements(): void {
-    this.#awaitsAcknowledgements = true
-  }
-
-  /** Queues an ordered response: the encoded `bytes`, or an acknowledgement of `type`. */
-  openSlot(type: number, packetId: number, bytes?: Uint8Array): AcknowledgementSlot {
-    this.#acknowledgements ??= new AcknowledgementQueue(this)
-    return this.#acknowledgements.open(type, packetId, bytes)
-  }
-
-  /** Schedules a flush. Call it once all dependencies of a slot from `openSlot` have been registered. */
-  slotReady(): void {
-    this.#mark()
-  }
-
-  /** Sends PUBREL. For a journaled session it first waits for the commit, so that the release survives a crash. */
-  sendRelease(packetId: number, reasonCode: number): void {
-    const slot = this.openSlot(packetType.pubrel, packetId)
-    slot.reasonCode = reasonCode
-    if (this.session?.isJournaled === true) slot.requireCommitted(this.services.journal.appended)
-    this.slotReady()
-  }
-
-  awaitStore(): void {
-    this.#awaitsStore = true
-    this.services.scheduler.awaitStore(this)
-  }
-
-  /** Returns a fault if a mandatory response of this size exceeds the client's maximum packet size. */
-  oversizeFault(byteCount: number): PacketFault | undefined {
-    return byteCount > this.packetBytesMax ? responseTooLarge : undefined
-  }
-
-  /** Sends a response that need not wait for a commit or for peers, after any acknowledgements that are ready. */
-  send(bytes: Uint8Array): void {
-    if (this.state === 'closed') return
-    const fault = this.oversizeFault(bytes.length)
-    if (fault !== undefined) {
-      this.fail(fault)
-      return
-    }
-    this.#releaseAcknowledgements()
-    this.services.stats.answersSent++
-    this.#out.append(bytes)
-    this.written(false)
-  }
-
-  reserve(byteCount: number): Buffer {
-    return this.#out.reserve(byteCount)
-  }
-
-  appendRun(source: Uint8Array, start: number, end: number): void {
-    if (this.#out.wouldCopy(source, start)) this.#sendOutput()
-    this.#out.appendRun(source, start, end)
-    this.written(false)
-  }
-
-  written(isGuarded: boolean): void {
-    if (isGuarded) this.#out.guarded = true
-    if (this.outputLength >= OUTPUT_CHUNK_BYTES) this.#sendOutput()
-    this.#mark()
-  }
-
-  flush(): void {
-    this.#isMarked = false
-    if (this.state === 'closed') return
-    this.#releaseAcknowledgements()
-    if (this.#awaitsStore) {
-      this.#awaitsStore = false
-      this.session?.pump()
-    }
-    this.#sendOutput()
-    this.pendingRetained?.pump()
-    if (this.pendingRetained?.isDone === true) this.pendingRetained = undefined
+  override flush(): void {
+    super.flush()
     if (!this.#isReading) this.#readAhead()
   }
 
@@ -380,10 +242,10 @@ export class ClientConnection
     if (SHUTDOWN_REASONS.includes(reasonCode)) this.#flushBacklog(true)
     if (this.state === 'closed') return
     const { withWill = true, serverReference, inLog = detail } = options
-    this.#note(endCauseOf(reasonCode), inLog)
+    reportEnd(this, endCauseOf(reasonCode), inLog)
     if (this.state === 'connected' && this.version === 5) {
       const packet = encodeDisconnect(this.packetBytesMax, reasonCode, detail, serverReference)
-      if (packet.length <= this.packetBytesMax) this.#out.append(packet)
+      if (packet.length <= this.packetBytesMax) this.out.append(packet)
     }
     this.#close(detail, withWill)
     this.services.presence?.closed(this, endCauseOf(reasonCode), reasonCode)
@@ -391,7 +253,7 @@ export class ClientConnection
 
   noteDropped(detail: string): void {
     const { clientId } = this
-    if (this.#droppedCount++ > 0 || clientId === undefined) return
+    if (this.droppedCount++ > 0 || clientId === undefined) return
     this.services.events?.record({ kind: 'dropping', clientId, detail })
   }
 
@@ -409,7 +271,7 @@ export class ClientConnection
   leave(withWill: boolean): void {
     const detail = 'disconnected by the client'
     this.services.connectLimits.left(this.clientId ?? '')
-    this.#emitEndEvent('left', detail)
+    reportEnd(this, 'left', detail)
     this.#close(detail, withWill)
     this.services.presence?.closed(this, 'left')
   }
@@ -420,16 +282,16 @@ export class ClientConnection
    */
   refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string): void {
     if (this.state === 'closed') return
-    this.#note(endCauseOf(reasonCode), detail)
-    if (connack !== undefined && connack.length <= this.packetBytesMax) this.#out.append(connack)
+    reportEnd(this, endCauseOf(reasonCode), detail)
+    if (connack !== undefined && connack.length <= this.packetBytesMax) this.out.append(connack)
     this.#close(detail, false)
   }
 
   /** Closes the connection without sending anything. */
   abort(cause: EndCause, detail: string): void {
     if (this.state === 'closed') return
-    this.#note(cause, detail)
-    this.#output?.discard()
+    reportEnd(this, cause, detail)
+    this.discardOutput()
     this.#close(detail, true)
     this.services.presence?.closed(this, cause)
   }
@@ -441,100 +303,20 @@ export class ClientConnection
     else this.abort('silent', 'no CONNECT in time')
   }
 
-  #note(cause: EndCause, detail: string): void {
-    const { clientId, username: user = this.claimedUsername, listener, remote } = this
-    this.services.ended.note(cause, { clientId, user, listener, remote, detail })
-    this.#emitEndEvent(cause, detail)
-  }
-
-  #emitEndEvent(cause: EndCause | 'left', detail: string): void {
-    const { clientId, username = this.claimedUsername, remote } = this
-    if (clientId === undefined) return
-    const isTakenOver = cause === 'taken-over'
-    const kind = this.state !== 'connected' ? 'refused' : isTakenOver ? 'taken-over' : 'disconnected'
-    const dropped = this.#droppedCount
-    this.services.events?.record({ kind, clientId, username, remote, cause, detail, dropped })
-  }
-
   #close(detail: string, withWill: boolean): void {
-    // Output that a suspended node is withholding must not be flushed by the close.
-    if (this.#output?.guarded === true && !this.services.ownership.mayAcknowledge()) this.#output.discard()
-    if (this.outputLength > 0) this.#out.flushTo(this.stream)
+    this.sendFinalOutput()
     this.state = 'closed' // set first, because the stream may call back synchronously
     this.stream.end()
     this.services.connectMemory.release(this)
     this.throttle?.stop()
     this.backlog?.clear()
     this.#inputEnd?.deadline?.cancel()
-    this.#output?.discard()
-    this.pendingRetained?.close()
-    this.pendingRetained = undefined
-    this.services.scheduler.forget(this)
-    // A session migration must wait until all destinations have accepted this connection's publishes.
-    if ((this.#acknowledgements?.unsettledCount ?? 0) > 0) this.session?.publications.awaitSettlement(this)
+    this.releaseOutput()
     this.services.sessions.onConnectionClosed(this, detail, withWill)
-  }
-
-  /** Writes the batched output to the stream. A suspended node withholds output that has acknowledgements or QoS ≥ 1 messages. */
-  #sendOutput(): void {
-    const output = this.#output
-    if (output === undefined || output.length === 0) return
-    const { ownership, scheduler, stats } = this.services
-    // The lease is checked in the same event loop turn in which the bytes are sent (PROTOCOL 3.1).
-    if (output.guarded && !ownership.mayAcknowledge()) {
-      this.#sender?.heldBack()
-      scheduler.awaitWake(this)
-      return
-    }
-    stats.bytesSent += output.length
-    output.flushTo(this.stream)
-    if (!output.isLending) this.#output = undefined
-  }
-
-  /** Writes the acknowledgements that are ready, in order, unless the node is suspended. */
-  #releaseAcknowledgements(): void {
-    const queue = this.#acknowledgements
-    if (queue === undefined || queue.isEmpty) return
-    const { ownership, scheduler, journal, stats } = this.services
-    const { committed } = journal
-    if (queue.isHeadReady(committed) && !ownership.mayAcknowledge()) {
-      scheduler.awaitWake(this)
-      return
-    }
-    while (queue.isHeadReady(committed)) {
-      const { bytes, packetType: type, packetId, reasonCode, afterwards } = queue.take(committed)
-      stats.answersSent++
-      if (bytes !== undefined) {
-        this.#out.append(bytes)
-      } else {
-        const at = this.outputLength
-        const buffer = this.#out.reserve(acknowledgementBytes(this.version, reasonCode))
-        writeAcknowledgement(buffer, at, this.version, type, packetId, reasonCode)
-      }
-      this.#out.guarded = true
-      afterwards?.()
-    }
-    if (queue.isFinished) this.#acknowledgements = undefined
-    else if (queue.isHeadWaitingForStore) scheduler.awaitStore(this)
-    // Not `unacknowledgedCount`: it includes QoS 2 messages whose PUBREL cannot be read until reading resumes.
-    const isFree = !this.isHeld && queue.length * 2 < this.services.options.receiveMax
-    if (this.#awaitsAcknowledgements && isFree) {
-      this.#awaitsAcknowledgements = false
-      this.services.clock.defer(() => this.continueReading())
-    }
-  }
-
-  onSettled(): void {
-    if (this.state !== 'closed') this.#mark()
-    else if (this.#acknowledgements?.unsettledCount === 0) this.session?.publications.settled(this)
   }
 
   onRefused(slot: AcknowledgementSlot): void {
     endRefusedExchange(this, slot)
-  }
-
-  onBackpressureChanged(): void {
-    this.#mark()
   }
 
   #feed(chunk: Uint8Array): void {
@@ -600,7 +382,7 @@ export class ClientConnection
     const hasInput = (this.#framer?.incomplete.length ?? 0) > 0 || this.backlog?.isEmpty === false
     // Wait for unprocessed input, except a CONNECT: it could take over the client's next connection.
     if (!this.#isReading && hasInput && this.state !== 'new') return
-    if (end.isWritable && this.#acknowledgements?.isEmpty === false) {
+    if (end.isWritable && this.acknowledgements?.isEmpty === false) {
       end.deadline ??= this.services.clock.schedule(HALF_CLOSE_TIMEOUT_MS, () => {
         end.isWritable = false
         this.#closeWhenDrained(end)
@@ -609,7 +391,7 @@ export class ClientConnection
       this.awaitAcknowledgements()
       return
     }
-    this.#note(this.#hasReceived ? 'lost' : 'silent', end.detail)
+    reportEnd(this, this.#hasReceived ? 'lost' : 'silent', end.detail)
     this.#close(end.detail, true)
     this.services.presence?.closed(this, 'lost')
   }
@@ -620,19 +402,9 @@ export class ClientConnection
     return new PacketFramer(bytesMax, isAccepted)
   }
 
-  get #out(): OutputBuffer {
-    return (this.#output ??= new OutputBuffer(this.services.pool))
-  }
-
   /** Returns the clock time rounded down, because V8 stores small integers without a heap allocation. */
   #now(): number {
     return Math.floor(this.services.clock.now())
-  }
-
-  #mark(): void {
-    if (this.#isMarked || this.state === 'closed') return
-    this.#isMarked = true
-    this.services.scheduler.mark(this)
   }
 
   #stopReading(): void {

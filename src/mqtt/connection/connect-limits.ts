@@ -9,10 +9,10 @@ import { RecentMap } from '../../../core/collections/recent-map.ts'
 import type { ClientLimits } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
-import type { ClientConnection } from './client-connection.ts'
 import { FlappingClients } from './flapping-clients.ts'
 import type { BacklogTotal } from './input-backlog.ts'
 import { PublishAllowances } from './publish-allowances.ts'
+import type { ClientIdentity } from './connection-roles.ts'
 
 /** Enforces the connection limits and connect rates of `ClientLimits`. It tracks clients only for the limits that are configured. */
 export class ConnectLimits {
@@ -26,7 +26,7 @@ export class ConnectLimits {
   /** Number of open network connections by address; tracked only if `addressConnectionsMax` is set. */
   readonly #addresses = new Map<string, number>()
   /** Connections by authenticated user and client id, if `userConnectionsMax` is set. A client id has several during a takeover. */
-  readonly #users = new Map<string, Map<ClientId, Set<ClientConnection>>>()
+  readonly #users = new Map<string, Map<ClientId, Set<ClientIdentity>>>()
 
   constructor(clock: Clock, given: ClientLimits | undefined) {
     this.#limits = given
@@ -62,7 +62,7 @@ export class ConnectLimits {
   }
 
   /** Returns the reason to refuse an authenticated client, if any. Otherwise counts the connection for its user. */
-  admit(connection: ClientConnection, clientId: ClientId): PacketFault | undefined {
+  admit(connection: ClientIdentity, clientId: ClientId): PacketFault | undefined {
     const { username } = connection
     if (username !== undefined && this.#userRates?.get(username).take(1) === false)
       return rateExceeded('userConnectsPerSecond')
@@ -78,7 +78,7 @@ export class ConnectLimits {
     this.#flapping?.left(clientId)
   }
 
-  closed(connection: ClientConnection): void {
+  closed(connection: ClientIdentity): void {
     const { clientId = '', username = '' } = connection
     const address = this.#addresses.size > 0 ? addressOf(connection.remote) : ''
     const count = this.#addresses.get(address)
@@ -93,10 +93,10 @@ export class ConnectLimits {
   }
 
   /** Returns false if the user has reached the limit. A takeover of the same client id is not counted twice. */
-  #addToUser(username: string, clientId: ClientId, connection: ClientConnection): boolean {
+  #addToUser(username: string, clientId: ClientId, connection: ClientIdentity): boolean {
     const max = this.#limits?.userConnectionsMax ?? 0
     if (max === 0) return true
-    const ofUser = this.#users.get(username) ?? new Map<ClientId, Set<ClientConnection>>()
+    const ofUser = this.#users.get(username) ?? new Map<ClientId, Set<ClientIdentity>>()
     if (ofUser.size >= max && !ofUser.has(clientId)) return false
     this.#users.set(username, ofUser.set(clientId, (ofUser.get(clientId) ?? new Set()).add(connection)))
     return true

@@ -1,16 +1,30 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { ClaimRefusal } from '../../../core/ports/session-ownership.ts'
-import type { ClientConnection } from './client-connection.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { Will } from '../session/will.ts'
 import { encodeConnack, encodeRefusal, encodeWithin } from '../wire/control-encoder.ts'
 import type { ProtocolVersion } from '../wire/packet-types.ts'
 import { LINK_PROPERTY } from '../wire/properties.ts'
+import type {
+  ClientIdentity,
+  Closable,
+  ConnectionState,
+  ConnectionTerms,
+  Responder,
+} from './connection-roles.ts'
+import type { Session } from '../session/session.ts'
+
+export interface ClaimingConnection extends ClientIdentity, Responder, Closable {
+  state: ConnectionState
+  will: Will | undefined
+  readonly link: { readonly greeting: string } | undefined
+  established(session: Session, terms: ConnectionTerms): void
+}
 
 /** A valid CONNECT that is waiting for its session. */
 export interface ConnectRequest {
-  readonly connection: ClientConnection
+  readonly connection: ClaimingConnection
   readonly version: ProtocolVersion
   readonly clientId: ClientId
   readonly isClientIdAssigned: boolean

@@ -4,7 +4,6 @@ import type { PresenceEvents } from '../presence-events.ts'
 import type { QueuePort } from '../queue-port.ts'
 import type { RetainedMessages } from '../retained/retained-messages.ts'
 import type { Session } from '../session/session.ts'
-import type { ClientConnection } from './client-connection.ts'
 import type { ConnectLimits } from './connect-limits.ts'
 import type { ConnectRequest } from './connect-request.ts'
 import type { RefusedRequests } from './refused-requests.ts'
@@ -36,5 +35,4 @@ export interface SessionsForConnections {
     connect(request: ConnectRequest): void
   }
   changeExpiry(session: Session, seconds: number): void
-  onConnectionClosed(connection: ClientConnection, detail: string, withWill: boolean): void
 }

@@ -1,9 +1,17 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { ListenerAuth, Grant, Verdict } from '../../../core/ports/access-policy.ts'
-import type { ClientConnection } from './client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
+import type { ClientIdentity, ConnectionState } from './connection-roles.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import type { ClientAuthentication } from './client-authentication.ts'
+
+export interface AuthenticatedConnection extends ClientIdentity {
+  state: ConnectionState
+  authentication: ClientAuthentication | undefined
+  readonly services: Pick<MqttServices, 'access' | 'options'>
+}
 
 interface CheckCallbacks {
   /** `username` is undefined for an anonymous client. */
@@ -18,7 +26,7 @@ interface CheckCallbacks {
  * there is a verdict.
  */
 export function checkCredentials(
-  connection: ClientConnection,
+  connection: AuthenticatedConnection,
   packet: Pick<ConnectPacket, 'username' | 'password'>,
   clientId: ClientId,
   end: CheckCallbacks,
@@ -58,14 +66,14 @@ export function checkCredentials(
 }
 
 /** Returns the authenticated user name or, if the listener has no authentication and the node no ACL, the claimed one. */
-export function effectiveUsername(connection: ClientConnection): string | undefined {
+export function effectiveUsername(connection: AuthenticatedConnection): string | undefined {
   const { clientId = '', username, claimedUsername, grant } = connection
   const { rules, methods = [] } = connection.services.access.policy
   if (username !== undefined || methods.length > 0 || listenerAuthOf(connection).credentials) return username
   return rules?.rightsOf({ clientId, username }, grant?.rules) === undefined ? claimedUsername : undefined
 }
 
-function listenerAuthOf({ listener, services: { access, options } }: ClientConnection): ListenerAuth {
+function listenerAuthOf({ listener, services: { access, options } }: AuthenticatedConnection): ListenerAuth {
   const { credentials, entries } = access.policy
   return entries?.get(listener ?? '') ?? { anonymous: options.anonymous, credentials }
 }
@@ -87,7 +95,7 @@ export function loggableUsername(username: string | undefined): string | undefin
 }
 
 /** Rechecks the client's certificate against the current CRLs, and its credentials against the current users if its grant has a `proof`. */
-export function isStillAuthenticated(connection: ClientConnection): boolean {
+export function isStillAuthenticated(connection: AuthenticatedConnection): boolean {
   const { username, grant, authentication, services } = connection
   if (connection.stream.certificate?.fault !== undefined) return false
   if (username === undefined || grant?.proof === undefined) return true

@@ -9,8 +9,17 @@ import type { Timer } from '../../../core/ports/clock.ts'
 import type { RateLimit } from '../../../core/rate-limit.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
-import type { ClientConnection } from './client-connection.ts'
 import type { Buckets } from './publish-allowances.ts'
+import type { ClientIdentity } from './connection-roles.ts'
+import type { ConnectionServices } from './connection-services.ts'
+
+interface ThrottledConnection extends ClientIdentity {
+  continueReading(): void
+  readonly services: Pick<
+    ConnectionServices,
+    'clock' | 'connectLimits' | 'events' | 'options' | 'overRateLimit' | 'stats'
+  >
+}
 
 /** The bit that marks QoS 2 in the first byte of PUBLISH. */
 const QOS_2_FLAG = 0x04
@@ -22,7 +31,7 @@ const REPORTED_AS_LIMITED_MS = 10_000
 export class PublishThrottle {
   /** True once the connection is closing: nothing is throttled any more. */
   isStopped = false
-  readonly #connection: ClientConnection
+  readonly #connection: ThrottledConnection
   readonly #messages: RateLimit | undefined
   readonly #bytes: RateLimit | undefined
   /** True if excess messages are refused instead of delayed. */
@@ -31,13 +40,13 @@ export class PublishThrottle {
   #pause: Timer | undefined
 
   /** Returns undefined if no publish rate limit is configured, or the client is in-process. */
-  static of(connection: ClientConnection): PublishThrottle | undefined {
+  static of(connection: ThrottledConnection): PublishThrottle | undefined {
     const { clientId = '', services, stream } = connection
     const allowances = stream.isInProcess === true ? undefined : services.connectLimits.publishAllowances
     return allowances && new PublishThrottle(connection, allowances.bucketsOf(clientId))
   }
 
-  private constructor(connection: ClientConnection, { messages, bytes }: Buckets) {
+  private constructor(connection: ThrottledConnection, { messages, bytes }: Buckets) {
     this.#connection = connection
     this.#messages = messages
     this.#bytes = bytes

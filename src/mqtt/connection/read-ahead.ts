@@ -6,20 +6,30 @@
  * acknowledgements in it are applied at once. Its PUBLISH packets stay there, unrouted and unacknowledged, so backpressure still protects
  * the slow subscriber, on whichever node it is.
  */
-import { applyAcknowledgement } from '../handlers/acknowledgement.ts'
+import { applyAcknowledgement, type AcknowledgingConnection } from '../handlers/acknowledgement.ts'
 import { isAcknowledgementCode } from '../wire/acknowledgement-codec.ts'
-import type { ClientConnection } from './client-connection.ts'
 import type { InputBacklog } from './input-backlog.ts'
+import type { ClientIdentity } from './connection-roles.ts'
+import type { ConnectionServices } from './connection-services.ts'
+import type { PublishThrottle } from './publish-throttle.ts'
+
+interface PausedConnection extends AcknowledgingConnection, ClientIdentity {
+  readonly throttle: PublishThrottle | undefined
+  readonly isLimited: boolean
+  readonly isHeldBySubscriber: boolean
+  readonly isAttached: boolean
+  readonly services: Pick<ConnectionServices, 'journal' | 'ownership' | 'slow'>
+}
 
 /** True if the client is throttled, or waits for a slow subscriber while it has deliveries to acknowledge. */
-export function needsReadAhead(connection: ClientConnection): boolean {
+export function needsReadAhead(connection: PausedConnection): boolean {
   return (
     connection.isLimited || (connection.isHeldBySubscriber && (connection.session?.inflightCount ?? 0) > 0)
   )
 }
 
 /** Applies the acknowledgements in `backlog`, and keeps the stream flowing unless the backlog is full. */
-export function readAhead(connection: ClientConnection, backlog: InputBacklog): void {
+export function readAhead(connection: PausedConnection, backlog: InputBacklog): void {
   const { session, services, stream } = connection
   if (session === undefined) return
   if (backlog.acknowledgements.waitingCount > 0) applyEarly(connection, backlog)
@@ -31,7 +41,7 @@ export function readAhead(connection: ClientConnection, backlog: InputBacklog): 
   else stream.resume()
 }
 
-function applyEarly(connection: ClientConnection, backlog: InputBacklog): void {
+function applyEarly(connection: PausedConnection, backlog: InputBacklog): void {
   const { session, services, throttle } = connection
   // During a takeover the session may already belong to another connection or node.
   if (session === undefined || !connection.isAttached || throttle?.isStopped === true) return

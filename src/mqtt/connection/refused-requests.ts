@@ -5,9 +5,9 @@ import type { LogEvent, Logger } from '../../../core/ports/logger.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { isQueueFilter } from '../../../core/queue-names.ts'
 import { reason } from '../reason-codes.ts'
-import type { ClientConnection } from './client-connection.ts'
+import type { ClientIdentity } from './connection-roles.ts'
 
-type Requester = Pick<ClientConnection, 'clientId' | 'username' | 'remote'>
+type Requester = Pick<ClientIdentity, 'clientId' | 'username' | 'remote'>
 
 const MINUTE_MS = 60_000
 const UNREADABLE = 'the ACL does not let the client read any matching topic'

@@ -1,16 +1,25 @@
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { protocolError, reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { readAcknowledgement } from '../wire/acknowledgement-codec.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
+import type { SessionConnection } from '../connection/connection-roles.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+import type { InputBacklog } from '../connection/input-backlog.ts'
+
+export interface AcknowledgingConnection extends SessionConnection {
+  readonly backlog: InputBacklog | undefined
+  sendRelease(packetId: number, reasonCode: number): void
+  continueSending(): void
+  readonly services: Pick<ConnectionServices, 'journal'>
+}
 
 /**
  * Handles PUBACK, PUBREC and PUBCOMP for outbound messages, and PUBREL for inbound ones (MQTT 5 section 4.3). They
  * change session state, so they are deferred while the node is suspended.
  */
 export function handleAcknowledgement(
-  connection: ClientConnection,
+  connection: AcknowledgingConnection,
   type: number,
   bytes: Uint8Array,
   bodyStart: number,
@@ -30,7 +39,7 @@ export function handleAcknowledgement(
 
 /** Advances the exchange that the acknowledgement belongs to. A fault leaves the session unchanged. */
 export function applyAcknowledgement(
-  connection: ClientConnection,
+  connection: AcknowledgingConnection,
   session: Session,
   type: number,
   packetId: number,

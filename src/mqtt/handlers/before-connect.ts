@@ -1,15 +1,21 @@
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { reason } from '../reason-codes.ts'
 import { versionOfConnect } from '../wire/connect-decoder.ts'
 import type { PacketFramer } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
+import type { ClientIdentity, Closable, ConnectionState } from '../connection/connection-roles.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+
+interface NewConnection extends ClientIdentity, Closable {
+  readonly state: ConnectionState
+  readonly services: Pick<ConnectionServices, 'connectMemory'>
+}
 
 /**
  * Call after each chunk from a client that is not yet accepted, with the framer's fault, if any. Reserves memory for
  * the incomplete packet and, on a fault, detects the protocol version in which to refuse the client.
  */
 export function faultBeforeConnect(
-  connection: ClientConnection,
+  connection: NewConnection,
   { incomplete, isPaused }: PacketFramer,
   found: PacketFault | undefined,
 ): PacketFault | undefined {

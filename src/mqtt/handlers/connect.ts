@@ -4,16 +4,45 @@ import type { Grant } from '../../../core/ports/access-policy.ts'
 import type { PublishRouter } from '../../../core/ports/routing.ts'
 import { isReservedTopic, topicNameFault } from '../../../core/topic.ts'
 import { ClientAuthentication } from '../connection/client-authentication.ts'
-import { checkCredentials, isStillAuthenticated, loggableUsername } from '../connection/credential-check.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
+import {
+  checkCredentials,
+  isStillAuthenticated,
+  loggableUsername,
+  type AuthenticatedConnection,
+} from '../connection/credential-check.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
 import { protocolError, reason } from '../reason-codes.ts'
-import type { ConnectRequest } from '../connection/connect-request.ts'
+import type { ClaimingConnection, ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../session/will.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import { encodeRefusal } from '../wire/control-encoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
+import type { LinkConnection } from '../bridges/link-receiver.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+
+export type ConnectingConnection = ClaimingConnection &
+  AuthenticatedConnection &
+  LinkConnection & {
+    isBridge: boolean
+    packetBytesMax: number
+    readonly openedAtMs: number
+    readonly services: Pick<
+      ConnectionServices,
+      | 'bans'
+      | 'connectLimits'
+      | 'connectMemory'
+      | 'links'
+      | 'random'
+      | 'refused'
+      | 'router'
+      | 'sessions'
+      | 'shedding'
+      | 'stats'
+    >
+  }
+
+type Request = ConnectRequest & { readonly connection: ConnectingConnection }
 
 /**
  * Handles CONNECT:
@@ -26,7 +55,7 @@ import type { PacketFault } from '../wire/packet-types.ts'
  * An in-process client skips the ban check and authentication, and is exempt from `ClientLimits` and ACLs. It still counts towards
  * `connectionsMax`.
  */
-export function handleConnect(connection: ClientConnection, packet: ConnectPacket): SinkAction {
+export function handleConnect(connection: ConnectingConnection, packet: ConnectPacket): SinkAction {
   connection.version = packet.version
   connection.isBridge = packet.isBridge
   connection.clientId = packet.clientId
@@ -58,7 +87,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
   if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
   const rateFault = services.connectLimits.faultOf(request.clientId, connection)
   if (rateFault !== undefined) return refuse(rateFault.reasonCode, rateFault.detail)
-  const admit = (username: string | undefined, admitted: ConnectRequest, grant?: Grant): SinkAction => {
+  const admit = (username: string | undefined, admitted: Request, grant?: Grant): SinkAction => {
     connection.username = username
     connection.grant = grant
     if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
@@ -102,7 +131,7 @@ export function handleConnect(connection: ClientConnection, packet: ConnectPacke
 const BANNED = 'an operator has banned the client, its user or its address'
 
 /** Drops the will from the request if the ACL does not let the client publish it. */
-function withPermittedWill(request: ConnectRequest): ConnectRequest {
+function withPermittedWill(request: Request): Request {
   const { will, clientId, connection } = request
   if (will === undefined) return request
   const { access, stats, refused } = connection.services
@@ -115,7 +144,7 @@ function withPermittedWill(request: ConnectRequest): ConnectRequest {
   return { ...request, will: undefined }
 }
 
-function connect(request: ConnectRequest): SinkAction {
+function connect(request: Request): SinkAction {
   const { connection } = request
   connection.services.sessions.establisher.connect(request)
   if (connection.state === 'closed') return 'closed'
@@ -166,7 +195,7 @@ function willOf(
   return { publication, messageExpirySeconds, delaySeconds }
 }
 
-function connectRequest(connection: ClientConnection, packet: ConnectPacket): ConnectRequest {
+function connectRequest(connection: ConnectingConnection, packet: ConnectPacket): Request {
   const { options, random, router } = connection.services
   const { version, cleanStart, keepAliveSeconds } = packet
   const assigned = packet.clientId === ''

@@ -1,12 +1,19 @@
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { protocolError, reason } from '../reason-codes.ts'
 import type { DisconnectPacket } from '../wire/control-decoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
+import type { Closable } from '../connection/connection-roles.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+import type { Session } from '../session/session.ts'
+
+export interface LeavingConnection extends Closable {
+  readonly session: Session | undefined
+  readonly services: Pick<ConnectionServices, 'sessions'>
+}
 
 /** Handles DISCONNECT. The will is discarded only on a normal disconnection [MQTT-3.14.4-3]. */
 export function handleDisconnect(
-  connection: ClientConnection,
+  connection: LeavingConnection,
   packet: DisconnectPacket,
 ): SinkAction | PacketFault {
   const { session } = connection

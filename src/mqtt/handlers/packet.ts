@@ -1,16 +1,22 @@
 import { malformed, protocolError, reason } from '../reason-codes.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
 import { decodeConnect, versionOfConnect } from '../wire/connect-decoder.ts'
 import { decodeControl } from '../wire/control-decoder.ts'
 import { pingresp } from '../wire/control-encoder.ts'
 import { ANY_PACKET_BYTES, packetType, type PacketFault, type ProtocolVersion } from '../wire/packet-types.ts'
-import { handleAcknowledgement } from './acknowledgement.ts'
-import { handleAuth } from './auth.ts'
-import { handleConnect } from './connect.ts'
-import { handleDisconnect } from './disconnect.ts'
-import { handlePublish } from './publish.ts'
-import { handleSubscribe, handleUnsubscribe } from './subscribe.ts'
+import { handleAcknowledgement, type AcknowledgingConnection } from './acknowledgement.ts'
+import { handleAuth, type AuthConnection } from './auth.ts'
+import { handleConnect, type ConnectingConnection } from './connect.ts'
+import { handleDisconnect, type LeavingConnection } from './disconnect.ts'
+import { handlePublish, type PublishingConnection } from './publish.ts'
+import { handleSubscribe, handleUnsubscribe, type SubscribingConnection } from './subscribe.ts'
+
+type Connection = AcknowledgingConnection &
+  AuthConnection &
+  ConnectingConnection &
+  LeavingConnection &
+  PublishingConnection &
+  SubscribingConnection
 
 /** Packet types whose reserved flags are 0010. All others except PUBLISH have 0000 [MQTT-2.1.3-1]. */
 const FLAGGED: ReadonlySet<number> = new Set([
@@ -35,12 +41,12 @@ function headerFault(
 
 const paddedLength = malformed('remaining length is not minimally encoded')
 
-function fail(connection: ClientConnection, fault: PacketFault): SinkAction {
+function fail(connection: Connection, fault: PacketFault): SinkAction {
   connection.fail(fault)
   return 'closed'
 }
 
-function settle(connection: ClientConnection, answer: SinkAction | PacketFault): SinkAction {
+function settle(connection: Connection, answer: SinkAction | PacketFault): SinkAction {
   return typeof answer === 'string' ? answer : fail(connection, answer)
 }
 
@@ -49,7 +55,7 @@ function settle(connection: ClientConnection, answer: SinkAction | PacketFault):
  * returns either a fault, which closes the connection, or the framer's next action.
  */
 export function handlePacket(
-  connection: ClientConnection,
+  connection: Connection,
   bytes: Uint8Array,
   start: number,
   bodyStart: number,
@@ -101,7 +107,7 @@ export function handlePacket(
 }
 
 function receiveConnect(
-  connection: ClientConnection,
+  connection: Connection,
   bytes: Uint8Array,
   start: number,
   bodyStart: number,
@@ -124,7 +130,7 @@ function receiveConnect(
 const unacceptableProtocol = new Uint8Array([packetType.connack << 4, 2, 0, 1])
 
 /** Refuses a CONNECT that could not be decoded. An unsupported protocol version gets return code 1 [MQTT-3.1.2-2]. */
-function refuseUnreadable(connection: ClientConnection, fault: PacketFault): SinkAction {
+function refuseUnreadable(connection: Connection, fault: PacketFault): SinkAction {
   if (fault.reasonCode === reason.unsupportedProtocolVersion)
     connection.refuse(unacceptableProtocol, fault.reasonCode, fault.detail)
   else connection.fail(fault)

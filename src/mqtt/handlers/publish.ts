@@ -2,7 +2,6 @@ import { isUtf8 } from 'node:buffer'
 import type { Publication } from '../../../core/publication.ts'
 import type { TopicFault } from '../../../core/topic.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
@@ -10,6 +9,23 @@ import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
+import type { ClientIdentity, SessionConnection } from '../connection/connection-roles.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+import type { PublishOrigin } from '../publish-origin.ts'
+import type { PublishThrottle } from '../connection/publish-throttle.ts'
+import type { LinkReceiver } from '../bridges/link-receiver.ts'
+
+export interface PublishingConnection
+  extends SessionConnection, ClientIdentity, Pick<PublishOrigin, 'source' | 'rights'> {
+  readonly link: LinkReceiver | undefined
+  readonly throttle: PublishThrottle | undefined
+  readonly isHeld: boolean
+  topicAliases: Map<number, string> | undefined
+  readonly services: Pick<
+    ConnectionServices,
+    'decoder' | 'ingress' | 'journal' | 'options' | 'refused' | 'stats' | 'timeline'
+  >
+}
 
 /**
  * Handles PUBLISH:
@@ -22,7 +38,7 @@ import { refusals, type Refusal } from '../publish-refusals.ts'
  *    (acknowledgement-queue.ts).
  */
 export function handlePublish(
-  connection: ClientConnection,
+  connection: PublishingConnection,
   bytes: Uint8Array,
   start: number,
   bodyStart: number,
@@ -69,7 +85,7 @@ function topicFaultOf(fault: TopicFault): PacketFault {
 }
 
 /** Returns the alias's topic, first storing the mapping if the packet has a topic [MQTT-3.3.2-7] [MQTT-3.3.2-12]. */
-function resolveAlias(connection: ClientConnection, topicAlias: number): string | PacketFault {
+function resolveAlias(connection: PublishingConnection, topicAlias: number): string | PacketFault {
   const { decoder, options } = connection.services
   const { topic } = decoder
   if (topicAlias === 0 || topicAlias > options.topicAliasMax) {
@@ -82,7 +98,7 @@ function resolveAlias(connection: ClientConnection, topicAlias: number): string 
   return topic
 }
 
-function refusalOf(connection: ClientConnection, topic: string): Refusal | undefined {
+function refusalOf(connection: PublishingConnection, topic: string): Refusal | undefined {
   const { services, session, throttle } = connection
   const { decoder } = services
   if (decoder.isUtf8Payload && !isUtf8(decoder.payload)) return refusals.notUtf8
@@ -103,7 +119,7 @@ function isRetransmission({ qos, packetId }: PublishDecoder, session: Session | 
 }
 
 /** Returns 'retry' if a QoS ≥ 1 message must wait, a fault if it exceeds Receive Maximum, or undefined to proceed. */
-function holdOf(connection: ClientConnection): SinkAction | PacketFault | undefined {
+function holdOf(connection: PublishingConnection): SinkAction | PacketFault | undefined {
   const { services, session } = connection
   const { decoder, options } = services
   if (session === undefined) return 'closed'
@@ -126,7 +142,7 @@ function holdOf(connection: ClientConnection): SinkAction | PacketFault | undefi
 }
 
 function routeUnacknowledged(
-  connection: ClientConnection,
+  connection: PublishingConnection,
   topic: string,
   start: number,
   bodyStart: number,
@@ -151,7 +167,7 @@ function routeUnacknowledged(
 
 /** Handles a QoS ≥ 1 message. Returns true if a destination peer's queue is full, so reading must pause. */
 function takeAcknowledged(
-  connection: ClientConnection,
+  connection: PublishingConnection,
   topic: string,
   refusal: Refusal | undefined,
 ): boolean {
@@ -172,7 +188,7 @@ function takeAcknowledged(
 
 /** Routes a QoS 2 message. Its packet identifier and every local recipient's copy are committed atomically. */
 function routeExactlyOnce(
-  connection: ClientConnection,
+  connection: PublishingConnection,
   publication: Publication,
   slot: AcknowledgementSlot,
 ): void {
@@ -202,7 +218,7 @@ function routeExactlyOnce(
   if (session.isJournaled) slot.requireCommitted(journal.appended)
 }
 
-function route(connection: ClientConnection, publication: Publication, slot: AcknowledgementSlot): void {
+function route(connection: PublishingConnection, publication: Publication, slot: AcknowledgementSlot): void {
   const { link, services } = connection
   const refusal =
     link === undefined
@@ -212,7 +228,7 @@ function route(connection: ClientConnection, publication: Publication, slot: Ack
 }
 
 function publicationOf(
-  { services, session }: ClientConnection,
+  { services, session }: PublishingConnection,
   topic: string,
   payload: Uint8Array,
   properties: Uint8Array | undefined,

@@ -5,7 +5,6 @@ import type { QoS } from '../../../core/qos.ts'
 import { isQueueFilter } from '../../../core/queue-names.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault } from '../../../core/topic.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
-import type { ClientConnection } from '../connection/client-connection.ts'
 import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import type { RetainedReplay } from '../retained/retained-replay.ts'
@@ -16,6 +15,28 @@ import { encodeSuback, encodeUnsuback, subackBytes } from '../wire/control-encod
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import { userPropertiesNamed } from '../wire/properties.ts'
+import type { ClientIdentity, SessionConnection } from '../connection/connection-roles.ts'
+import type { ConnectionServices } from '../connection/connection-services.ts'
+import type { RetainedDelivery } from '../retained/retained-delivery.ts'
+
+export interface SubscribingConnection extends SessionConnection, ClientIdentity {
+  readonly isBridge: boolean
+  readonly pendingRetained: RetainedDelivery | undefined
+  retainedDelivery(session: Session): RetainedDelivery
+  readonly services: Pick<
+    ConnectionServices,
+    | 'barrier'
+    | 'clock'
+    | 'events'
+    | 'journal'
+    | 'options'
+    | 'overQuota'
+    | 'ownership'
+    | 'queues'
+    | 'refused'
+    | 'stats'
+  >
+}
 
 /** The Retain Handling value that requests retained messages only if the subscription is new (MQTT 5 section 3.8.3.1). */
 const SEND_IF_NEW = 1
@@ -42,7 +63,7 @@ interface Subscribed {
  * as far as the barrier level requires, or the barrier times out. For a journaled session it also waits for the commit.
  */
 export function handleSubscribe(
-  connection: ClientConnection,
+  connection: SubscribingConnection,
   packet: SubscribePacket,
 ): SinkAction | PacketFault {
   const { session, services } = connection
@@ -112,7 +133,10 @@ export function handleSubscribe(
 }
 
 /** Returns a fault, before any change is made, if a filter is malformed or the response would be too large. */
-function faultOfFilters(connection: ClientConnection, filters: readonly string[]): PacketFault | undefined {
+function faultOfFilters(
+  connection: SubscribingConnection,
+  filters: readonly string[],
+): PacketFault | undefined {
   if (filters.some(filter => isMalformedFilter(filter, connection.version)))
     return malformed('malformed topic filter') // [MQTT-4.7.1-1] [MQTT-4.7.3-1] [MQTT-4.8.2-2]
   return connection.oversizeFault(subackBytes(filters.length))
@@ -123,7 +147,7 @@ function faultOfFilters(connection: ClientConnection, filters: readonly string[]
  * levels roll them back and report 0x80 Unspecified error (PROTOCOL 1.4).
  */
 function awaitBarrier(
-  connection: ClientConnection,
+  connection: SubscribingConnection,
   session: Session,
   level: Exclude<BarrierLevel, 'local'>,
   { slot, codes, created, begin }: Subscribed,
@@ -153,7 +177,7 @@ function awaitBarrier(
 }
 
 function emitChange(
-  { services }: ClientConnection,
+  { services }: SubscribingConnection,
   { clientId }: Session,
   filter: string,
   qos: QoS | undefined,
@@ -167,7 +191,7 @@ function recordOf(text: string, subscription: LocalSubscription): SubscriptionRe
 }
 
 /** Returns the SUBACK reason code for refusing a filter, or undefined to grant it. */
-function refusalOf(connection: ClientConnection, session: Session, text: string): number | undefined {
+function refusalOf(connection: SubscribingConnection, session: Session, text: string): number | undefined {
   const { options, refused } = connection.services
   const { subscriptions } = session
   const parsed = parseFilter(text)
@@ -187,7 +211,7 @@ function refusalOf(connection: ClientConnection, session: Session, text: string)
   return overQuota(connection, session)
 }
 
-function overQuota({ services }: ClientConnection, { clientId }: Session): number {
+function overQuota({ services }: SubscribingConnection, { clientId }: Session): number {
   services.stats.subscriptionsOverQuota++
   services.overQuota.note(clientId)
   return reason.quotaExceeded
@@ -222,7 +246,7 @@ function shouldSendRetained(
  * of retained messages, are still delivered. A durable queue's unsent messages are not.
  */
 export function handleUnsubscribe(
-  connection: ClientConnection,
+  connection: SubscribingConnection,
   { unsubscriptions, messageId: packetId }: UnsubscribePacket,
 ): SinkAction | PacketFault {
   const { session, services } = connection

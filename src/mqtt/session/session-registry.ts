@@ -11,7 +11,7 @@ import type { Timer } from '../../../core/ports/clock.ts'
 import type { StoredSession, WillRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { SessionPorts } from '../../../core/ports/session-ownership.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
-import { ClientConnection } from '../connection/client-connection.ts'
+import { ClientConnection, type ClientServices } from '../connection/client-connection.ts'
 import { isStillAuthenticated } from '../connection/credential-check.ts'
 import { ConnectionWatch } from '../connection/connection-watch.ts'
 import { PendingEstablishments } from '../connection/pending-establishments.ts'
@@ -45,7 +45,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly departures: SessionDepartures
   readonly verification: DeferredVerification
   readonly commits: CommitWaiters
-  readonly #services: ConnectionServices
+  readonly #services: ClientServices
   readonly #connections = new Set<ClientConnection>()
   readonly #claims: ConnectClaims = new Map()
   readonly #wills: WillScheduler

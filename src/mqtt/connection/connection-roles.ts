@@ -1,0 +1,67 @@
+/** The roles of a `ClientConnection`, which documents their members. Handlers and other components name only the roles that they use. */
+import type { EndCause } from '../../../core/logging/connection-end-log.ts'
+import type { ClientId } from '../../../core/ids.ts'
+import type { Grant } from '../../../core/ports/access-policy.ts'
+import type { ByteStream } from '../../../core/ports/byte-stream.ts'
+import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
+import type { SendingTerms } from './publish-sender.ts'
+import type { Session } from '../session/session.ts'
+import type { PacketFault, ProtocolVersion } from '../wire/packet-types.ts'
+
+export type ConnectionState = 'new' | 'authenticating' | 'claiming' | 'connected' | 'closed'
+
+/** The values negotiated in CONNECT and CONNACK. */
+export interface ConnectionTerms extends SendingTerms {
+  /** 1.5 × the effective keep-alive; 0 disables the timeout. */
+  readonly silenceMaxMs: number
+}
+
+export interface DisconnectOptions {
+  readonly withWill?: boolean
+  readonly serverReference?: string | undefined
+  /** Logged instead of `detail`; may contain information that the client must not see. */
+  readonly inLog?: string
+}
+
+export interface ClientIdentity {
+  readonly stream: ByteStream
+  readonly listener: string | undefined
+  readonly remote: string
+  version: ProtocolVersion
+  clientId: ClientId | undefined
+  claimedUsername: string | undefined
+  username: string | undefined
+  grant: Grant | undefined
+}
+
+/** Pauses and resumes the processing of the client's packets. */
+export interface InputControl {
+  state: ConnectionState
+  readonly mayAcknowledge: boolean
+  readonly unacknowledgedCount: number
+  awaitWake(): void
+  awaitAcknowledgements(): void
+  continueReading(): void
+}
+
+export interface Responder {
+  version: ProtocolVersion
+  send(bytes: Uint8Array): void
+  openSlot(type: number, packetId: number, bytes?: Uint8Array): AcknowledgementSlot
+  slotReady(): void
+  oversizeFault(byteCount: number): PacketFault | undefined
+}
+
+export interface Closable {
+  fail(fault: PacketFault): void
+  disconnect(reasonCode: number, detail: string, options?: DisconnectOptions): void
+  leave(withWill: boolean): void
+  refuse(connack: Uint8Array | undefined, reasonCode: number, detail: string): void
+  abort(cause: EndCause, detail: string): void
+}
+
+/** A connection whose packets change a session. */
+export interface SessionConnection extends InputControl, Responder {
+  readonly session: Session | undefined
+  openReceives: Set<number> | undefined
+}
