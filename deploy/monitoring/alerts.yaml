@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: the replica of {{ $labels.instance }} is lagging or missing; its sessions are on one disk only, or acknowledgements are blocked
           runbook: A replica is lagging
+      - alert: GrapevineUnderReplicated
+        expr: grapevine_replicas_out_of_sync > 0 and grapevine_replica_in_sync == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: one of the two replicas of {{ $labels.instance }} is lagging or missing; its sessions are on two disks instead of three
+          runbook: A replica is lagging
       - alert: GrapevineStandsIn
         expr: grapevine_promoted_replicas > 0
         labels: { severity: warning }

@@ -16,7 +16,7 @@ import { retainedHash, secondOf } from '../../core/retained-buckets.ts'
 import { FramePump } from '../wire/frame-pump.ts'
 import { encodeRetainedFrame, type EncodedEntry } from '../wire/retained-frame-codec.ts'
 import { encodeEntry, type EntrySource } from './entry-frames.ts'
-import { backupCandidates } from './retained-holders.ts'
+import { backupCandidates, secondBackupCandidates } from './retained-holders.ts'
 import type { RetainedPlacement } from './retained-placement.ts'
 
 interface SenderComponents extends EntrySource {
@@ -74,10 +74,13 @@ export class BatchSender {
   readonly #streams = new Map<NodeId, Stream>()
   #peers: readonly Member[] = []
   #backups: readonly NodeId[] = []
+  /** With a replication factor of 3: for each of `#backups`, the members that can hold the third copy. */
+  readonly #secondBackups: Map<NodeId, readonly NodeId[]> | undefined
   #timer: Timer | undefined
 
-  constructor(components: SenderComponents, nodeId: NodeId) {
+  constructor(components: SenderComponents, nodeId: NodeId, backupCount = 1) {
     this.#components = components
+    this.#secondBackups = backupCount > 1 ? new Map() : undefined
     this.#nodeId = nodeId
     const { transport } = components
     transport.addPeerListener({
@@ -99,6 +102,9 @@ export class BatchSender {
   setMembers(members: readonly Member[]): void {
     this.#peers = members.filter(({ nodeId }) => nodeId !== this.#nodeId)
     this.#backups = backupCandidates(this.#nodeId, members)
+    this.#secondBackups?.clear()
+    for (const backup of this.#backups)
+      this.#secondBackups?.set(backup, secondBackupCandidates(this.#nodeId, backup, members))
   }
 
   /** Sends the pending batches. Later messages are not deferred. */
@@ -115,14 +121,16 @@ export class BatchSender {
     const holders = placement.isLarge(entry) ? placement.holdersOf(entry.topic) : NO_NODES
     const backup =
       holders.find(this.#isBackup) ?? interested.find(this.#isBackup) ?? this.#backups.find(this.#isBackup)
+    const lastBackup = backup === undefined ? undefined : this.#lastBackup(backup)
     // Members read the broker's own topics, such as the interest summaries of cluster links, without subscribing.
-    const isForAll = backup === undefined || entry.topic.startsWith('$')
+    const isForAll = lastBackup === undefined || entry.topic.startsWith('$')
     const nowMs = clock.now()
     const immediate = [...interested]
     let deferred: Deferred | undefined
     for (const { nodeId, standIn } of this.#peers) {
       if (interested.includes(nodeId)) continue
-      const isNeeded = isForAll || nodeId === backup || holders.includes(nodeId) || standIn !== undefined
+      const isBackup = nodeId === backup || nodeId === lastBackup
+      const isNeeded = isForAll || isBackup || holders.includes(nodeId) || standIn !== undefined
       const stream = isNeeded ? undefined : this.#streams.get(nodeId)
       if (stream !== undefined) this.#use(stream, nowMs)
       if (stream === undefined || !mayDefer(stream, entry, nowMs)) immediate.push(nodeId)
@@ -151,6 +159,12 @@ export class BatchSender {
     this.#components.replica.hybridClock.follow(time)
     for (const listener of batch.onAcknowledged) listener()
     return true
+  }
+
+  /** Returns the second backup, or `first` if one is enough; undefined if a second one is needed and none is available. */
+  #lastBackup(first: NodeId): NodeId | undefined {
+    if (this.#secondBackups === undefined) return first
+    return this.#secondBackups.get(first)?.find(this.#components.isResponsive)
   }
 
   readonly #isBackup = (nodeId: NodeId): boolean =>

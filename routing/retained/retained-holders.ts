@@ -118,3 +118,14 @@ export function backupCandidates(nodeId: NodeId, members: readonly Member[]): re
     .sort((a, b) => rankOf(a) - rankOf(b) || (a.nodeId < b.nodeId ? -1 : 1))
     .map(member => member.nodeId)
 }
+
+/** Like `backupCandidates`, for the third copy: only members outside the machines of `nodeId` and of its `first` backup. */
+export function secondBackupCandidates(
+  nodeId: NodeId,
+  first: NodeId,
+  members: readonly Member[],
+): readonly NodeId[] {
+  const taken = members.filter(member => member.nodeId === nodeId || member.nodeId === first).map(machineOf)
+  const remaining = members.filter(member => member.nodeId === nodeId || !taken.includes(machineOf(member)))
+  return backupCandidates(nodeId, remaining)
+}

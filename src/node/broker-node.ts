@@ -148,7 +148,10 @@ export class BrokerNode implements NodeStatusSource {
     this.topics = operator.topics
     this.messages = operator.messages
 
-    const copyMetrics = ports.replication?.isReplicated === true ? ownReplicaMetrics(() => this.copy) : []
+    const copyMetrics =
+      ports.replication?.isReplicated === true
+        ? ownReplicaMetrics(() => this.copy, ports.replication.replicaCount)
+        : []
     this.#metrics = [...nodeMetrics(parts, () => this.unlinked.length), ...copyMetrics, ...ports.portMetrics]
     this.#listen()
   }

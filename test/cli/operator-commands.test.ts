@@ -203,6 +203,21 @@ describe('operator commands', () => {
       assert.match(said, /^acknowledgements of node-0 wait until its replica on node-1 has caught up/m)
     })
 
+    it(`${command}: shows both replicas with a replication factor of 3, and warns if one is out of sync`, async () => {
+      const inSync = { at: 'node-1', behindSinceMs: null }
+      const withSecond = (at: string | null, behindSinceMs: number | null): Promise<string> => {
+        const replicas = [inSync, { at, behindSinceMs }]
+        first.copies = { 'node-0': { copy: { ...inSync, hosts: ['node-1', 'node-2'], replicas } } }
+        return run(command)
+      }
+      assert.match(await withSecond('node-2', null), / node-1,node-2 (?!.*in-sync)/s)
+      assert.match(
+        await withSecond('node-2', 0),
+        / node-1; node-2, lagging .*only one in-sync .* on node-2 is lagging/s,
+      )
+      assert.match(await withSecond(null, 0), / node-1; none .*needs a third machine/s)
+    })
+
     it(`${command}: shows replica hosts, lag, failovers and offline nodes, but no replicas if replication is off`, async () => {
       assert.doesNotMatch(await run(command), /replica/i)
       first.copies = { 'node-0': { copy: { at: 'node-1', behindSinceMs: null } } }

@@ -45,6 +45,15 @@ describe('batches of retained messages', function () {
     assert.equal(stats.batches, batches, 'an idle node sends no batches')
   })
 
+  it('reach a third machine before the acknowledgement with a replication factor of 3', async () => {
+    stage = await new RetainedStage({ nodes: 4, copies: 3 }).boot()
+    await stage.publish(0, 't', 'old')
+    await stage.beginBatching()
+    await stage.publish(0, 't', 'new')
+    const values = [await stage.valueOn(1, 't'), await stage.valueOn(2, 't'), await stage.valueOn(3, 't')]
+    assert.deepEqual(values, ['new', 'new', 'old'])
+  })
+
   it('carry no large payload, which both holders have before the acknowledgement', async () => {
     await startWithPending({ nodes: 5 })
     const large = 'x'.repeat(5000)

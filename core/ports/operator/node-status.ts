@@ -80,8 +80,10 @@ export interface MemberStatus {
 export interface ReplicaStatus {
   /** The current or intended replica host; null if no member on another machine is available. */
   readonly at: NodeId | null
-  /** All replica hosts, if the workers use several. `at` is then a lagging one, or else the first worker's. */
+  /** All replica hosts, if there are several. The other fields describe the least replicated worker. */
   readonly hosts?: readonly NodeId[]
+  /** Each replica, with a replication factor of 3. `at` and `behindSinceMs` then describe an in-sync one if there is any. */
+  readonly replicas?: readonly { readonly at: NodeId | null; readonly behindSinceMs: number | null }[]
   /** When the replica fell out of sync, in wall clock ms; null while it is in sync. */
   readonly behindSinceMs: number | null
   /** True if the replica is out of sync and `sessions.inSyncReplicasMin` therefore blocks the acknowledgement of durable writes. */

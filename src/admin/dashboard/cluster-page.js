@@ -167,7 +167,10 @@ function loopDelay(ms) {
 /** Renders how long a member's replica has been lagging. @param {NodeStatusView['cluster']['members'][number]} member */
 function replicaLag({ copy }) {
   if (copy === undefined) return '–'
-  if (copy.behindSinceMs === null) return element('span', { class: 'good' }, 'in sync')
+  if (copy.behindSinceMs === null)
+    return copy.replicas?.some(({ behindSinceMs }) => behindSinceMs !== null) === true
+      ? element('span', { class: 'warn' }, '1 of 2 in sync')
+      : element('span', { class: 'good' }, 'in sync')
   const lag = duration(Date.now() - copy.behindSinceMs)
   if (copy.isAwaited === true) return element('span', { class: 'bad' }, `${lag}, acknowledgements blocked`)
   return element('span', { class: 'warn' }, lag)

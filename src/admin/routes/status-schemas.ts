@@ -30,7 +30,14 @@ const replicaSchema = z.object({
     .array(z.string())
     .readonly()
     .optional()
-    .describe('All replica hosts, if the workers of the node use several.'),
+    .describe('All replica hosts, if the node or its workers use several.'),
+  replicas: z
+    .array(z.object({ at: z.string().nullable(), behindSinceMs: z.number().nullable() }))
+    .readonly()
+    .optional()
+    .describe(
+      'With a replication factor of 3: the host and lag of each replica, for the least replicated worker. The other fields then report lag only if no replica is in sync.',
+    ),
   behindSinceMs: z
     .number()
     .nullable()

@@ -25,11 +25,33 @@ export function stateText({ state, standIn }: Members[number]): string {
 
 function cell({ copy }: Members[number], nowMs: number): string {
   if (copy === undefined) return '-'
-  if (copy.behindSinceMs === null) return copy.hosts?.join(',') ?? copy.at ?? '-'
-  return copy.at === null ? 'none' : `${copy.at}, lagging ${duration(nowMs - copy.behindSinceMs)}`
+  const replicas = copy.replicas ?? [copy]
+  if (replicas.every(({ behindSinceMs }) => behindSinceMs === null))
+    return copy.hosts?.join(',') ?? copy.at ?? '-'
+  return replicas
+    .map(({ at, behindSinceMs }) => {
+      if (at === null) return 'none'
+      return behindSinceMs === null ? at : `${at}, lagging ${duration(nowMs - behindSinceMs)}`
+    })
+    .join('; ')
 }
 
-/** Returns warning lines for failovers in progress, nodes without an in-sync replica, and offline nodes. */
+/** Returns a warning if one of a node's two replicas is out of sync. */
+function underReplicatedLines(
+  nodeId: string,
+  { replicas = [] }: NonNullable<Members[number]['copy']>,
+): string[] {
+  return replicas.flatMap(({ at, behindSinceMs }) => {
+    if (behindSinceMs === null) return []
+    const reason =
+      at === null
+        ? 'the second needs a third machine, and every member on 0.3.0 or later'
+        : `the replica on ${at} is lagging`
+    return [`${nodeId} has had only one in-sync replica since ${dateTime(behindSinceMs)} UTC: ${reason}`]
+  })
+}
+
+/** Returns warning lines for failovers in progress, replicas that are out of sync, and offline nodes. */
 export function replicationLines(members: Members, gone: ClusterStatusView['gone'] = []): string[] {
   return [
     ...members.flatMap(({ nodeId, copy, standIn, load }) => {
@@ -37,7 +59,8 @@ export function replicationLines(members: Members, gone: ClusterStatusView['gone
         const left = load === null ? '' : `, ${counted(load.sessions, 'session')} left to migrate`
         return [`failover of ${nodeId} in progress: its replica was promoted on ${standIn}${left}`]
       }
-      if (copy === undefined || copy.behindSinceMs === null) return []
+      if (copy === undefined) return []
+      if (copy.behindSinceMs === null) return underReplicatedLines(nodeId, copy)
       if (copy.isAwaited === true) {
         const until =
           copy.at === null

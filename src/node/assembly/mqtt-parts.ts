@@ -93,6 +93,7 @@ export function assembleMqtt(
       isResponsive: peer => forwarder.peers.isResponsive(peer),
     },
     nodeId,
+    ports.replication?.replicaCount,
   )
   router.retained = retainedBatches
   interest.mayConfirm = (peer, confirm) => retainedBatches.flushMatching(peer, confirm)

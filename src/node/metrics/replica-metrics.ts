@@ -12,15 +12,24 @@ const FORMER_NAMES = new Map([
   ['promoted_replica_sessions', 'stand_in_sessions'],
 ])
 
-/** Metrics of this node's own replica (PROTOCOL 16). */
-export function ownReplicaMetrics(copy: () => MemberReplica | undefined): Metric[] {
+/** Metrics of this node's own replicas (PROTOCOL 16). */
+export function ownReplicaMetrics(copy: () => MemberReplica | undefined, replicaCount: number): Metric[] {
   return [
     gauge(
       'replica_in_sync',
-      '1 while the replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.replicationFactor: 1`.',
+      '1 while a replica of this node is in sync and eligible for failover. Absent without etcd or with `sessions.replicationFactor: 1`.',
       () => {
         const found = copy()
         return found !== undefined && found.behindSinceMs === undefined ? 1 : 0
+      },
+    ),
+    gauge(
+      'replicas_out_of_sync',
+      'Replicas of this node that are lagging or have no host. Absent without etcd or with `sessions.replicationFactor: 1`.',
+      () => {
+        const found = copy()
+        if (found === undefined) return replicaCount
+        return (found.replicas ?? [found]).filter(({ behindSinceMs }) => behindSinceMs !== undefined).length
       },
     ),
   ].flatMap(withFormerName)

@@ -76,7 +76,11 @@ export function brokerReadiness(view: BrokerView): ReadinessCheck[] {
   ]
 }
 
-function replicaDetail({ at, behindSinceMs, isAwaited }: MemberReplica): string {
+function replicaDetail({ at, behindSinceMs, isAwaited, replicas }: MemberReplica): string {
+  if (behindSinceMs === undefined && replicas !== undefined)
+    return replicas.every(replica => replica.behindSinceMs === undefined)
+      ? `the replicas on ${replicas.map(replica => replica.at).join(' and ')} are in sync`
+      : `warning: only the replica on ${at} is in sync`
   if (behindSinceMs === undefined) return `the replica on ${at} is in sync`
   const what =
     isAwaited === true

@@ -30,10 +30,11 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
   const { leader } = coordinator.leadership
   const interests = new Map(interest.status().map(status => [status.nodeId, status]))
 
-  const copyOf = ({ at, behindSinceMs, isAwaited }: MemberReplica): ReplicaStatus => ({
+  const copyOf = ({ at, behindSinceMs, isAwaited, replicas }: MemberReplica): ReplicaStatus => ({
     at: at === undefined ? null : nodeOfMember(at, broker),
     behindSinceMs: behindSinceMs ?? null,
     ...(isAwaited === true && { isAwaited }),
+    ...(replicas !== undefined && { replicas: replicas.map(copyOf) }),
   })
   const access = coordinator.members.find(({ nodeId }) => nodeId === options.nodeId)?.access
   const describeMember = (member: Member): MemberStatus => {
@@ -100,16 +101,14 @@ function mergeWorkers(
     const workers = group.map(([, member]) => member)
     const [first] = workers as [MemberStatus]
     const main = workers.find(worker => worker.nodeId === nodeId) ?? first
-    if (workers.length === 1) return { ...main, nodeId }
+    const copy = mergeReplicas(workers.flatMap(worker => worker.copy ?? []))
+    const node = { ...main, nodeId, ...(copy && { copy }) }
+    if (workers.length === 1) return node
     const unhealthy = workers.filter(({ health }) => health !== null)
     const progress = workers.find(worker => worker.progress !== undefined)?.progress
     const loads = workers.flatMap(({ load }) => load ?? [])
-    const copies = workers.flatMap(({ copy }) => copy ?? [])
-    const copy = copies.find(({ behindSinceMs }) => behindSinceMs !== null) ?? copies[0]
-    const hosts = [...new Set(copies.flatMap(({ at }) => at ?? []))]
     return {
-      ...main,
-      nodeId,
+      ...node,
       state: STATES.find(state => workers.some(worker => worker.state === state)) ?? main.state,
       leader: workers.some(({ leader }) => leader),
       self: workers.some(({ self }) => self),
@@ -130,9 +129,18 @@ function mergeWorkers(
           : unhealthy.map(worker => `${worker.nodeId}: ${worker.health}`).join('; '),
       ...(progress !== undefined && { progress }),
       accessDiffers: workers.some(({ accessDiffers }) => accessDiffers),
-      ...(copy === undefined ? {} : { copy: hosts.length > 1 ? { ...copy, hosts } : copy }),
     }
   })
+}
+
+/** Returns the status of the least replicated worker, with the hosts of all workers. */
+function mergeReplicas(workers: readonly ReplicaStatus[]): ReplicaStatus | undefined {
+  const isLagging = ({ behindSinceMs }: ReplicaStatus): boolean => behindSinceMs !== null
+  const worst =
+    workers.find(isLagging) ?? workers.find(({ replicas }) => replicas?.some(isLagging)) ?? workers[0]
+  const replicas = workers.flatMap(worker => worker.replicas ?? [worker])
+  const hosts = [...new Set(replicas.flatMap(({ at }) => at ?? []))]
+  return worst !== undefined && hosts.length > 1 ? { ...worst, hosts } : worst
 }
 
 /** In order of precedence: a node has the state of its least ready worker. */

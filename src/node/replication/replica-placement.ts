@@ -27,11 +27,10 @@ export function chooseHostBeside(
 ): Placed | undefined {
   const all = [otherHost, ...candidates]
   const ring = ringOf(self, all)
-  const first = ring.indexOf(hostMachine(self, all, turn))
-  // In order of preference: the host of a sole replica, the same step along the ring again, and the machines that follow the first.
-  const positions = [first, 2 * first - ring.indexOf(self) + ring.length, ...ring.map((_, i) => first + i)]
-  const [machine] = positions
-    .map(position => cyclic(ring, position))
+  const first = hostMachine(self, all, turn)
+  const following = ring.map((_, step) => cyclic(ring, ring.indexOf(first) + step))
+  // Among equally good zones, prefer the host of a sole replica, then that machine's own host, then the machines that follow it.
+  const [machine] = [first, hostMachine(first, ring, turn), ...following]
     .filter(member => member !== self && member !== otherHost)
     .sort((one, other) => zoneOverlap(one, self, otherHost) - zoneOverlap(other, self, otherHost))
   return machine && workerOn(machine, self, candidates)

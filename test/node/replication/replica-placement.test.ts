@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict'
 import { machineOf, workerNumberOf } from '../../../core/ports/membership.ts'
-import { chooseReplicaHost, type Placed } from '../../../src/node/replication/replica-placement.ts'
+import {
+  chooseHostBeside,
+  chooseReplicaHost,
+  type Placed,
+} from '../../../src/node/replication/replica-placement.ts'
 import { workerId } from '../../../src/config/worker-plan.ts'
 
 function machine(name: string, workers: number, zone?: string): Placed[] {
@@ -27,6 +31,40 @@ function hostsOf(members: readonly Placed[]): (Placed | undefined)[] {
 function mostKept(members: readonly Placed[]): number {
   return Math.max(...Array.from(Map.groupBy(hostsOf(members), host => host).values(), kept => kept.length))
 }
+
+describe('The hosts chosen for two replicas', () => {
+  /** Lets each replica choose in turn, starting with one of them on `initial`. */
+  function pairOf(self: Placed, members: readonly Placed[], initial: Placed): Placed[] {
+    const beside = (other: Placed): Placed => {
+      const candidates = members.filter(member => ![self, other].map(machineOf).includes(machineOf(member)))
+      return chooseHostBeside(self, other, candidates, workerNumberOf(self)) as Placed
+    }
+    const settled = beside(beside(initial))
+    return [settled, beside(settled)].sort((one, other) => one.nodeId.localeCompare(other.nodeId))
+  }
+
+  for (const [zones, zoneCount, most] of [
+    ['xxx', 1, 2],
+    ['xxxxx', 1, 2],
+    ['uvwxyz', 3, 2],
+    ['xxyyzz', 3, 2],
+    ['xxxyyy', 2, 2],
+    ['xxyyz', 3, 4],
+    ['xxy', 2, 2],
+  ] as const)
+    it(`span three machines and ${zoneCount} zone(s), and host at most ${most} replicas each, with machines in zones ${zones}`, () => {
+      const members = inZones(zones, 3)
+      const hosts = members.flatMap(self => {
+        const others = members.filter(member => machineOf(member) !== machineOf(self))
+        const [pair = [], ...fromOtherStarts] = others.map(initial => pairOf(self, members, initial))
+        for (const other of fromOtherStarts) assert.deepEqual(other, pair)
+        assert.equal(new Set([self, ...pair].map(machineOf)).size, 3)
+        assert.equal(new Set([self, ...pair].map(({ zone }) => zone)).size, zoneCount)
+        return pair
+      })
+      assert.equal(Math.max(...members.map(member => hosts.filter(host => host === member).length)), most)
+    })
+})
 
 describe('The host chosen for a replica', () => {
   it('is the worker with the same number on another machine, so that each hosts one replica', () => {

@@ -116,6 +116,34 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
     await until(() => listed().length === 2, 10_000)
   })
 
+  it('reports both replicas to operators', async () => {
+    await start(3)
+    const { copy } = first.broker?.clusterStatus().members[0] ?? {}
+    assert.deepEqual(copy?.hosts, listed())
+    assert.deepEqual(
+      copy.replicas,
+      listed().map(at => ({ at, behindSinceMs: null })),
+    )
+    const detail = (): string => home.broker?.readiness().find(({ name }) => name === 'copy')?.detail ?? ''
+    assert.match(detail(), /^the replicas on node-. and node-. are in sync/)
+    lose(first)
+    await publish(STALL_MS_MAX)
+    assert.equal(detail(), `warning: only the replica on ${second.nodeId} is in sync`)
+  })
+
+  it('gets its second replica only once every member supports it', async () => {
+    world = await ClusterWorld.start(2)
+    home = world.node('node-0')
+    const older = world.node('node-2').broker?.coordinator.presence
+    older?.describe({ failoverVersion: 2 })
+    Object.assign(world, { copies: 3, copiesMin: 2 })
+    home.crash('restarted by the test')
+    await world.clock.advance(8000)
+    assert.deepEqual([listed().length, home.broker?.copy?.replicas?.length], [1, 2])
+    world.node('node-2').crash('upgraded by the test')
+    await until(() => listed().length === 2, 8000)
+  })
+
   it('replaces a lost replica host', async () => {
     await start(5)
     lose(first)

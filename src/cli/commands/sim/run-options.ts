@@ -40,12 +40,12 @@ export const runOptions = {
     ...TEXT,
     default: '2',
     describe:
-      'replication factor, 1 or 2; with 2, faults include the permanent loss of a broker and its disk',
+      'replication factor, 1 to 3; with 2, faults include the permanent loss of a broker and its disk, and with 3, of two brokers',
   },
   'copies-min': {
     ...TEXT,
     default: '1',
-    describe: 'with 2, acknowledgements wait while a replica is lagging or missing',
+    describe: 'with 2, acknowledgements wait while no replica is in sync',
   },
   queues: {
     type: 'boolean',
@@ -66,7 +66,7 @@ export const runOptions = {
   'power-cuts': {
     type: 'boolean',
     default: false,
-    describe: 'add power cuts, which lose the latest writes of a machine; needs --copies 2',
+    describe: 'add power cuts, which lose the latest writes of a machine; needs --copies 2 or 3',
   },
   json: JSON_OPTION,
 } as const
@@ -107,8 +107,8 @@ export function runOf({
         : 60 * wholeNumber('hours', hours, 1, 24),
     isRoaming: clients === 'roaming',
     isOperated: operator,
-    copies: wholeNumber('copies', copies, 1, 2),
-    copiesMin: wholeNumber('copies-min', copiesMin, 1, Number(copies)),
+    copies: wholeNumber('copies', copies, 1, 3),
+    copiesMin: wholeNumber('copies-min', copiesMin, 1, Math.min(2, Number(copies))),
     hasQueues: queues,
     hasConnectors: connectors,
     hasRetained: retained,
