@@ -60,3 +60,20 @@ export function publishedExpiryOf(publication: Publication): number | undefined 
 export function withMetadata(publication: Publication, change: Partial<MessageMetadata>): Publication {
   return { ...publication, publisher: encodeMetadata({ ...metadataOf(publication), ...change }) }
 }
+
+/** Returns a QoS 1 copy of a QoS 0 publication. The payload and properties are copied, since they may be valid only during delivery. */
+export function queuedCopyOf({
+  topic,
+  payload,
+  properties,
+  retain,
+  expiresAtMs,
+  publisher,
+}: Publication): Publication {
+  return {
+    ...{ topic, retain, expiresAtMs, publisher, qos: 1 },
+    // `slice` would return another view if these are Buffers.
+    payload: new Uint8Array(payload),
+    properties: properties && new Uint8Array(properties),
+  }
+}

@@ -13,6 +13,11 @@ import type {
 } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
 import { OrderedInflightTable } from '../session/inflight-table.ts'
+import { keyOf } from './key-order.ts'
+
+/** Retry delay after a message's first refusal. It doubles with each further one, up to `RETRY_MS_MAX`. */
+const RETRY_MS_MIN = 1000
+const RETRY_MS_MAX = 60_000
 
 /** A message that the dispatcher has taken from the session and not yet finished. */
 export interface Item extends Delivery {
@@ -32,6 +37,32 @@ export interface Item extends Delivery {
   isParked: boolean
   /** True while the message is being transferred to the dead-letter queue or, after a resize, to the new partitions. */
   isLeaving: boolean
+}
+
+export function itemOf(declaration: QueueDeclaration, position: number, publication: Publication): Item {
+  const { id: queueId, ordered, ackTopics: needsTopicAck, connector } = declaration
+  // A connector's sender preserves the order itself, and keeps many messages of one key in flight.
+  const key = ordered === true && connector === undefined ? keyOf(publication) : undefined
+  return {
+    queueId,
+    position,
+    publication,
+    key,
+    needsTopicAck,
+    attempt: 1,
+    isLast: false,
+    reason: undefined,
+    holder: undefined,
+    sinceMs: 0,
+    dueMs: 0,
+    isDue: false,
+    isParked: false,
+    isLeaving: false,
+  }
+}
+
+export function retryDelayMs({ attempt }: Item): number {
+  return Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** (attempt - 1))
 }
 
 export interface Consumer {

@@ -21,17 +21,14 @@ import type { Publication } from '../../../core/publication.ts'
 import type { QueuedMessage } from '../session/delivery-queue.ts'
 import type { SessionClient } from '../session/session-client.ts'
 import { DeliveryCounter } from './delivery-counter.ts'
-import { KeyOrder, keyOf } from './key-order.ts'
+import { KeyOrder } from './key-order.ts'
 import { metadataOf } from './message-metadata.ts'
 import { PartitionMonitor } from './partition-monitor.ts'
 import { QueueReaders } from './queue-readers.ts'
 import type { QueueSession } from './queue-session.ts'
-import { QueueConsumers, type Consumer, type Item } from './queue-consumers.ts'
+import { itemOf, QueueConsumers, retryDelayMs, type Consumer, type Item } from './queue-consumers.ts'
 import { OrderedInflightTable } from '../session/inflight-table.ts'
 
-/** Retry delay after a message's first refusal. It doubles with each further one, up to `RETRY_MS_MAX`. */
-const RETRY_MS_MIN = 1000
-const RETRY_MS_MAX = 60_000
 const SWEEP_MS = 1000
 const IN_FLIGHT_MAX = 1_000_000
 /** An ordered queue stops reading ahead when this many messages wait for an earlier message with the same key. */
@@ -242,31 +239,13 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
   }
 
   sendAcknowledged({ position }: QueuedMessage, publication: Publication): boolean {
-    const { id: queueId, ordered, ackTopics: needsTopicAck, connector } = this.#declaration()
-    // A connector's sender preserves the order itself, and keeps many messages of one key in flight.
-    const key = ordered === true && connector === undefined ? keyOf(publication) : undefined
-    const item: Item = {
-      queueId,
-      position,
-      publication,
-      key,
-      needsTopicAck,
-      attempt: 1,
-      isLast: false,
-      reason: undefined,
-      holder: undefined,
-      sinceMs: 0,
-      dueMs: 0,
-      isDue: false,
-      isParked: false,
-      isLeaving: false,
-    }
+    const item = itemOf(this.#declaration(), position, publication)
     this.#items.set(position, item)
     if (this.#successorQueue !== undefined) {
       this.#transfer(item, this.#successorQueue)
       return true
     }
-    if (key !== undefined && !this.#order.join(key, item)) return true
+    if (item.key !== undefined && !this.#order.join(item.key, item)) return true
     if (!this.#offer(item)) this.#schedule(item, 0)
     return true
   }
@@ -361,7 +340,7 @@ export class QueueDispatcher implements SessionClient, OpenPartition {
     else if (deadLetters !== undefined && item.attempt >= attemptsMax) this.#deadLetter(item, 'attempts-max')
     else if (this.#isExhausted(item)) this.#deadLetter(item, 'deliveries-max')
     else {
-      this.#schedule(item, Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** (item.attempt - 1)))
+      this.#schedule(item, retryDelayMs(item))
       item.attempt++
     }
   }

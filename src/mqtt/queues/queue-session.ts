@@ -32,7 +32,7 @@ import { isTransferred, parseConnectorOrigin, parseTarget, type TargetedMessage 
 import { EnqueueTimes } from './enqueue-times.ts'
 import { RecentIds } from './recent-ids.ts'
 import { isFor } from './key-order.ts'
-import { encodeMetadata } from './message-metadata.ts'
+import { encodeMetadata, queuedCopyOf } from './message-metadata.ts'
 import { encodeOrigin, stableId } from './message-origin.ts'
 
 /**
@@ -392,7 +392,7 @@ export class QueueSession extends Session {
     }
     const current = this.#declaration()
     const declaration = current ?? this.declaredAs
-    const kept = publication.qos === 0 ? copyOf(publication) : publication
+    const kept = publication.qos === 0 ? queuedCopyOf(publication) : publication
     const droppedBefore = stats.droppedQueueFull
     const bytes = queuedBytes(kept)
     const maxBytes = current?.maxBytes ?? Infinity
@@ -438,15 +438,5 @@ export class QueueSession extends Session {
       stableId(queueId, publication) ??
       `${queueId}-t${enqueuedUs.toString(36)}.${this.#queueServices.random.uint32().toString(36)}`
     return encodeOrigin(id, enqueuedUs, publication)
-  }
-}
-
-/** Returns a QoS 1 copy of a QoS 0 publication. The payload and properties are copied, since they may be valid only during delivery. */
-function copyOf({ topic, payload, properties, retain, expiresAtMs, publisher }: Publication): Publication {
-  return {
-    ...{ topic, retain, expiresAtMs, publisher, qos: 1 },
-    // `slice` would return another view if these are Buffers.
-    payload: new Uint8Array(payload),
-    properties: properties && new Uint8Array(properties),
   }
 }

@@ -14,6 +14,7 @@ import {
   union,
   type RetainedCoverage,
 } from '../../../core/retained-coverage.ts'
+import type { MqttServices } from '../mqtt-services.ts'
 
 const SAVE_INTERVAL_MS = 5000
 const FINAL_SAVE_INTERVAL_MS = 1000
@@ -147,4 +148,16 @@ export class CoverageTracker implements OwnCoverage {
 
 function isWithin({ periods }: RetainedCoverage, fromMs: number, toMs: number): boolean {
   return periods.some(period => period[0] <= fromMs && toMs <= period[1])
+}
+
+/** Returns the coverage of a store from a release that saved none: from its oldest entry until it was last used. */
+export function estimatedCoverage(
+  { clock, timeline, options }: Pick<MqttServices, 'clock' | 'timeline' | 'options'>,
+  oldestMs: number,
+  newestMs: number,
+): RetainedCoverage {
+  if (oldestMs === Infinity) return NO_COVERAGE
+  const stoppedMs = Math.max(newestMs, clock.wallNow() - timeline.downtimeMs)
+  const forgottenMs = Math.max(0, stoppedMs - options.retainedTombstoneTtlMs)
+  return { ...NO_COVERAGE, periods: [[oldestMs, stoppedMs]], forgottenMs }
 }

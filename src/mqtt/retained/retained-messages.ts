@@ -21,10 +21,8 @@ import type {
   RetainedState,
   TopicSet,
 } from '../../../core/ports/retained.ts'
-import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import { RETAINED_BUCKETS } from '../../../core/retained-buckets.ts'
-import { NO_COVERAGE, type RetainedCoverage } from '../../../core/retained-coverage.ts'
 import { publisherKeyOf, RetainedOrigins } from '../../../core/retained-origin.ts'
 import {
   compareStamps,
@@ -37,20 +35,21 @@ import {
   withOwnPayload,
   withPayload,
 } from '../../../core/retained-entry.ts'
-import type { MqttServices } from '../mqtt-services.ts'
 import { BackgroundScans } from './background-scans.ts'
-import { CoverageTracker, type Reception } from './coverage-tracker.ts'
+import { CoverageTracker, estimatedCoverage, type Reception } from './coverage-tracker.ts'
 import { RetainedLimits } from './retained-limits.ts'
 import { RetainedTombstones } from './retained-tombstones.ts'
 import { RetainedChecksums } from './retained-checksums.ts'
 import { ScanBudget } from './scan-budget.ts'
 import { StoredPayloads } from './stored-payloads.ts'
-
-type RetainedServices = Pick<MqttServices, 'clock' | 'timeline' | 'room' | 'stats' | 'options' | 'logger'> & {
-  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
-}
-
-const NO_PAYLOAD = Buffer.alloc(0)
+import {
+  entryOf,
+  isEntry,
+  stampWith,
+  withTombstoneExpiry,
+  type RetainedServices,
+} from './retained-entries.ts'
+import { restamp } from './restamp.ts'
 
 export class RetainedMessages implements RetainedReplica {
   readonly bucketCount = RETAINED_BUCKETS
@@ -145,7 +144,7 @@ export class RetainedMessages implements RetainedReplica {
       delete: topic => this.#unset(topic),
       set: entry => {
         onEntry()
-        this.#set(isTombstone(entry) ? this.#withTombstoneExpiry(entry, entry.expiresAtMs) : entry)
+        this.#set(isTombstone(entry) ? withTombstoneExpiry(this.#services, entry, entry.expiresAtMs) : entry)
       },
     }
     if (!(await this.#journal.loadCheckpoint(state)))
@@ -161,16 +160,7 @@ export class RetainedMessages implements RetainedReplica {
     this.#index.forEachStampTime(observe)
     for (const { stamp } of this.#tombstones.values()) observe(stamp.time)
     const saved = await this.#journal.loadCoverage()
-    this.coverage.restore(saved ?? this.#estimatedCoverage(oldestMs, newestMs), newestMs)
-  }
-
-  /** Returns the coverage of a store from a release that saved none: from its oldest entry until it was last used. */
-  #estimatedCoverage(oldestMs: number, newestMs: number): RetainedCoverage {
-    if (this.entryCount === 0) return NO_COVERAGE
-    const { clock, timeline } = this.#services
-    const stoppedMs = Math.max(newestMs, clock.wallNow() - timeline.downtimeMs)
-    const forgottenMs = Math.max(0, stoppedMs - this.tombstoneTtlMs)
-    return { ...NO_COVERAGE, periods: [[oldestMs, stoppedMs]], forgottenMs }
+    this.coverage.restore(saved ?? estimatedCoverage(this.#services, oldestMs, newestMs), newestMs)
   }
 
   /**
@@ -180,20 +170,16 @@ export class RetainedMessages implements RetainedReplica {
    * node until its assigned nodes have it.
    */
   publish(publication: Publication): boolean {
-    if (!this.hasRoomFor(publication.topic, publication.payload.length, publication.properties?.length)) {
-      this.limits.report(publication.topic)
+    const { topic, payload, properties, publisher } = publication
+    if (!this.limits.hasRoomFor(topic, payload.length, properties?.length ?? 0)) {
+      this.limits.report(topic)
       return false
     }
-    const origin = this.#origins.originOf(publication.publisher, this.#incarnation)
+    const origin = this.#origins.originOf(publisher, this.#incarnation)
     const stamp = { time: this.hybridClock.next(), origin }
     stampWith(publication, stamp)
     this.#store(entryOf(publication, stamp))
     return true
-  }
-
-  /** True if `publish` would succeed. A deletion (empty payload) always does. */
-  hasRoomFor(topic: string, payloadBytes: number, propertyBytes = 0): boolean {
-    return this.limits.hasRoomFor(topic, payloadBytes, propertyBytes)
   }
 
   /**
@@ -233,7 +219,7 @@ export class RetainedMessages implements RetainedReplica {
   /** `mayCache` is false for a message that is unlikely to be read here soon. */
   apply(received: RetainedEntry, mayCache = true): boolean {
     const { topic, stamp } = received
-    const known = this.#stampOf(topic)
+    const known = this.entryOf(topic)?.stamp
     const difference = known === undefined ? 1 : compareStamps(stamp, known)
     const entry = this.#isExpired(received) ? tombstoneOf(received) : received
     const isKeptHere = this.#payloads.keepsHere(topic, payloadBytesOf(entry))
@@ -241,7 +227,11 @@ export class RetainedMessages implements RetainedReplica {
     if (difference < 0) this.checksums.superseded(topic, stamp)
     if (difference <= 0) return false
     // A tombstone for an unknown topic is needed only until it expires.
-    if (known === undefined && isTombstone(entry) && this.#isExpired(this.#withTombstoneExpiry(entry))) {
+    if (
+      known === undefined &&
+      isTombstone(entry) &&
+      this.#isExpired(withTombstoneExpiry(this.#services, entry))
+    ) {
       this.coverage.forgot(wallMsOf(stamp.time))
       return false
     }
@@ -254,7 +244,7 @@ export class RetainedMessages implements RetainedReplica {
       this.coverage.rejected(Math.min(wallMsOf(stamp.time), wallMsOf((known ?? stamp).time)))
       this.#hasRejectedEntries = true
       // Remove the superseded message. Other nodes have the new one, and anti-entropy brings it here once there is space.
-      if (known !== undefined) this.#remove(topic)
+      if (known !== undefined) this.discard(topic)
       return false
     }
     const kept = entryOf(entry, stamp)
@@ -265,10 +255,6 @@ export class RetainedMessages implements RetainedReplica {
       this.#payloads.passing(withOwnPayload(kept))
     }
     return true
-  }
-
-  discard(topic: string): void {
-    this.#remove(topic)
   }
 
   hold(topic: string, stamp: RetainedStamp, payload: Uint8Array): boolean {
@@ -301,7 +287,7 @@ export class RetainedMessages implements RetainedReplica {
     const take = (whole: Publication | undefined): void => {
       // If the entry changed during the read, or the read missed a payload that was released, start over with the current entry.
       const isReleased = whole === undefined && !isAbsent(entry) && isAbsent(this.entryOf(topic) ?? entry)
-      if (isReleased || !this.#isCurrent(entry)) this.complete(topic, done, isBulk)
+      if (isReleased || !this.isCurrent(entry)) this.complete(topic, done, isBulk)
       else done(whole)
     }
     if (isAbsent(entry)) this.#payloads.fetch(entry, payload => take(payload && withPayload(entry, payload)))
@@ -385,7 +371,7 @@ export class RetainedMessages implements RetainedReplica {
     for (const topic of this.#index.expiredAt(this.#services.timeline.now())) {
       const entry = topic === undefined ? undefined : this.entryOf(topic)
       if (entry !== undefined) this.#store(tombstoneOf(entry))
-      else if (topic !== undefined) this.#remove(topic)
+      else if (topic !== undefined) this.discard(topic)
       yield
     }
     for (const tombstone of this.#tombstones.values()) {
@@ -398,29 +384,12 @@ export class RetainedMessages implements RetainedReplica {
     for (const { stamp } of tombstones) this.coverage.forgot(wallMsOf(stamp.time))
     // Saved first, so that no crash leaves a deletion without either record of it.
     this.coverage.save()
-    for (const { topic } of tombstones) this.#remove(topic)
+    for (const { topic } of tombstones) this.discard(topic)
   }
 
   clockConfirmed(): void {
     const excess = this.hybridClock.settle()
-    if (excess !== 0) this.#scans.run(this.#restamp(excess))
-  }
-
-  *#restamp(excess: number): Generator<void> {
-    for (const entry of this.#entries()) {
-      if (entry !== undefined && this.hybridClock.isAhead(entry.stamp.time)) {
-        // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
-        if (isAbsent(entry)) this.#remove(entry.topic)
-        else this.read(entry, whole => this.#rewindStamp(entry, whole, excess))
-      }
-      yield
-    }
-  }
-
-  /** Moves the entry's stamp back by `excess`, unless the entry has been replaced or its payload is unreadable. */
-  #rewindStamp(entry: RetainedEntry, whole: RetainedEntry | undefined, excess: number): void {
-    if (whole === undefined || !this.#isCurrent(entry)) return
-    this.#store({ ...whole, stamp: { ...whole.stamp, time: Math.max(1, whole.stamp.time - excess) } })
+    if (excess !== 0) this.#scans.run(restamp(this, this.#entries(), excess, entry => this.#store(entry)))
   }
 
   /** Like `RetainedIndex.entries`, including tombstones. */
@@ -430,7 +399,7 @@ export class RetainedMessages implements RetainedReplica {
   }
 
   #store(given: RetainedEntry, mayCache = true): void {
-    const whole = isTombstone(given) ? this.#withTombstoneExpiry(given) : given
+    const whole = isTombstone(given) ? withTombstoneExpiry(this.#services, given) : given
     this.coverage.changing()
     const isLargeStore = this.count >= limits.retainedLargeStoreEntries
     const entry = this.#stored.keep(whole, this.#journal.put(whole), isLargeStore || !mayCache)
@@ -457,7 +426,7 @@ export class RetainedMessages implements RetainedReplica {
     }
   }
 
-  #remove(topic: string): void {
+  discard(topic: string): void {
     this.#unset(topic)
     this.#journal.delete(topic)
   }
@@ -470,52 +439,12 @@ export class RetainedMessages implements RetainedReplica {
     this.#tombstones.delete(topic)
   }
 
-  #isCurrent({ topic, stamp }: RetainedEntry): boolean {
-    const current = this.#stampOf(topic)
+  isCurrent({ topic, stamp }: RetainedEntry): boolean {
+    const current = this.entryOf(topic)?.stamp
     return current !== undefined && compareStamps(current, stamp) === 0
-  }
-
-  #stampOf(topic: string): RetainedStamp | undefined {
-    return this.entryOf(topic)?.stamp
   }
 
   #isExpired({ expiresAtMs }: Publication): boolean {
     return expiresAtMs !== undefined && expiresAtMs <= this.#services.timeline.now()
   }
-
-  /**
-   * Returns the tombstone with its expiry on the node's timeline: `retained.tombstoneTtlMs` after the deletion's stamp, or `untilMs` (the
-   * expiry that an earlier incarnation stored) if that is later. Never more than one TTL from now.
-   */
-  #withTombstoneExpiry(deletion: RetainedEntry, untilMs = 0): RetainedEntry {
-    const { timeline, options } = this.#services
-    const ttlMs = options.retainedTombstoneTtlMs
-    const endsAtMs = timeline.pastAt(wallMsOf(deletion.stamp.time)) + ttlMs
-    return { ...deletion, expiresAtMs: Math.min(Math.max(endsAtMs, untilMs), timeline.now() + ttlMs) }
-  }
-}
-
-function isEntry(publication: Publication): publication is RetainedEntry {
-  return publication.stamp !== undefined
-}
-
-/** Builds an entry with copied properties. Its payload may be a view, and must be copied if it is kept in memory. */
-function entryOf(publication: Publication, stamp: RetainedStamp): RetainedEntry {
-  const { topic, payload, qos, properties, expiresAtMs } = publication
-  const entry: RetainedEntry = {
-    topic,
-    payload: payload.length === 0 ? NO_PAYLOAD : payload,
-    qos,
-    retain: true,
-    properties: properties === undefined ? undefined : Buffer.from(properties),
-    expiresAtMs,
-    publisher: '',
-    stamp,
-  }
-  return isAbsent(publication) ? { ...entry, absentBytes: publication.absentBytes } : entry
-}
-
-/** Sets the stamp in place, which is safe because the publication has not been routed yet. */
-function stampWith(publication: { stamp?: RetainedStamp | undefined }, stamp: RetainedStamp): void {
-  publication.stamp = stamp
 }

@@ -1,0 +1,31 @@
+import type { HybridClock } from '../../../core/hybrid-clock.ts'
+import type { RetainedEntry } from '../../../core/ports/retained.ts'
+import { isAbsent } from '../../../core/retained-entry.ts'
+
+interface Replica {
+  readonly hybridClock: HybridClock
+  read(entry: RetainedEntry, done: (whole: RetainedEntry | undefined) => void): void
+  isCurrent(entry: RetainedEntry): boolean
+  discard(topic: string): void
+}
+
+/** Moves the stamps that are ahead of the corrected clock back by `excess`. Yields after each entry. */
+export function* restamp(
+  replica: Replica,
+  entries: Iterable<RetainedEntry | undefined>,
+  excess: number,
+  store: (entry: RetainedEntry) => void,
+): Generator<void> {
+  for (const entry of entries) {
+    if (entry !== undefined && replica.hybridClock.isAhead(entry.stamp.time)) {
+      // Restamping needs the payload. Without it, drop the entry: a node that has the payload restamps the entry and propagates it.
+      if (isAbsent(entry)) replica.discard(entry.topic)
+      else
+        replica.read(entry, whole => {
+          if (whole === undefined || !replica.isCurrent(entry)) return
+          store({ ...whole, stamp: { ...whole.stamp, time: Math.max(1, whole.stamp.time - excess) } })
+        })
+    }
+    yield
+  }
+}

@@ -1,0 +1,356 @@
+/**
+ * The outgoing messages of a `Session`: decides whether each is sent, queued or dropped, and completes its exchange. It is a base class,
+ * so that a session costs no further object.
+ *
+ * Invariant: a journaled session appends each queued message to the journal before the message can be acknowledged.
+ */
+import type { ClientId } from '../../../core/ids.ts'
+import { limits } from '../../../core/limits.ts'
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { QueuedRecord, TailMark } from '../../../core/ports/storage/session-journal.ts'
+import { queuedBytes, type Publication } from '../../../core/publication.ts'
+import type { QoS } from '../../../core/qos.ts'
+import { DeliveryQueue, PACKET_IDS, packetIdOf, type QueuedMessage } from './delivery-queue.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import type { SessionClient } from './session-client.ts'
+import { endOfGap } from '../migration/tail-marks.ts'
+
+export type SessionServices = Pick<
+  MqttServices,
+  | 'journal'
+  | 'router'
+  | 'index'
+  | 'interest'
+  | 'room'
+  | 'stats'
+  | 'options'
+  | 'clock'
+  | 'timeline'
+  | 'slow'
+  | 'reader'
+  | 'access'
+  | 'queues'
+>
+
+/** Held publishers resume once a full session has drained to this fraction of its limits, or earlier on a timeout or disconnect. */
+const RESUME_FRACTION = 7 / 8
+
+export abstract class SessionDelivery {
+  readonly clientId: ClientId
+  protected attachedClient: SessionClient | undefined
+  /** True if the session's state and all changes to it are written to the journal. */
+  isJournaled = false
+  /** Undefined until `queue` is first used. */
+  protected existingQueue: DeliveryQueue | undefined
+  /** The queue's next position, saved when `compactQueue` frees an empty queue, so that a new queue continues from there. */
+  #nextPosition = 0
+  protected isEnded = false
+  /** Messages below this position may have been queued under another user or ACL, or on another node, so they are authorized again. */
+  protected reauthorizeBelow = 0
+  protected readonly services: SessionServices
+
+  constructor(clientId: ClientId, services: SessionServices) {
+    this.clientId = clientId
+    this.services = services
+  }
+
+  abstract get client(): SessionClient | undefined
+  abstract get tails(): readonly TailMark[]
+  protected abstract get isDormant(): boolean
+  abstract mayRead(topic: string): boolean
+  /** Called when the client has confirmed that it received the message. */
+  protected abstract onReceived(message: QueuedMessage): void
+
+  /** The delivery queue, created on first use. Exposed for migration, durable queues and inspection. */
+  get queue(): DeliveryQueue {
+    if (this.existingQueue === undefined) {
+      const { stats, options } = this.services
+      this.existingQueue = new DeliveryQueue(stats.queued, options.queueWindow, this.positionsInFlight)
+      this.existingQueue.skipTo(this.#nextPosition)
+      if (this.isEnded) this.existingQueue.leaveTotals()
+    }
+    return this.existingQueue
+  }
+
+  get queuedCount(): number {
+    return this.existingQueue?.size ?? 0
+  }
+
+  get inflightCount(): number {
+    return this.existingQueue?.inflightCount ?? 0
+  }
+
+  /** False for a durable queue, which never applies backpressure to publishers. */
+  get isClient(): boolean {
+    return true
+  }
+
+  /** Queue positions that are equal modulo this cannot be in flight together. For a client it is the number of packet identifiers. */
+  protected get positionsInFlight(): number {
+    return PACKET_IDS
+  }
+
+  get canTakeShared(): boolean {
+    return this.attachedClient !== undefined && this.queuedCount < this.attachedClient.inflightMax
+  }
+
+  /** True if another retained message can be sent without overrunning the client or its queue. */
+  get canTakeRetained(): boolean {
+    const { client } = this
+    return client !== undefined && client.canSendAcknowledged() && this.queuedCount < client.inflightMax
+  }
+
+  hasRoomFor(publication: Publication): boolean {
+    if (this.attachedClient === undefined && this.services.room.isFull) return false // see `#makeRoom`
+    const { queueMessagesMax, queueBytesMax } = this.services.options
+    const byteCount = this.existingQueue?.byteCount ?? 0
+    return this.queuedCount < queueMessagesMax && byteCount + queuedBytes(publication) <= queueBytesMax
+  }
+
+  /** True if the queue is far enough below its limits for publishers under backpressure to resume. */
+  get hasRoom(): boolean {
+    const { queueMessagesMax, queueBytesMax } = this.services.options
+    const { size = 0, byteCount = 0 } = this.existingQueue ?? {}
+    return size <= queueMessagesMax * RESUME_FRACTION && byteCount <= queueBytesMax * RESUME_FRACTION
+  }
+
+  /** True if no message is waiting; some may be in flight. */
+  get isCaughtUp(): boolean {
+    return (this.existingQueue?.waitingCount ?? 0) === 0
+  }
+
+  /** Returns false if the message is dropped. */
+  protected sendOrQueue(publication: Publication, match: LocalMatch, retain: boolean): boolean {
+    if (this.isEnded) return false // the session ended while this publication was being delivered to other sessions
+    const qos = Math.min(publication.qos, match.qos) as QoS
+    if (qos > 0) {
+      const byteCount = queuedBytes(publication)
+      if (!this.#makeRoom(this.queue, byteCount)) return false
+      this.#enqueue(publication, match, qos, retain, byteCount)
+    } else if (this.client?.sendUnacknowledged(publication, retain, match) === true) {
+      this.services.stats.publishesSent++
+    } else return false
+    return true
+  }
+
+  #enqueue(publication: Publication, match: LocalMatch, qos: QoS, retain: boolean, byteCount: number): void {
+    const queue = this.queue
+    const { subscriptionIdentifiers, group, filter } = match
+    const { journal } = this.services
+    const position = queue.nextPosition
+    const message = {
+      position,
+      qos,
+      retain,
+      subscriptionIdentifiers,
+      publication,
+      target: group === undefined || filter === undefined ? undefined : { group, filter },
+      duplicate: false,
+      // A QoS 2 message must not go to another member once sent, so the choice of member is committed first
+      // [MQTT-4.8.2-5].
+      storeSequence: qos === 2 && group !== undefined ? journal.appended : 0,
+    }
+    if (this.isJournaled) message.storeSequence = journal.enqueue(this.clientId, message, this.isDormant)
+    if (this.#sendAtOnce(queue, message, publication)) return
+    const mayUnload = this.isJournaled && group === undefined && this.tails.length === 0
+    if (mayUnload && (this.isDormant || queue.isBeyondWindow(position))) queue.addStored(position, byteCount)
+    else queue.add(message)
+    this.pump()
+  }
+
+  /** Fast path: sends a new QoS 1 message, bypassing the waiting list. Returns false if it must be queued instead. */
+  #sendAtOnce(queue: DeliveryQueue, message: QueuedMessage, publication: Publication): boolean {
+    const client = this.attachedClient
+    if (client === undefined || message.qos !== 1 || client.requiresCommit || !this.isClient) return false
+    if (!queue.isClear || queue.inflightCount >= client.inflightMax) return false
+    if (this.isExpired(publication) || !client.canSendAcknowledged()) return false
+    queue.addSent(message)
+    if (client.sendAcknowledged(message, publication)) {
+      this.services.stats.publishesSent++
+    } else {
+      this.services.stats.droppedTooLarge++
+      this.#complete(message)
+    }
+    return true
+  }
+
+  /** Applies the queue limits and the drop policy. Returns false if the new message is dropped. */
+  #makeRoom(queue: DeliveryQueue, byteCount: number): boolean {
+    const { slow, room, stats, options } = this.services
+    const { queueMessagesMax, queueBytesMax, queueDrop } = options
+    // While the node is short of disk or memory, an offline client's queue counts as full. A connected client's has only its own limits.
+    let isNodeFull = this.client === undefined && room.isFull
+    while (isNodeFull || queue.size >= queueMessagesMax || queue.byteCount + byteCount > queueBytesMax) {
+      const isWithinExcess =
+        queue.size < queueMessagesMax + limits.sessionExcessMessagesMax &&
+        queue.byteCount + byteCount <= queueBytesMax + limits.sessionExcessBytesMax
+      if (isWithinExcess && slow.mayExceed(this)) return true
+      stats.droppedQueueFull++
+      slow.dropped(this)
+      // In-flight messages cannot be dropped.
+      if (queueDrop === 'newest' || queue.waitingCount === 0) return false
+      this.#forget(queue.dropNext())
+      isNodeFull = false
+    }
+    return true
+  }
+
+  /** Sends waiting messages, as far as flow control allows. */
+  pump(): void {
+    this.#send()
+    this.services.slow.onQueueShrunk(this)
+    if (this.client !== undefined && this.existingQueue?.isLow === true) this.services.reader.read(this)
+  }
+
+  isExpired({ expiresAtMs }: Publication): boolean {
+    return expiresAtMs !== undefined && expiresAtMs <= this.services.timeline.now()
+  }
+
+  #send(): void {
+    const { client } = this
+    const queue = this.existingQueue
+    if (client === undefined || queue === undefined) return
+    while (queue.inflightCount < client.inflightMax) {
+      const message = queue.peek()
+      if (message === undefined || !client.canSendAcknowledged()) return
+      const { publication } = message
+      const mustBeCommitted = message.qos === 2 || client.requiresCommit
+      if (mustBeCommitted && message.storeSequence > this.services.journal.committed) {
+        // If sent before the commit, the message could be delivered again as a new one after a crash.
+        client.awaitStore()
+        return
+      }
+      if (publication === undefined) {
+        client.sendRelease(packetIdOf(message.position))
+        queue.markSent()
+      } else if (message.position < this.reauthorizeBelow && !this.mayRead(publication.topic)) {
+        this.services.stats.droppedDenied++
+        this.#forget(queue.dropNext())
+      } else if (!(message.duplicate && this.isClient) && this.isExpired(publication)) {
+        // Drop it [MQTT-3.3.2-5], unless it is a retransmission to a client [MQTT-4.3.3-7]. A durable queue always sends a new PUBLISH.
+        this.services.stats.droppedExpired++
+        this.#forget(queue.dropNext())
+      } else if (client.sendAcknowledged(message, publication)) {
+        queue.markSent()
+        this.services.stats.publishesSent++
+      } else {
+        this.services.stats.droppedTooLarge++
+        this.#forget(queue.dropNext())
+      }
+    }
+  }
+
+  /**
+   * Handles PUBACK, or PUBREC with an error, which ends the exchange. Unknown identifiers are ignored. Returns false if
+   * the in-flight message expects a different packet.
+   */
+  acknowledge(packetId: number, qos: QoS): boolean {
+    const message = this.existingQueue?.inflight(packetId)
+    if (message === undefined) return true
+    if (message.qos !== qos || message.publication === undefined) return false
+    this.onReceived(message)
+    this.#complete(message)
+    return true
+  }
+
+  /** Handles PUBREC. Returns false if the identifier is not in flight, and undefined if its message is not at QoS 2. */
+  release(packetId: number): boolean | undefined {
+    const message = this.existingQueue?.inflight(packetId)
+    if (message === undefined) return false
+    if (message.qos !== 2) return undefined
+    if (message.publication !== undefined) {
+      this.onReceived(message)
+      this.existingQueue?.release(message)
+      if (this.isJournaled) this.services.journal.release(this.clientId, message.position)
+    }
+    return true
+  }
+
+  /** Handles PUBCOMP. Unknown identifiers are ignored. Returns false if the message expects a different packet. */
+  complete(packetId: number): boolean {
+    const message = this.existingQueue?.inflight(packetId)
+    if (message === undefined) return true
+    if (message.qos !== 2 || message.publication !== undefined) return false
+    this.#complete(message)
+    return true
+  }
+
+  #complete(message: QueuedMessage): void {
+    this.existingQueue?.complete(message)
+    // QoS 1 permits a duplicate after a crash. A durable queue instead confirms acknowledgements once they are committed.
+    if (message.qos === 1 && this.isJournaled && this.isClient)
+      this.services.journal.dequeueLazily(this.clientId, message.position)
+    else this.#forget(message.position)
+    this.pump()
+  }
+
+  #forget(position: number): void {
+    if (this.isJournaled) this.services.journal.dequeue(this.clientId, position)
+  }
+
+  /** Removes the messages below `position`, which the new owner has stored. */
+  dropQueued(position: number): void {
+    for (const message of this.existingQueue?.dropBelow(position) ?? []) this.#forget(message.position)
+  }
+
+  /**
+   * Evicts a journaled session's messages beyond the in-memory window. Skipped while migration tails are pending, because a tail's messages
+   * may have to be inserted among the evicted ones.
+   */
+  unload(): void {
+    if (this.isJournaled && this.tails.length === 0) this.existingQueue?.unload()
+  }
+
+  /**
+   * Adds a message forwarded by the previous owner, subject to the queue's limits and drop policy. If its position is taken or
+   * delivery has passed it, it gets a later one. `gap` is the start of the range reserved for this tail (`gapFor`).
+   */
+  addTail(record: QueuedRecord, gap = Infinity): void {
+    const queue = this.queue
+    if (!this.#makeRoom(queue, queuedBytes(record.publication))) return
+    const place = this.#placeFor(record.position, gap) ?? queue.nextPosition
+    this.insert(place === record.position ? record : { ...record, position: place })
+  }
+
+  /** Moves a waiting message forward to the position it has in a migration tail, if it can still be inserted earlier than it is. */
+  advance(waiting: QueuedRecord, position: number, gap: number): void {
+    const place = this.#placeFor(position, gap)
+    if (place === undefined || place >= waiting.position) return
+    this.queue.take(waiting.position)
+    if (this.isJournaled) this.services.journal.dequeue(this.clientId, waiting.position)
+    this.insert({ ...waiting, position: place })
+  }
+
+  /**
+   * Returns `position` if a message can still be inserted there. Otherwise returns an open position in the reserved range that starts at
+   * `gap` (or after it, if it is used up), or undefined if `gap` is Infinity.
+   */
+  #placeFor(position: number, gap: number): number | undefined {
+    const queue = this.queue
+    if (queue.isOpen(position)) return position
+    return gap === Infinity ? undefined : queue.openFrom(gap, endOfGap(gap))
+  }
+
+  /** Stores a message of a migration tail at its final position. */
+  protected insert(record: QueuedRecord): void {
+    this.reauthorizeBelow = Math.max(this.reauthorizeBelow, record.position + 1) // the message was authorized on another node
+    const storeSequence = this.isJournaled ? this.services.journal.enqueue(this.clientId, record) : 0
+    const { position, target, publication } = record
+    const queue = this.queue
+    // A single tail arrives in order, so none of its later messages has to be inserted among those left on disk.
+    if (this.isJournaled && target === undefined && this.tails.length <= 1 && queue.isBeyondWindow(position))
+      queue.addStored(position, queuedBytes(publication))
+    else queue.insert({ ...record, duplicate: false, storeSequence })
+  }
+
+  /** Evicts all waiting messages from memory. With `mayFree`, an empty queue is freed. */
+  protected compactQueue(mayFree: boolean): void {
+    const queue = this.existingQueue
+    if (queue === undefined || queue.isReading) return
+    if (queue.size > 0) queue.unload(0)
+    else if (mayFree) {
+      this.#nextPosition = queue.nextPosition
+      this.existingQueue = undefined
+    }
+  }
+}
