@@ -215,20 +215,20 @@ export const configSchema = z.strictObject({
         .describe(
           'policy when a client’s session is on a node that is down and cannot fail over: wait refuses the client until that node returns; fresh starts a new session after one lease TTL',
         ),
-      replicationFactor: integer(1, 2)
+      replicationFactor: integer(1, 3)
         .default(2)
         .describe(
-          'replication factor: how many nodes store session data before it is acknowledged. With 2, sessions fail over to the replica when a node is lost. Effectively 1 without etcd or without a second machine',
+          'replication factor: how many nodes store session data before it is acknowledged. With 2, sessions fail over to the replica when a node is lost; with 3, they survive the loss of two machines. Effectively 1 without etcd, and at most the number of machines',
         ),
       inSyncReplicasMin: integer(1, 2)
         .default(1)
         .describe(
-          'minimum in-sync replicas, counting the node itself. While the replica is lagging or missing, 1 continues without it and reports that; 2 delays acknowledgements',
+          'minimum in-sync replicas, counting the node itself. While no replica is in sync, 1 continues alone and reports that; 2 delays acknowledgements',
         ),
       replicaLagMsMax: integer(100, 60_000)
         .default(1000)
         .describe(
-          'replica lag after which acknowledgements stop waiting for the replica until it catches up (with inSyncReplicasMin 1)',
+          'replica lag after which acknowledgements stop waiting for a replica until it catches up, unless inSyncReplicasMin requires it',
         ),
       failoverAfterMs: integer(2000, MS_MAX)
         .default(3000)

@@ -41,10 +41,11 @@ export class LoadedCluster {
     )
   }
 
-  /** `config`: configuration sections that extend or replace the defaults set here. */
+  /** `config`: configuration sections that extend or replace the defaults set here. Brokers beyond the first three start without clients. */
   static async start(
     options: LabOptions = {},
     config: Readonly<Record<string, object>> = {},
+    brokers = 3,
   ): Promise<LoadedCluster> {
     const extra = {
       coordination,
@@ -52,7 +53,7 @@ export class LoadedCluster {
       queues: { sessionMessagesMax: 1_000_000, sessionBytesMax: 2 ** 32 },
       ...config,
     }
-    return new LoadedCluster(await ClusterLab.start(3, extra, options))
+    return new LoadedCluster(await ClusterLab.start(brokers, extra, options))
   }
 
   /** Limits all publishers together to this rate. Without a limit they publish as fast as they are acknowledged. */

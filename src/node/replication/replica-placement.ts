@@ -28,9 +28,10 @@ export function chooseHostBeside(
   const all = [otherHost, ...candidates]
   const ring = ringOf(self, all)
   const first = hostMachine(self, all, turn)
+  const second = hostMachine(first, ring, 0)
   const following = ring.map((_, step) => cyclic(ring, ring.indexOf(first) + step))
-  // Among equally good zones, prefer the host of a sole replica, then that machine's own host, then the machines that follow it.
-  const [machine] = [first, hostMachine(first, ring, turn), ...following]
+  // Among equally good zones, prefer the host of a sole replica, then its counterparts in the next two zones, then its neighbors.
+  const [machine] = [first, second, hostMachine(second, ring, 0), ...following]
     .filter(member => member !== self && member !== otherHost)
     .sort((one, other) => zoneOverlap(one, self, otherHost) - zoneOverlap(other, self, otherHost))
   return machine && workerOn(machine, self, candidates)
