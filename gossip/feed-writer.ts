@@ -10,7 +10,7 @@
 import { limits } from '../core/limits.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import type { InterestRecord, InterestRecordChange, InterestRecords } from '../core/ports/interest-records.ts'
-import { ByteWriter } from './wire/byte-writer.ts'
+import { ByteWriter } from '../core/byte-writer.ts'
 import { decodeDelta } from './wire/delta-codec.ts'
 import {
   BASE_NAME,

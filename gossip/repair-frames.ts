@@ -1,4 +1,4 @@
-import { ByteWriter } from './wire/byte-writer.ts'
+import { ByteWriter } from '../core/byte-writer.ts'
 import {
   encodePatterns,
   encodeRepairBegin,

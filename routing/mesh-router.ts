@@ -27,7 +27,7 @@ import { everyGroupBut, isEveryGroup } from './index/every-group.ts'
 import { DUPLICATE, type LocalRouter, isForQueue } from './local-router.ts'
 import { interestedIn, type IsForPart } from './interested-nodes.ts'
 import { isSame, type SharedDispatch } from './forward/shared-dispatch-log.ts'
-import { Handover } from './forward/handover.ts'
+import { CountingAcceptance } from '../core/counting-acceptance.ts'
 import { MessageIds } from './forward/message-ids.ts'
 import type { BatchSender } from './retained/batch-sender.ts'
 import { QueueOffers } from './queue-offers.ts'
@@ -336,8 +336,8 @@ export class MeshRouter implements PublishRouter {
     attempt: number,
   ): void {
     // A publisher whose QoS 2 PUBLISH is journaled (`sendAfter` is set) may retransmit it after this node restarts. Assume the same for a
-    // message from an outbox (`Handover`), because its outbox record does not store `sendAfter`.
-    const mayBeResent = (acceptance?.sendAfter ?? 0) > 0 || acceptance instanceof Handover
+    // message from an outbox (`CountingAcceptance`), because its outbox record does not store `sendAfter`.
+    const mayBeResent = (acceptance?.sendAfter ?? 0) > 0 || acceptance instanceof CountingAcceptance
     if (nodeId !== this.#shared.self) {
       this.#shared.stats.forwarded++
       this.#noteGiven(publication, target, nodeId, mayBeResent)

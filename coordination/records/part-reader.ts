@@ -3,6 +3,7 @@
  *
  * Pure. `readAll` returns undefined for malformed input, and results never reference the input buffer.
  */
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
 import { isNodeId, type NodeId } from '../../core/ids.ts'
 import type { PendingForward } from '../../core/ports/routing.ts'
 import type {
@@ -22,67 +23,23 @@ import { partKind, tailFlag } from './part-kinds.ts'
 
 const NO_IDENTIFIERS: readonly number[] = []
 
-class MalformedInput extends Error {}
-
 /** Reads values in the order a `PartWriter` wrote them. Throws on malformed input, which `readAll` catches. */
-export class PartReader {
+export class PartReader extends ByteReader {
   readonly #nowMs: number
-  readonly #bytes: Buffer
-  #at = 0
   // Messages of one session often have the same topic and publisher, so the last strings are reused.
   readonly #topic = { text: '', start: 0, end: 0 }
   readonly #publisher = { text: '', start: 0, end: 0 }
 
   constructor(bytes: Uint8Array, nowMs: number) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    super(bytes)
     this.#nowMs = nowMs
-  }
-
-  get isAtEnd(): boolean {
-    return this.#at === this.#bytes.length
-  }
-
-  /** Discards the remaining bytes. */
-  skip(): void {
-    this.#at = this.#bytes.length
-  }
-
-  byte(): number {
-    return this.#bytes.readUInt8(this.#take(1))
-  }
-
-  uint16(): number {
-    return this.#bytes.readUInt16BE(this.#take(2))
-  }
-
-  uint32(): number {
-    return this.#bytes.readUInt32BE(this.#take(4))
-  }
-
-  number(): number {
-    const value = this.#bytes.readDoubleBE(this.#take(8))
-    if (!Number.isFinite(value)) throw new MalformedInput()
-    return value
-  }
-
-  /** Reads an integer ≥ 0. */
-  count(): number {
-    const value = this.number()
-    if (!Number.isSafeInteger(value) || value < 0) throw new MalformedInput()
-    return value
-  }
-
-  text(): string {
-    const length = this.uint16()
-    const start = this.#take(length)
-    return this.#bytes.toString('utf8', start, start + length)
   }
 
   /** Like `text`, but reuses the previous string if the bytes are equal. */
   #textAs(last: { text: string; start: number; end: number }): string {
     const length = this.uint16()
-    const start = this.#take(length)
-    const bytes = this.#bytes
+    const start = this.take(length)
+    const bytes = this.buffer
     let at = 0
     if (length === last.end - last.start)
       while (at < length && bytes[start + at] === bytes[last.start + at]) at++
@@ -94,24 +51,22 @@ export class PartReader {
   }
 
   data(): Uint8Array {
-    const length = this.uint32()
-    const start = this.#take(length)
-    return Buffer.from(this.#bytes.subarray(start, start + length))
+    return Buffer.from(this.raw(this.uint32()))
   }
 
   /** Reads a session record without its fencing token, which the caller adds. */
   session(): Omit<SessionRecord, 'token' | 'departure'> & Omit<DepartureMark, 'to'> {
     const clientId = this.text()
     const expiryIntervalSeconds = this.uint32()
-    const disconnectedAtMs = this.#nowMs - this.number()
-    const departure = { nextPosition: this.count(), ...this.#restTo() }
+    const disconnectedAtMs = this.#nowMs - this.finite()
+    const departure = { nextPosition: this.integer(), ...this.#restTo() }
     const tails: TailMark[] = []
-    for (let left = this.byte(); left > 0; left--) {
+    for (let left = this.uint8(); left > 0; left--) {
       const from = this.#node()
-      const token = { epoch: this.count(), revision: this.count() }
-      const position = this.count()
+      const token = { epoch: this.integer(), revision: this.integer() }
+      const position = this.integer()
       const rest = this.#restTo()
-      const flags = this.byte()
+      const flags = this.uint8()
       const owing = this.nodes()
       tails.push({
         from,
@@ -121,15 +76,15 @@ export class PartReader {
         ...((flags & tailFlag.loose) > 0 ? { isLoose: true } : {}),
         ...((flags & tailFlag.passed) > 0 ? { isPassed: true } : {}),
         ...(owing.length > 0 ? { owing } : {}),
-        ...((flags & tailFlag.held) > 0 ? { heldAt: this.count() } : {}),
+        ...((flags & tailFlag.held) > 0 ? { heldAt: this.integer() } : {}),
       })
     }
     const floors = this.ids()
     const beyond = this.ids()
     const gaps: IngressGap[] = []
-    for (let left = this.byte(); left > 0; left--) {
+    for (let left = this.uint8(); left > 0; left--) {
       const from = this.#node()
-      gaps.push({ from, incarnation: this.count(), above: this.count(), upTo: this.count() })
+      gaps.push({ from, incarnation: this.integer(), above: this.integer(), upTo: this.integer() })
     }
     const hadWills = this.ids()
     return {
@@ -147,42 +102,32 @@ export class PartReader {
 
   /** Reads the identity that may follow a session record. */
   identity(): StoredIdentity {
-    if (this.#bytes[this.#at] !== partKind.identity) return {}
-    this.byte()
-    const username = this.#longText()
-    const rules = this.#longText()
+    if (this.buffer[this.at] !== partKind.identity) return {}
+    this.uint8()
+    const username = this.text(4)
+    const rules = this.text(4)
     return rules === '' ? { username } : { grant: { username, rules } }
   }
 
-  #longText(): string {
-    const length = this.uint32()
-    const start = this.#take(length)
-    return this.#bytes.toString('utf8', start, start + length)
-  }
-
   ids(): MessageId[] {
-    const ids: MessageId[] = []
-    for (let left = this.uint16(); left > 0; left--) ids.push(this.#id())
-    return ids
+    return this.list(() => this.#id(), this.uint16())
   }
 
   nodes(): NodeId[] {
-    const nodes: NodeId[] = []
-    for (let left = this.uint16(); left > 0; left--) nodes.push(this.#node())
-    return nodes
+    return this.list(() => this.#node(), this.uint16())
   }
 
   part(): SessionPart {
-    const kind = this.byte()
+    const kind = this.uint8()
     switch (kind) {
       case partKind.subscription:
         return { type: 'subscription', subscription: this.#subscription() }
       case partKind.message:
         return { type: 'entry', ...this.#message() }
       case partKind.released:
-        return { type: 'entry', entry: { position: this.count(), isReleased: true }, wasSent: true }
+        return { type: 'entry', entry: { position: this.integer(), isReleased: true }, wasSent: true }
       case partKind.received:
-        return { type: 'received', packetId: this.uint16(), id: this.byte() === 0 ? undefined : this.#id() }
+        return { type: 'received', packetId: this.uint16(), id: this.uint8() === 0 ? undefined : this.#id() }
       case partKind.will:
         return { type: 'will', will: this.#will() }
       case partKind.known:
@@ -190,18 +135,18 @@ export class PartReader {
       case partKind.debt:
         return { type: 'debt', debt: this.#debt() }
       default:
-        throw new MalformedInput()
+        return malformed()
     }
   }
 
   message(): QueuedRecord {
-    if (this.byte() !== partKind.message) throw new MalformedInput()
+    if (this.uint8() !== partKind.message) malformed()
     return this.#message().entry
   }
 
   #message(): { readonly entry: QueuedRecord; readonly wasSent: boolean } {
-    const flags = this.byte()
-    const position = this.count()
+    const flags = this.uint8()
+    const position = this.integer()
     const count = this.uint16()
     const subscriptionIdentifiers =
       count === 0 ? NO_IDENTIFIERS : Array.from({ length: count }, () => this.uint32())
@@ -218,7 +163,7 @@ export class PartReader {
   }
 
   #subscription(): SubscriptionRecord {
-    const flags = this.byte()
+    const flags = this.uint8()
     const identifier = this.uint32()
     return {
       filter: this.text(),
@@ -226,24 +171,24 @@ export class PartReader {
       noLocal: (flags & 4) !== 0,
       retainAsPublished: (flags & 8) !== 0,
       subscriptionIdentifier: (flags & 16) === 0 ? undefined : identifier,
-      ...((flags & 32) === 0 ? {} : { fromPosition: this.count() }),
+      ...((flags & 32) === 0 ? {} : { fromPosition: this.integer() }),
     }
   }
 
   #node(): NodeId {
     const nodeId = this.text()
-    if (!isNodeId(nodeId)) throw new MalformedInput()
+    if (!isNodeId(nodeId)) malformed()
     return nodeId
   }
 
   #debt(): PendingForward {
     const nodeId = this.#node()
-    const expiresAtMs = this.byte() === 0 ? undefined : this.#nowMs + this.number()
+    const expiresAtMs = this.uint8() === 0 ? undefined : this.#nowMs + this.finite()
     return { nodeId, expiresAtMs, frame: this.data() }
   }
 
   #will(): WillRecord {
-    const flags = this.byte()
+    const flags = this.uint8()
     const messageExpirySeconds = this.uint32()
     const delaySeconds = this.uint32()
     const publication = this.#publication()
@@ -251,8 +196,8 @@ export class PartReader {
   }
 
   #publication(): Publication {
-    const flags = this.byte()
-    const expiresAtMs = (flags & 16) === 0 ? undefined : this.#nowMs + this.number()
+    const flags = this.uint8()
+    const expiresAtMs = (flags & 16) === 0 ? undefined : this.#nowMs + this.finite()
     const id = (flags & 32) === 0 ? undefined : this.#id()
     const topic = this.#textAs(this.#topic)
     const publisher = this.#textAs(this.#publisher)
@@ -272,36 +217,22 @@ export class PartReader {
   }
 
   #restTo(): { readonly restTo?: number } {
-    const restTo = this.count()
+    const restTo = this.integer()
     return restTo === 0 ? {} : { restTo }
   }
 
   #id(): MessageId {
-    return { incarnation: this.count(), number: this.count() }
-  }
-
-  #take(byteCount: number): number {
-    const start = this.#at
-    if (start + byteCount > this.#bytes.length) throw new MalformedInput()
-    this.#at += byteCount
-    return start
+    return { incarnation: this.integer(), number: this.integer() }
   }
 }
 
 /** Returns the result of `read`, or undefined if the bytes are malformed or not fully consumed. */
 export function readAll<T>(bytes: Uint8Array, nowMs: number, read: (reader: PartReader) => T): T | undefined {
-  const reader = new PartReader(bytes, nowMs)
-  try {
-    const result = read(reader)
-    return reader.isAtEnd ? result : undefined
-  } catch (error) {
-    if (error instanceof MalformedInput) return undefined
-    throw error
-  }
+  return new PartReader(bytes, nowMs).readAll(read)
 }
 
 function qosOf(flags: number): QoS {
   const qos = flags & 3
-  if (qos === 3) throw new MalformedInput()
+  if (qos === 3) malformed()
   return qos as QoS
 }

@@ -114,12 +114,12 @@ export class TransferClaimant {
 
   #onSnapshot(from: PeerAddress, bytes: Uint8Array): boolean | 'asked' {
     const verdict = readAll(bytes, this.#timeline.now(), reader => {
-      const id = reader.count()
+      const id = reader.integer()
       const index = reader.uint32()
-      const isLast = reader.byte() === 1
+      const isLast = reader.uint8() === 1
       const pending = this.#requests.get(id)
       if (pending?.nodeId !== from.nodeId) {
-        reader.skip() // the request was abandoned
+        reader.rest() // the request was abandoned
         return true
       }
       if (index !== pending.nextFrame++) return false

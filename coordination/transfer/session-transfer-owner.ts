@@ -212,10 +212,10 @@ export class TransferOwner {
 
   #beginFrame({ writer, requestId, frames }: Migration): void {
     writer.clear(this.#timeline.now()) // remaining expiry is counted from when the frame is built
-    writer.byte(SNAPSHOT_BYTE)
-    writer.number(requestId)
+    writer.uint8(SNAPSHOT_BYTE)
+    writer.double(requestId)
     writer.uint32(frames)
-    writer.byte(0)
+    writer.uint8(0)
   }
 
   /** Sends snapshot frames until the link's send queue is full, `FRAMES_PER_TURN` are sent, or the snapshot ends. */
@@ -223,8 +223,8 @@ export class TransferOwner {
     for (let sent = 0; sent < FRAMES_PER_TURN; sent++) {
       if (this.#migrations.get(move.clientId) !== move || move.phase !== 'sending') return
       const isLast = move.isBlocked ? move.parts === undefined : this.#fillFrame(move)
-      if (isLast) move.writer.setByte(LAST_FLAG_AT, 1)
-      move.isBlocked = !this.#channel.sendBytes(move.to, move.writer.bytes)
+      if (isLast) move.writer.patch(LAST_FLAG_AT, 1, 1)
+      move.isBlocked = !this.#channel.sendBytes(move.to, move.writer.bytes())
       if (move.isBlocked) {
         if (!this.#transport.isUp(move.to)) this.#resolve(move)
         return // otherwise `#onDrain` resumes sending

@@ -151,20 +151,20 @@ export class TransferTail implements WaitingTail {
     const { timeline, channel } = this.#ports
     const writer = this.#writer
     writer.clear(timeline.now())
-    writer.byte(TAIL_BYTE)
-    writer.byte(0)
-    writer.number(token.epoch)
-    writer.number(token.revision)
+    writer.uint8(TAIL_BYTE)
+    writer.uint8(0)
+    writer.double(token.epoch)
+    writer.double(token.revision)
     writer.text(clientId)
     writer.ids(this.#phase === 'ending' ? (this.#floors ?? []) : [])
     writer.nodes(this.#owing ?? [])
     for (const message of messages) writer.message(message, false)
     if (isAll && this.#phase === 'caught-up') {
-      writer.setByte(1, 1)
+      writer.patch(1, 1, 1)
       this.#owingSent = this.#owing
     }
-    if (isAll && this.#phase === 'ending') writer.setByte(1, 2)
-    channel.sendBytes(this.#to, writer.bytes)
+    if (isAll && this.#phase === 'ending') writer.patch(1, 2, 1)
+    channel.sendBytes(this.#to, writer.bytes())
     this.#scheduleRun(ANSWER_MS)
   }
 

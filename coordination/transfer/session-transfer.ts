@@ -180,8 +180,8 @@ export class SessionTransfer {
 
   #onTail(from: PeerAddress, bytes: Uint8Array): boolean {
     const read = readAll(bytes, this.#context.timeline.now(), reader => {
-      const end = tailEnds[reader.byte()]
-      const token = { epoch: reader.count(), revision: reader.count() }
+      const end = tailEnds[reader.uint8()]
+      const token = { epoch: reader.integer(), revision: reader.integer() }
       const clientId = reader.text()
       const floors = reader.ids()
       const owing = reader.nodes()

@@ -1,8 +1,8 @@
 import { limits } from '../../core/limits.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
-import { ByteReader } from './byte-reader.ts'
-import { ByteWriter } from './byte-writer.ts'
+import { ByteReader } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodePatterns, encodePattern, patternBytesMax } from './pattern-codec.ts'
 import type { Pattern } from './pattern-codec.ts'
 
@@ -23,21 +23,18 @@ export class ExactChanges {
   }
 
   added(low: number, high: number): void {
-    this.#put(0, low, high)
+    this.#writer.uint8(0).uint32(low).uint32(high)
   }
 
   removed(low: number, high: number, fallen: number): void {
-    this.#put(REMOVAL | fallen, low, high)
+    this.#writer
+      .uint8(REMOVAL | fallen)
+      .uint32(low)
+      .uint32(high)
   }
 
   bytes(from: number, to: number): Uint8Array {
     return this.#writer.bytes().subarray(from * EXACT_CHANGE_BYTES, to * EXACT_CHANGE_BYTES)
-  }
-
-  #put(operation: number, low: number, high: number): void {
-    this.#writer.uint8(operation)
-    this.#writer.uint32(low)
-    this.#writer.uint32(high)
   }
 }
 
@@ -89,7 +86,7 @@ export function encodeDeltas(
     writer.uint8(DELTA_TYPE)
     writer.uint64(delta.incarnation)
     writer.uint64(delta.firstSequence + exactAt + patternAt)
-    writer.shortText(delta.nodeId)
+    writer.text(delta.nodeId, 1)
     writer.uint32(delta.generation)
     // The counts of hashed-filter changes and of patterns take four bytes each.
     const room = limits.gossipMessageBytesMax - writer.length - 8
@@ -115,7 +112,7 @@ export function encodeDeltas(
       }
       patternAt++
     }
-    writer.patchUint32(countAt, patternAt - first)
+    writer.patch(countAt, patternAt - first, 4)
     messages.push(writer.bytes())
   }
   return messages
@@ -124,16 +121,18 @@ export function encodeDeltas(
 /** Undefined when the message is not a well-formed delta. */
 export function decodeDelta(message: Uint8Array): InterestDelta | undefined {
   if (message.length > limits.gossipMessageBytesMax) return undefined
-  const reader = new ByteReader(message)
+  return new ByteReader(message).readAll(readDelta)
+}
+
+function readDelta(reader: ByteReader): InterestDelta | undefined {
   if (reader.uint8() !== INTEREST_WIRE_VERSION || reader.uint8() !== DELTA_TYPE) return undefined
   const incarnation = reader.uint64()
   const firstSequence = reader.uint64()
-  const nodeId = reader.shortText()
+  const nodeId = reader.text(1)
   const generation = reader.uint32()
   const exactCount = reader.uint32()
   const exact = reader.raw(exactCount * EXACT_CHANGE_BYTES)
   const patterns = decodePatterns(reader)
-  if (reader.failed || patterns === undefined || reader.remaining > 0) return undefined
   const count = exactCount + patterns.length
   if (incarnation < 1 || firstSequence < 1 || generation < 1 || count < 1) return undefined
   const lastSequence = firstSequence + count - 1

@@ -1,7 +1,7 @@
 import { limits } from '../../core/limits.ts'
 import type { InterestRecord } from '../../core/ports/interest-records.ts'
-import { ByteReader } from './byte-reader.ts'
-import { ByteWriter } from './byte-writer.ts'
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodeDelta } from './delta-codec.ts'
 import type { InterestDelta } from './delta-codec.ts'
 import { decodeInterestFrame, encodeDigest } from './interest-frame-codec.ts'
@@ -76,38 +76,27 @@ export function joinRecords(
 /** Encodes a log value: length-prefixed delta messages. */
 export function encodeLog(messages: readonly Uint8Array[]): Uint8Array {
   const writer = new ByteWriter()
-  for (const message of messages) {
-    writer.uint32(message.length)
-    writer.raw(message)
-  }
+  for (const message of messages) writer.uint32(message.length).raw(message)
   return writer.bytes()
 }
 
 export function decodeLog(value: Uint8Array): readonly InterestDelta[] | undefined {
-  const reader = new ByteReader(value)
-  const deltas: InterestDelta[] = []
-  while (reader.remaining > 0 && !reader.failed) {
-    const delta = decodeDelta(reader.raw(reader.uint32()))
-    if (delta === undefined) return undefined
-    deltas.push(delta)
-  }
-  return reader.failed ? undefined : deltas
+  return new ByteReader(value).readAll(reader =>
+    reader.list(() => decodeDelta(reader.raw(reader.uint32())) ?? malformed()),
+  )
 }
 
 export function encodeBase({ summary, patternSet, patternValues }: FeedBase): Uint8Array {
-  const writer = new ByteWriter()
-  writer.uint32(patternSet)
-  writer.uint32(patternValues)
-  writer.raw(encodeDigest(summary))
-  return writer.bytes()
+  return new ByteWriter().uint32(patternSet).uint32(patternValues).raw(encodeDigest(summary)).bytes()
 }
 
 export function decodeBase(value: Uint8Array): FeedBase | undefined {
-  const reader = new ByteReader(value)
-  const patternSet = reader.uint32()
-  const patternValues = reader.uint32()
-  const frame = decodeInterestFrame(reader.raw(reader.remaining))
-  return frame?.type === 'digest' ? { summary: frame, patternSet, patternValues } : undefined
+  return new ByteReader(value).readAll(reader => {
+    const patternSet = reader.uint32()
+    const patternValues = reader.uint32()
+    const frame = decodeInterestFrame(reader.rest())
+    return frame?.type === 'digest' ? { summary: frame, patternSet, patternValues } : undefined
+  })
 }
 
 function concat(parts: readonly Uint8Array[]): Uint8Array {

@@ -1,7 +1,7 @@
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import { BLOOM_BITS_MAX, BLOOM_BITS_MIN, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
-import { ByteReader } from './byte-reader.ts'
-import { ByteWriter } from './byte-writer.ts'
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 import { decodeDelta, INTEREST_WIRE_VERSION } from './delta-codec.ts'
 import type { InterestDelta } from './delta-codec.ts'
 import { decodePatterns, encodePattern } from './pattern-codec.ts'
@@ -143,7 +143,7 @@ export function encodeSegments(
   while (next < segments.length && writer.length + SEGMENT_BYTES_MAX <= PART_BYTES_MAX) {
     encodeSegment(writer, segments[next++] as Segment)
   }
-  writer.patchUint32(countAt, next - from)
+  writer.patch(countAt, next - from, 4)
   return { frame: writer.bytes(), next }
 }
 
@@ -158,30 +158,22 @@ export function encodePatterns(
   let next = from
   while (next < patterns.length && writer.length < PART_BYTES_MAX)
     encodePattern(writer, patterns[next++] as Pattern)
-  writer.patchUint32(countAt, next - from)
+  writer.patch(countAt, next - from, 4)
   return { frame: writer.bytes(), next }
 }
 
 export function encodeApplied(incarnation: Incarnation, sequence: number): Uint8Array {
-  const writer = begin('applied')
-  writer.uint64(incarnation)
-  writer.uint64(sequence)
-  return writer.bytes()
+  return begin('applied').uint64(incarnation).uint64(sequence).bytes()
 }
 
 /** Wraps a delta message for sending over a link instead of by gossip. */
 export function encodeStreamedDelta(message: Uint8Array): Uint8Array {
-  const writer = begin('delta')
-  writer.raw(message)
-  return writer.bytes()
+  return begin('delta').raw(message).bytes()
 }
 
 /** Builds an `about` frame from an encoded `RepairFrame` that concerns the offline node `nodeId`. */
 export function encodeAbout(nodeId: NodeId, frame: Uint8Array): Uint8Array {
-  const writer = begin('about')
-  writer.shortText(nodeId)
-  writer.raw(frame)
-  return writer.bytes()
+  return begin('about').text(nodeId, 1).raw(frame).bytes()
 }
 
 /** Returns undefined if the frame is malformed or its type is not allowed inside an `about` frame. */
@@ -193,47 +185,38 @@ export function decodeRepairFrame(bytes: Uint8Array): RepairFrame | undefined {
 
 /** Undefined when the frame is not well formed. */
 export function decodeInterestFrame(frame: Uint8Array): InterestFrame | undefined {
-  const reader = new ByteReader(frame)
-  if (reader.uint8() !== INTEREST_WIRE_VERSION) return undefined
-  const decoded = decodeBody(reader, reader.uint8())
-  return reader.failed || reader.remaining > 0 ? undefined : decoded
+  return new ByteReader(frame).readAll(decodeBody)
 }
 
-function decodeBody(reader: ByteReader, type: number): InterestFrame | undefined {
-  switch (type) {
-    case typeBytes.digest: {
-      const summary = readSummary(reader)
-      return summary && { type: 'digest', ...summary }
-    }
+function decodeBody(reader: ByteReader): InterestFrame | undefined {
+  if (reader.uint8() !== INTEREST_WIRE_VERSION) return undefined
+  switch (reader.uint8()) {
+    case typeBytes.digest:
+      return { type: 'digest', ...readSummary(reader) }
     case typeBytes.pull:
       return decodePull(reader)
     case typeBytes['repair-begin']: {
       const summary = readSummary(reader)
       const segments = reader.uint32()
       const patterns = reader.uint8()
-      if (summary === undefined || patterns > 1 || segments > 2 ** (summary.bits - SEGMENT_BITS))
-        return undefined
+      if (patterns > 1 || segments > 2 ** (summary.bits - SEGMENT_BITS)) return undefined
       return { type: 'repair-begin', ...summary, segments, hasPatterns: patterns === 1 }
     }
-    case typeBytes.segments: {
-      const segments = decodeSegments(reader)
-      return segments && { type: 'segments', segments }
-    }
-    case typeBytes.patterns: {
-      const patterns = decodePatterns(reader)
-      return patterns && { type: 'patterns', patterns }
-    }
+    case typeBytes.segments:
+      return { type: 'segments', segments: decodeSegments(reader) }
+    case typeBytes.patterns:
+      return { type: 'patterns', patterns: decodePatterns(reader) }
     case typeBytes['repair-end']:
       return { type: 'repair-end' }
     case typeBytes.applied:
       return { type: 'applied', incarnation: reader.uint64(), sequence: reader.uint64() }
     case typeBytes.delta: {
-      const delta = decodeDelta(reader.raw(reader.remaining))
+      const delta = decodeDelta(reader.rest())
       return delta && { type: 'delta', delta }
     }
     case typeBytes.about: {
-      const nodeId = reader.shortText()
-      const frame = decodeRepairFrame(reader.raw(reader.remaining))
+      const nodeId = reader.text(1)
+      const frame = decodeRepairFrame(reader.rest())
       return frame && nodeId !== '' ? { type: 'about', nodeId, frame } : undefined
     }
     default:
@@ -246,13 +229,13 @@ function decodePull(reader: ByteReader): InterestFrame | undefined {
   const patternCount = reader.uint32()
   const patternChecksum = reader.uint32()
   const segments = reader.uint32()
-  if (segments * 4 !== reader.remaining || segments > 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)) return undefined
+  if (segments > 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)) return undefined
   const checksums = new Uint32Array(segments)
   for (let i = 0; i < segments; i++) checksums[i] = reader.uint32()
   return { type: 'pull', generation, patternCount, patternChecksum, checksums }
 }
 
-function readSummary(reader: ByteReader): InterestSummary | undefined {
+function readSummary(reader: ByteReader): InterestSummary {
   const summary = {
     incarnation: reader.uint64(),
     sequence: reader.uint64(),
@@ -264,5 +247,5 @@ function readSummary(reader: ByteReader): InterestSummary | undefined {
     patternChecksum: reader.uint32(),
   }
   const { generation, bits } = summary
-  return generation < 1 || bits < BLOOM_BITS_MIN || bits > BLOOM_BITS_MAX ? undefined : summary
+  return generation < 1 || bits < BLOOM_BITS_MIN || bits > BLOOM_BITS_MAX ? malformed() : summary
 }

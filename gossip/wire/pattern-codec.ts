@@ -1,7 +1,7 @@
 import type { LocalGroup } from '../../core/ports/routing.ts'
 import { announcedMembers, offlineFilter } from '../../core/shared-members.ts'
-import type { ByteReader } from './byte-reader.ts'
-import type { ByteWriter } from './byte-writer.ts'
+import { type ByteReader, malformed } from '../../core/byte-reader.ts'
+import type { ByteWriter } from '../../core/byte-writer.ts'
 
 /** A wildcard filter, wildcard summary, shared subscription or queue partition filter, with its number of members on one node. */
 export interface Pattern {
@@ -36,16 +36,13 @@ export function encodePattern(writer: ByteWriter, { group, filter, members }: Pa
   writer.text(filter)
 }
 
-/** Decodes a count-prefixed list. Returns undefined for an invalid pattern; truncation sets `reader.failed`. */
-export function decodePatterns(reader: ByteReader): readonly Pattern[] | undefined {
-  const count = reader.uint32()
-  const patterns: Pattern[] = []
-  for (let i = 0; i < count && !reader.failed; i++) {
+/** Decodes a count-prefixed list. */
+export function decodePatterns(reader: ByteReader): readonly Pattern[] {
+  return reader.list(() => {
     const members = reader.uint32()
     const group = reader.text()
     const filter = reader.text()
-    if (filter === '' || group.includes('/') || (group === '' && members > 1)) return undefined
-    patterns.push({ group, filter, members })
-  }
-  return patterns
+    if (filter === '' || group.includes('/') || (group === '' && members > 1)) malformed()
+    return { group, filter, members }
+  }, reader.uint32())
 }

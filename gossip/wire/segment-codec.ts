@@ -1,6 +1,6 @@
 import { BLOOM_BITS_MAX, SEGMENT_BITS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
-import type { ByteReader } from './byte-reader.ts'
-import type { ByteWriter } from './byte-writer.ts'
+import { type ByteReader, malformed } from '../../core/byte-reader.ts'
+import type { ByteWriter } from '../../core/byte-writer.ts'
 
 const SEGMENT_WORDS = SEGMENT_POSITIONS / 32
 const SEGMENTS_MAX = 2 ** (BLOOM_BITS_MAX - SEGMENT_BITS)
@@ -36,25 +36,25 @@ export function encodeSegment(writer: ByteWriter, { index, words }: Segment): vo
   }
 }
 
-/** Decodes a count-prefixed list. Returns undefined for a malformed segment; truncation sets `reader.failed`. */
-export function decodeSegments(reader: ByteReader): readonly Segment[] | undefined {
+/** Decodes a count-prefixed list. */
+export function decodeSegments(reader: ByteReader): readonly Segment[] {
   const count = reader.uint32()
-  if (count > SEGMENTS_MAX) return undefined
+  if (count > SEGMENTS_MAX) malformed()
   const segments: Segment[] = []
-  for (let i = 0; i < count && !reader.failed; i++) {
+  for (let i = 0; i < count; i++) {
     const index = reader.uint32()
     const form = reader.uint8()
     const words = new Uint32Array(SEGMENT_WORDS)
     if (form === AS_POSITIONS) {
-      for (let left = reader.uint16(); left > 0 && !reader.failed; left--) {
+      for (let left = reader.uint16(); left > 0; left--) {
         const position = reader.uint16()
-        if (position >= SEGMENT_POSITIONS) return undefined
+        if (position >= SEGMENT_POSITIONS) malformed()
         words[position >>> 5] = (words[position >>> 5] as number) | (1 << (position & 31))
       }
     } else if (form === AS_BITMAP) {
-      for (let j = 0; j < SEGMENT_WORDS && !reader.failed; j++) words[j] = reader.uint32()
+      for (let j = 0; j < SEGMENT_WORDS; j++) words[j] = reader.uint32()
     } else {
-      return undefined
+      malformed()
     }
     segments.push({ index, words })
   }

@@ -6,7 +6,7 @@
  */
 import type { ClientId } from '../../core/ids.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
-import type { Handover } from './handover.ts'
+import type { CountingAcceptance } from '../../core/counting-acceptance.ts'
 
 export interface OutgoingForward {
   /** Changes only when a queue offer is resent (`isResendDue`). */
@@ -29,7 +29,7 @@ export interface OutgoingForward {
   /** True for a queue offer that the peer refused after it had become an ordinary forward. Its ACCEPT does not release it. */
   isResendDue?: boolean
   /** For a refused entry in the outbox: the redispatch that must complete before its outbox record is deleted. */
-  handover?: Handover
+  handover?: CountingAcceptance
   /** Number of earlier dispatch attempts; always 0 for an entry from `addStored`. */
   readonly attempt: number
   /** The publishing client; empty if there is none or it is unknown, and for shared subscriptions, which are unordered. */

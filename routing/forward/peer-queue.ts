@@ -20,7 +20,7 @@ import type { Timeline } from '../../core/timeline.ts'
 import { isQueueOffer } from '../queue-offers.ts'
 import { isForGroup, withoutTarget } from '../wire/forward-codec.ts'
 import type { ForwarderStats } from './forwarder-stats.ts'
-import { Handover } from './handover.ts'
+import { CountingAcceptance } from '../../core/counting-acceptance.ts'
 import type { LatencyHistogram } from '../../core/latency-histogram.ts'
 import type { Outbox } from './outbox.ts'
 import { OutgoingForwards, type OutgoingForward } from './outgoing-forwards.ts'
@@ -217,7 +217,8 @@ export class PeerQueue {
     const { frame, expiresAtMs, acceptance, attempt, publisher } = entry
     entry.acceptance = undefined
     // Keep the outbox record until the redispatch completes, because a crash could otherwise lose the message.
-    if (entry.position > 0) entry.handover = new Handover()
+    // The outbox record stays until the redispatch has settled. The redispatch's journal writes precede its deletion, so they commit first.
+    if (entry.position > 0) entry.handover = new CountingAcceptance()
     return { frame, expiresAtMs, acceptance: entry.handover ?? acceptance, attempt, publisher }
   }
 

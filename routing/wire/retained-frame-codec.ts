@@ -1,7 +1,8 @@
 /** Encodes and decodes the frames of the "retained" channel (WIRE.md). Input is untrusted: every length is checked. */
+import { ByteReader, malformed } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 import type { RetainedStamp } from '../../core/publication.ts'
 import { decodeCoverage, encodeCoverage, type RetainedCoverage } from '../../core/retained-coverage.ts'
-import { decodeText } from './forward-codec.ts'
 
 const VERSION = 1
 const kind = {
@@ -9,6 +10,9 @@ const kind = {
   ...{ large: 8, fetch: 9, payload: 10, offer: 11, held: 12, coverage: 13 },
   ...{ batch: 14, batchAck: 15, compare: 16, checksums: 17, list: 18, rest: 19, scan: 20, page: 21 },
 } as const
+const typeOfKind = new Map<number, RetainedFrame['type']>(
+  Object.entries(kind).map(([type, byte]) => [byte, type as keyof typeof kind]),
+)
 
 export const markStep = { listedAll: 1, listedSome: 2, areYouDone: 3, done: 4 } as const
 
@@ -74,331 +78,148 @@ export type RetainedFrame =
   | { readonly type: 'offer' | 'held'; readonly versions: readonly RetainedVersion[] }
 
 export function encodeRetainedFrame(frame: RetainedFrame): Uint8Array {
-  switch (frame.type) {
-    case 'digest': {
-      const [bytes, view] = begin(kind.digest, frame.settled === undefined ? 16 : 24)
-      view.setUint32(2, frame.checksum)
-      view.setUint32(6, frame.count)
-      view.setFloat64(10, frame.wallMs)
-      if (frame.settled === undefined) return bytes
-      view.setUint32(18, frame.settled.second)
-      view.setUint32(22, frame.settled.checksum)
-      return bytes
-    }
-    case 'batch': {
-      const [bytes, view] = encodeEntries(kind.batch, 9, frame.entries)
-      view.setFloat64(2, frame.time)
-      view.setUint8(10, frame.isLast ? 1 : 0)
-      return bytes
-    }
-    case 'batchAck': {
-      const [bytes, view] = begin(kind.batchAck, 8)
-      view.setFloat64(2, frame.time)
-      return bytes
-    }
-    case 'compare':
-      return encodeWords(kind.compare, [frame.pass, frame.second])
-    case 'checksums':
-      return encodeWords(kind.checksums, [frame.pass, ...frame.checksums])
-    case 'list': {
-      const [bytes, view] = encodeTopics(kind.list, 10, frame.topics)
-      view.setUint16(2, frame.bucket)
-      view.setFloat64(4, frame.sinceMs)
-      return bytes
-    }
-    case 'rest':
-      return encodeWords(kind.rest, [frame.bucket, frame.checksum])
-    case 'scan': {
-      const [bytes, view] = encodeTopics(kind.scan, 4, [frame.after])
-      view.setUint32(2, frame.pass)
-      return bytes
-    }
-    case 'page': {
-      const [bytes, view] = encodeEntries(kind.page, 4, frame.entries)
-      view.setUint32(2, frame.pass)
-      return bytes
-    }
-    case 'coverage': {
-      const body = encodeCoverage(frame.coverage)
-      const [bytes] = begin(kind.coverage, body.length)
-      bytes.set(body, 2)
-      return bytes
-    }
-    case 'buckets':
-      return encodeWords(kind.buckets, [...frame.checksums])
-    case 'have': {
-      const [bytes, view] = encodeVersions(kind.have, 3, frame.versions, 0)
-      view.setUint16(2, frame.bucket)
-      view.setUint8(4, frame.isLast ? 1 : 0)
-      return bytes
-    }
-    case 'want':
-      return encodeTopics(kind.want, 0, frame.topics)[0]
-    case 'entry': {
-      const [bytes] = begin(kind.entry, frame.publish.length)
-      bytes.set(frame.publish, 2)
-      return bytes
-    }
-    case 'mark': {
-      const [bytes, view] = begin(kind.mark, 1)
-      view.setUint8(2, frame.step)
-      return bytes
-    }
-    case 'clock': {
-      const [bytes, view] = begin(kind.clock, 8)
-      view.setFloat64(2, frame.aheadMs)
-      return bytes
-    }
-    case 'large': {
-      const [bytes, view] = begin(kind.large, 4 + frame.publish.length)
-      view.setUint32(2, frame.payloadBytes)
-      bytes.set(frame.publish, 6)
-      return bytes
-    }
-    case 'payload': {
-      const { payload } = frame
-      const [bytes, view] = encodeVersions(kind.payload, 1, [frame], payload?.length ?? 0)
-      view.setUint8(2, payload === undefined ? 0 : 1)
-      if (payload !== undefined) bytes.set(payload, bytes.length - payload.length)
-      return bytes
-    }
-    case 'fetch':
-      return encodeVersions(kind.fetch, 0, [frame], 0)[0]
-    case 'offer':
-    case 'held':
-      return encodeVersions(kind[frame.type], 0, frame.versions, 0)[0]
-  }
+  return writeBody(new ByteWriter().uint8(VERSION).uint8(kind[frame.type]), frame).bytes()
 }
 
 /** Returns undefined if the frame is malformed; the caller validates `publish`. `publish` and `payload` are views into `bytes`. */
 export function decodeRetainedFrame(bytes: Uint8Array): RetainedFrame | undefined {
-  if (bytes.length < 2 || bytes[0] !== VERSION) return undefined
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  const bodyBytes = bytes.length - 2
-  switch (bytes[1]) {
-    case kind.digest:
-      if (bodyBytes !== 16 && bodyBytes !== 24) return undefined
+  return new ByteReader(bytes).readAll(readFrame)
+}
+
+function writeBody(writer: ByteWriter, frame: RetainedFrame): ByteWriter {
+  switch (frame.type) {
+    case 'digest':
+      writer.uint32(frame.checksum).uint32(frame.count).double(frame.wallMs)
+      return frame.settled ? writer.uint32(frame.settled.second).uint32(frame.settled.checksum) : writer
+    case 'batch':
+      return writeEntries(writer.double(frame.time).uint8(Number(frame.isLast)), frame.entries)
+    case 'batchAck':
+      return writer.double(frame.time)
+    case 'compare':
+      return writer.uint32(frame.pass).uint32(frame.second)
+    case 'checksums':
+      return writer.uint32(frame.pass).list(frame.checksums, writeWord)
+    case 'list':
+      return writer.uint16(frame.bucket).double(frame.sinceMs).list(frame.topics, writeTopic)
+    case 'rest':
+      return writer.uint32(frame.bucket).uint32(frame.checksum)
+    case 'scan':
+      return writer.uint32(frame.pass).text(frame.after)
+    case 'page':
+      return writeEntries(writer.uint32(frame.pass), frame.entries)
+    case 'coverage':
+      return writer.raw(encodeCoverage(frame.coverage))
+    case 'buckets':
+      return writer.list(frame.checksums, writeWord)
+    case 'have':
+      return writer.uint16(frame.bucket).uint8(Number(frame.isLast)).list(frame.versions, writeVersion)
+    case 'want':
+      return writer.list(frame.topics, writeTopic)
+    case 'entry':
+      return writer.raw(frame.publish)
+    case 'mark':
+      return writer.uint8(frame.step)
+    case 'clock':
+      return writer.double(frame.aheadMs)
+    case 'large':
+      return writer.uint32(frame.payloadBytes).raw(frame.publish)
+    case 'payload':
+      writeVersion(writer.uint8(frame.payload ? 1 : 0), frame)
+      return frame.payload ? writer.raw(frame.payload) : writer
+    case 'fetch':
+      return writeVersion(writer, frame)
+    case 'offer':
+    case 'held':
+      return writer.list(frame.versions, writeVersion)
+  }
+}
+
+function readFrame(reader: ByteReader): RetainedFrame | undefined {
+  if (reader.uint8() !== VERSION) return undefined
+  const type = typeOfKind.get(reader.uint8())
+  switch (type) {
+    case 'digest':
       return {
-        type: 'digest',
-        checksum: view.getUint32(2),
-        count: view.getUint32(6),
-        wallMs: view.getFloat64(10),
-        settled: bodyBytes === 16 ? undefined : { second: view.getUint32(18), checksum: view.getUint32(22) },
+        type,
+        checksum: reader.uint32(),
+        count: reader.uint32(),
+        wallMs: reader.double(),
+        settled: reader.isAtEnd ? undefined : { second: reader.uint32(), checksum: reader.uint32() },
       }
-    case kind.batch: {
-      const entries = readEntries(bytes, view, 11)
-      if (entries === undefined || !Number.isSafeInteger(view.getFloat64(2))) return undefined
-      return { type: 'batch', time: view.getFloat64(2), isLast: view.getUint8(10) === 1, entries }
+    case 'batch':
+      return { type, time: readSigned(reader), isLast: reader.uint8() === 1, entries: reader.list(readEntry) }
+    case 'batchAck':
+      return { type, time: readSigned(reader) }
+    case 'compare':
+      return { type, pass: reader.uint32(), second: reader.uint32() }
+    case 'checksums':
+      return { type, pass: reader.uint32(), checksums: readWords(reader) }
+    case 'list':
+      return { type, bucket: reader.uint16(), sinceMs: reader.double(), topics: reader.list(readTopic) }
+    case 'rest':
+      return { type, bucket: reader.uint32(), checksum: reader.uint32() }
+    case 'scan':
+      return { type, pass: reader.uint32(), after: reader.text() }
+    case 'page':
+      return { type, pass: reader.uint32(), entries: reader.list(readEntry) }
+    case 'coverage':
+      return { type, coverage: decodeCoverage(reader.rest()) ?? malformed() }
+    case 'buckets':
+      return { type, checksums: readWords(reader) }
+    case 'have':
+      return {
+        type,
+        bucket: reader.uint16(),
+        isLast: reader.uint8() === 1,
+        versions: reader.list(readVersion),
+      }
+    case 'want':
+      return { type, topics: reader.list(readTopic) }
+    case 'entry':
+      return { type, publish: reader.rest() }
+    case 'mark':
+      return { type, step: reader.uint8() }
+    case 'clock':
+      return { type, aheadMs: reader.double() }
+    case 'large':
+      return { type, payloadBytes: reader.uint32(), publish: reader.rest() }
+    case 'payload': {
+      const hasPayload = reader.uint8() === 1
+      return { type, ...readVersion(reader), payload: hasPayload ? reader.rest() : undefined }
     }
-    case kind.batchAck:
-      if (bodyBytes !== 8 || !Number.isSafeInteger(view.getFloat64(2))) return undefined
-      return { type: 'batchAck', time: view.getFloat64(2) }
-    case kind.compare:
-      if (bodyBytes !== 8) return undefined
-      return { type: 'compare', pass: view.getUint32(2), second: view.getUint32(6) }
-    case kind.checksums: {
-      const checksums = readWords(view, 6)
-      return checksums && { type: 'checksums', pass: view.getUint32(2), checksums }
-    }
-    case kind.list: {
-      const topics = readTopics(bytes, view, 12)
-      return topics && { type: 'list', bucket: view.getUint16(2), sinceMs: view.getFloat64(4), topics }
-    }
-    case kind.rest:
-      if (bodyBytes !== 8) return undefined
-      return { type: 'rest', bucket: view.getUint32(2), checksum: view.getUint32(6) }
-    case kind.scan: {
-      const read = readTopic(bytes, view, 6)
-      return read?.end === bytes.length
-        ? { type: 'scan', pass: view.getUint32(2), after: read.topic }
-        : undefined
-    }
-    case kind.page: {
-      const entries = readEntries(bytes, view, 6)
-      return entries && { type: 'page', pass: view.getUint32(2), entries }
-    }
-    case kind.coverage: {
-      const coverage = decodeCoverage(bytes.subarray(2))
-      return coverage && { type: 'coverage', coverage }
-    }
-    case kind.buckets: {
-      const checksums = readWords(view, 2)
-      return checksums && { type: 'buckets', checksums }
-    }
-    case kind.have:
-      return decodeHave(bytes, view)
-    case kind.want: {
-      const topics = readTopics(bytes, view, 2)
-      return topics && { type: 'want', topics }
-    }
-    case kind.entry:
-      return { type: 'entry', publish: bytes.subarray(2) }
-    case kind.mark:
-      return bodyBytes === 1 ? { type: 'mark', step: view.getUint8(2) } : undefined
-    case kind.clock:
-      return bodyBytes === 8 ? { type: 'clock', aheadMs: view.getFloat64(2) } : undefined
-    case kind.large: {
-      if (bodyBytes < 4) return undefined
-      return { type: 'large', payloadBytes: view.getUint32(2), publish: bytes.subarray(6) }
-    }
-    case kind.fetch: {
-      const versions = readVersions(bytes, view, 2)
-      return versions?.length === 1 ? { type: 'fetch', ...(versions[0] as RetainedVersion) } : undefined
-    }
-    case kind.payload:
-      return decodePayload(bytes, view)
-    case kind.offer:
-    case kind.held: {
-      const versions = readVersions(bytes, view, 2)
-      return versions && { type: bytes[1] === kind.offer ? 'offer' : 'held', versions }
-    }
-    default:
+    case 'fetch':
+      return { type, ...readVersion(reader) }
+    case 'offer':
+    case 'held':
+      return { type, versions: reader.list(readVersion) }
+    case undefined:
       return undefined
   }
 }
 
-function decodeHave(bytes: Uint8Array, view: DataView): RetainedFrame | undefined {
-  const versions = bytes.length < 5 ? undefined : readVersions(bytes, view, 5)
-  return versions && { type: 'have', bucket: view.getUint16(2), isLast: view.getUint8(4) === 1, versions }
+const writeWord = (writer: ByteWriter, word: number): ByteWriter => writer.uint32(word)
+const readWords = (reader: ByteReader): Uint32Array => Uint32Array.from(reader.list(() => reader.uint32()))
+const writeTopic = (writer: ByteWriter, topic: string): ByteWriter => writer.text(topic)
+const readTopic = (reader: ByteReader): string => reader.text()
+const readSigned = (reader: ByteReader): number => reader.integer(-Infinity)
+
+function writeEntries(writer: ByteWriter, entries: readonly EncodedEntry[]): ByteWriter {
+  writer.reserve(entries.reduce((sum, { publish }) => sum + 8 + publish.length, 0))
+  for (const { publish, payloadBytes = 0 } of entries)
+    writer.uint32(payloadBytes).uint32(publish.length).raw(publish)
+  return writer
 }
 
-function decodePayload(bytes: Uint8Array, view: DataView): RetainedFrame | undefined {
-  const read = bytes.length < 3 ? undefined : readVersion(bytes, view, 3)
-  if (read === undefined) return undefined
-  const isHere = view.getUint8(2) === 1
-  if (!isHere && read.end !== bytes.length) return undefined
-  return { type: 'payload', ...read.version, payload: isHere ? bytes.subarray(read.end) : undefined }
+function readEntry(reader: ByteReader): EncodedEntry {
+  const payloadBytes = reader.uint32() || undefined
+  return { publish: reader.raw(reader.uint32()), payloadBytes }
 }
 
-function encodeWords(frameKind: number, words: readonly number[]): Uint8Array {
-  const [bytes, view] = begin(frameKind, 4 * words.length)
-  words.forEach((word, index) => view.setUint32(2 + 4 * index, word))
-  return bytes
+function writeVersion(writer: ByteWriter, { topic, stamp }: RetainedVersion): ByteWriter {
+  return writer.double(stamp.time).double(stamp.origin).text(topic)
 }
 
-function readWords(view: DataView, start: number): Uint32Array | undefined {
-  const length = (view.byteLength - start) / 4
-  if (length < 0 || !Number.isInteger(length)) return undefined
-  return Uint32Array.from({ length }, (_, index) => view.getUint32(start + 4 * index))
-}
-
-function encodeTopics(
-  frameKind: number,
-  headBytes: number,
-  names: readonly string[],
-): readonly [Uint8Array, DataView] {
-  const topics = names.map(topic => Buffer.from(topic))
-  const bodyBytes = topics.reduce((sum, topic) => sum + 2 + topic.length, headBytes)
-  const [bytes, view] = begin(frameKind, bodyBytes)
-  let at = 2 + headBytes
-  for (const topic of topics) at = writeTopic(bytes, view, at, topic)
-  return [bytes, view]
-}
-
-function readTopics(bytes: Uint8Array, view: DataView, start: number): string[] | undefined {
-  const topics: string[] = []
-  for (let at = start; at !== bytes.length;) {
-    const read = readTopic(bytes, view, at)
-    if (read === undefined) return undefined
-    topics.push(read.topic)
-    at = read.end
-  }
-  return topics
-}
-
-function encodeEntries(
-  frameKind: number,
-  headBytes: number,
-  entries: readonly EncodedEntry[],
-): readonly [Uint8Array, DataView] {
-  const bodyBytes = entries.reduce((sum, { publish }) => sum + 8 + publish.length, headBytes)
-  const [bytes, view] = begin(frameKind, bodyBytes)
-  let at = 2 + headBytes
-  for (const { publish, payloadBytes = 0 } of entries) {
-    view.setUint32(at, payloadBytes)
-    view.setUint32(at + 4, publish.length)
-    bytes.set(publish, at + 8)
-    at += 8 + publish.length
-  }
-  return [bytes, view]
-}
-
-function readEntries(bytes: Uint8Array, view: DataView, start: number): EncodedEntry[] | undefined {
-  const entries: EncodedEntry[] = []
-  let at = start
-  while (at + 8 <= bytes.length) {
-    const end = at + 8 + view.getUint32(at + 4)
-    entries.push({ publish: bytes.subarray(at + 8, end), payloadBytes: view.getUint32(at) || undefined })
-    at = end
-  }
-  return at === bytes.length ? entries : undefined
-}
-
-/** Allocates a frame and writes the versions, leaving `headBytes` before and `tailBytes` after them for the caller. */
-function encodeVersions(
-  frameKind: number,
-  headBytes: number,
-  versions: readonly RetainedVersion[],
-  tailBytes: number,
-): readonly [Uint8Array, DataView] {
-  const topics = versions.map(({ topic }) => Buffer.from(topic))
-  const versionBytes = topics.reduce((sum, topic) => sum + 18 + topic.length, 0)
-  const [bytes, view] = begin(frameKind, headBytes + versionBytes + tailBytes)
-  let at = 2 + headBytes
-  versions.forEach(({ stamp }, index) => {
-    view.setFloat64(at, stamp.time)
-    view.setFloat64(at + 8, stamp.origin)
-    at = writeTopic(bytes, view, at + 16, topics[index] as Uint8Array)
-  })
-  return [bytes, view]
-}
-
-/** Reads versions up to the end of the frame. */
-function readVersions(bytes: Uint8Array, view: DataView, start: number): RetainedVersion[] | undefined {
-  const versions: RetainedVersion[] = []
-  for (let at = start; at < bytes.length;) {
-    const read = readVersion(bytes, view, at)
-    if (read === undefined) return undefined
-    versions.push(read.version)
-    at = read.end
-  }
-  return versions
-}
-
-function readVersion(
-  bytes: Uint8Array,
-  view: DataView,
-  at: number,
-): { version: RetainedVersion; end: number } | undefined {
-  if (at + 16 > bytes.length) return undefined
-  const stamp = { time: view.getFloat64(at), origin: view.getFloat64(at + 8) }
-  const read = readTopic(bytes, view, at + 16)
-  if (read === undefined || !Number.isSafeInteger(stamp.time) || !Number.isSafeInteger(stamp.origin))
-    return undefined
-  return { version: { topic: read.topic, stamp }, end: read.end }
-}
-
-function begin(frameKind: number, bodyBytes: number): readonly [Uint8Array, DataView] {
-  const bytes = new Uint8Array(2 + bodyBytes)
-  bytes[0] = VERSION
-  bytes[1] = frameKind
-  return [bytes, new DataView(bytes.buffer)]
-}
-
-function writeTopic(bytes: Uint8Array, view: DataView, at: number, topic: Uint8Array): number {
-  view.setUint16(at, topic.length)
-  bytes.set(topic, at + 2)
-  return at + 2 + topic.length
-}
-
-function readTopic(
-  bytes: Uint8Array,
-  view: DataView,
-  at: number,
-): { topic: string; end: number } | undefined {
-  if (at + 2 > bytes.length) return undefined
-  const end = at + 2 + view.getUint16(at)
-  if (end > bytes.length) return undefined
-  const topic = decodeText(bytes.subarray(at + 2, end))
-  return topic === undefined ? undefined : { topic, end }
+function readVersion(reader: ByteReader): RetainedVersion {
+  const stamp = { time: readSigned(reader), origin: readSigned(reader) }
+  return { topic: reader.text(), stamp }
 }

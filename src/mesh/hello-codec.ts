@@ -1,3 +1,5 @@
+import { ByteReader } from '../../core/byte-reader.ts'
+import { ByteWriter } from '../../core/byte-writer.ts'
 import type { Incarnation, NodeId } from '../../core/ids.ts'
 import type { PeerChannel } from '../../core/ports/peer-transport.ts'
 
@@ -29,53 +31,27 @@ export interface Hello {
 const HELLO_TYPE = 1
 const READY_TYPE = 2
 const LINK_ID_BYTES = 8
-const FIXED_BYTES = 2 + LINK_ID_BYTES + 8
-
-const encoder = new TextEncoder()
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Cluster name and node id must each be at most 255 bytes of UTF-8. */
 export function encodeHello(hello: Hello): Uint8Array {
-  const cluster = encoder.encode(hello.cluster)
-  const nodeId = encoder.encode(hello.nodeId)
-  if (cluster.length > 255 || nodeId.length > 255) throw new Error('cluster name or node id over 255 bytes')
-  const frame = new Uint8Array(FIXED_BYTES + 1 + cluster.length + 1 + nodeId.length + 2)
-  const view = new DataView(frame.buffer)
-  frame[0] = hello.wireVersion
-  frame[1] = HELLO_TYPE
-  for (let i = 0; i < LINK_ID_BYTES; i++) frame[2 + i] = parseInt(hello.linkId.slice(i * 2, i * 2 + 2), 16)
-  view.setBigUint64(2 + LINK_ID_BYTES, BigInt(hello.incarnation))
-  frame[FIXED_BYTES] = cluster.length
-  frame.set(cluster, FIXED_BYTES + 1)
-  frame[FIXED_BYTES + 1 + cluster.length] = nodeId.length
-  frame.set(nodeId, FIXED_BYTES + 2 + cluster.length)
+  const writer = new ByteWriter().uint8(hello.wireVersion).uint8(HELLO_TYPE)
+  writer.raw(Buffer.from(hello.linkId, 'hex'))
+  writer.uint64(hello.incarnation).text(hello.cluster, 1).text(hello.nodeId, 1)
   // Features are little-endian, because older versions read only the first byte of this field.
-  view.setUint16(frame.length - 2, hello.features, true)
-  return frame
+  writer.uint8(hello.features).uint8(hello.features >> 8)
+  return writer.bytes()
 }
 
 /** Returns undefined if the frame is not a hello. Trailing fields that a newer version added are ignored. */
 export function decodeHello(frame: Uint8Array): Hello | undefined {
-  if (frame.length < FIXED_BYTES + 2 || frame[1] !== HELLO_TYPE) return undefined
-  const view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength)
-  const clusterEnd = FIXED_BYTES + 1 + (frame[FIXED_BYTES] as number)
-  const nodeIdLength = frame[clusterEnd]
-  if (nodeIdLength === undefined || frame.length < clusterEnd + 1 + nodeIdLength) return undefined
-  const featuresAt = clusterEnd + 1 + nodeIdLength
-  const incarnation = Number(view.getBigUint64(2 + LINK_ID_BYTES))
-  if (!Number.isSafeInteger(incarnation)) return undefined
-  try {
-    return {
-      wireVersion: frame[0] as number,
-      linkId: toHex(frame.subarray(2, 2 + LINK_ID_BYTES)),
-      incarnation,
-      cluster: decoder.decode(frame.subarray(FIXED_BYTES + 1, clusterEnd)),
-      nodeId: decoder.decode(frame.subarray(clusterEnd + 1, clusterEnd + 1 + nodeIdLength)),
-      features: (frame[featuresAt] ?? 0) | ((frame[featuresAt + 1] ?? 0) << 8),
-    }
-  } catch {
-    return undefined // not UTF-8
-  }
+  return new ByteReader(frame).readAll(reader => {
+    const wireVersion = reader.uint8()
+    if (reader.uint8() !== HELLO_TYPE) return undefined
+    const linkId = toHex(reader.raw(LINK_ID_BYTES))
+    const sender = { incarnation: reader.uint64(), cluster: reader.text(1), nodeId: reader.text(1) }
+    const [low = 0, high = 0] = reader.rest()
+    return { wireVersion, linkId, ...sender, features: low | (high << 8) }
+  })
 }
 
 export function encodeReady(): Uint8Array {

@@ -1,3 +1,5 @@
+import type { Store, StorePage } from '../../core/ports/storage/store.ts'
+
 interface FlushWaiter {
   readonly sequence: number
   readonly resolve: () => void
@@ -121,5 +123,31 @@ export abstract class SequencedStore {
 
   flush(): Promise<void> {
     return this.progress.flush()
+  }
+}
+
+/** Base class of the stores that change when writes reach another store, and pass reads straight to it. */
+export abstract class StoreWrapper extends SequencedStore {
+  protected readonly store: Store
+
+  constructor(store: Store) {
+    super()
+    this.store = store
+  }
+
+  get(key: string): Promise<Uint8Array | undefined> {
+    return this.store.get(key)
+  }
+
+  getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
+    return this.store.getMany(keys)
+  }
+
+  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
+    return this.store.range(prefix)
+  }
+
+  page(from: string, to: string, max: number): Promise<StorePage> {
+    return this.store.page(from, to, max)
   }
 }

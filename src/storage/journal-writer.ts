@@ -1,4 +1,4 @@
-import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
 
 /**
  * The writer shared by all journals of one store, so that changes to several of them can form one batch.
@@ -33,20 +33,8 @@ export class JournalWriter {
     this.#store.onCommitted(listener)
   }
 
-  get(key: string): Promise<Uint8Array | undefined> {
-    return this.#store.get(key)
-  }
-
-  getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
-    return this.#store.getMany(keys)
-  }
-
-  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    return this.#store.range(prefix)
-  }
-
-  page(from: string, to: string, max: number): Promise<StorePage> {
-    return this.#store.page(from, to, max)
+  get reader(): Pick<Store, 'get' | 'getMany' | 'range' | 'page'> {
+    return this.#store
   }
 
   put(key: string, value: Uint8Array, tag?: number): number {

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
-import { SequencedStore } from './commit-progress.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { StoreWrapper } from './commit-progress.ts'
 import { LingerPolicy } from './linger-policy.ts'
 import { mergeOperation } from './write-coalescer.ts'
 
@@ -21,8 +21,7 @@ interface HeldBatch {
  *
  * Invariant: a batch is committed only when it and all earlier ones are committed in the underlying store or cancelled.
  */
-export class LingeringStore extends SequencedStore implements Store {
-  readonly #store: Store
+export class LingeringStore extends StoreWrapper implements Store {
   readonly #clock: Clock
   readonly #policy = new LingerPolicy()
   /** The next write: the last operation on each key. */
@@ -41,8 +40,7 @@ export class LingeringStore extends SequencedStore implements Store {
   #isTurnEndDue = false
 
   constructor(store: Store, clock: Clock) {
-    super()
-    this.#store = store
+    super(store)
     this.#clock = clock
     store.onFailed(error => this.progress.fail(error))
     store.onCommitted(upTo => {
@@ -144,7 +142,7 @@ export class LingeringStore extends SequencedStore implements Store {
   }
 
   #pass(batch: readonly StoreOperation[], after: number): void {
-    const underlying = this.#store.append(batch)
+    const underlying = this.store.append(batch)
     const current = this.#isWriting ? this.#writes.at(-1) : undefined
     if (current === undefined) this.#writes.push({ underlying, after })
     else current.underlying = underlying
@@ -159,28 +157,12 @@ export class LingeringStore extends SequencedStore implements Store {
 
   override async flush(): Promise<void> {
     this.#write()
-    await Promise.all([this.#store.flush(), super.flush()])
-  }
-
-  get(key: string): Promise<Uint8Array | undefined> {
-    return this.#store.get(key)
-  }
-
-  getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
-    return this.#store.getMany(keys)
-  }
-
-  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    return this.#store.range(prefix)
-  }
-
-  page(from: string, to: string, max: number): Promise<StorePage> {
-    return this.#store.page(from, to, max)
+    await Promise.all([this.store.flush(), super.flush()])
   }
 
   close(): Promise<void> {
     this.progress.close()
     this.#write()
-    return this.#store.close()
+    return this.store.close()
   }
 }

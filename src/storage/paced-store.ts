@@ -1,6 +1,6 @@
 import { limits } from '../../core/limits.ts'
-import type { Store, StoreOperation, StorePage } from '../../core/ports/storage/store.ts'
-import { SequencedStore } from './commit-progress.ts'
+import type { Store, StoreOperation } from '../../core/ports/storage/store.ts'
+import { StoreWrapper } from './commit-progress.ts'
 
 type Batch = readonly StoreOperation[]
 
@@ -22,8 +22,7 @@ export interface WriteBudget {
  *
  * From construction on, every write must go through this wrapper, so that its sequences match the underlying store's.
  */
-export class PacedStore extends SequencedStore implements Store {
-  readonly #store: Store
+export class PacedStore extends StoreWrapper implements Store {
   readonly #budget: WriteBudget
   /** Batches that wait for the underlying store. Entries before `#head` have been passed on. */
   #backlog: (Batch | (() => Batch) | LazyDelete | undefined)[] = []
@@ -37,8 +36,7 @@ export class PacedStore extends SequencedStore implements Store {
     store: Store,
     budget: WriteBudget = { operations: limits.writeOperationsMax, bytes: limits.writeBytesMax },
   ) {
-    super()
-    this.#store = store
+    super(store)
     this.#budget = budget
     this.progress.continueFrom(store)
     store.onFailed(error => {
@@ -76,29 +74,29 @@ export class PacedStore extends SequencedStore implements Store {
   }
 
   deleteLazily(key: string, scope: string): void {
-    if (this.#store.deleteLazily === undefined) this.append([{ type: 'del', key }])
+    if (this.store.deleteLazily === undefined) this.append([{ type: 'del', key }])
     else if (this.#backlog.length > 0) this.#backlog.push({ key, scope })
-    else this.#store.deleteLazily(key, scope)
+    else this.store.deleteLazily(key, scope)
   }
 
   override async flush(): Promise<void> {
     const hadBacklog = this.#backlog.length > 0
-    await Promise.all([this.#store.flush(), super.flush()])
+    await Promise.all([this.store.flush(), super.flush()])
     // The lazy deletes in the backlog had no sequence number to wait for.
-    if (hadBacklog) await this.#store.flush()
+    if (hadBacklog) await this.store.flush()
   }
 
   #pass(batch: Batch): number {
     this.#operations += batch.length
     for (const operation of batch) if (operation.type === 'put') this.#bytes += operation.value.length
-    return this.#store.append(batch)
+    return this.store.append(batch)
   }
 
   #passBacklog(mayContinue: () => boolean): void {
     const backlog = this.#backlog
     for (let next = backlog[this.#head]; next !== undefined && mayContinue(); next = backlog[this.#head]) {
       backlog[this.#head++] = undefined
-      if ('scope' in next) this.#store.deleteLazily?.(next.key, next.scope)
+      if ('scope' in next) this.store.deleteLazily?.(next.key, next.scope)
       else this.#pass(typeof next === 'function' ? next() : next)
     }
     if (this.#head === 0 || this.#head * 2 < backlog.length) return
@@ -106,26 +104,10 @@ export class PacedStore extends SequencedStore implements Store {
     this.#head = 0
   }
 
-  get(key: string): Promise<Uint8Array | undefined> {
-    return this.#store.get(key)
-  }
-
-  getMany(keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
-    return this.#store.getMany(keys)
-  }
-
-  range(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]> {
-    return this.#store.range(prefix)
-  }
-
-  page(from: string, to: string, max: number): Promise<StorePage> {
-    return this.#store.page(from, to, max)
-  }
-
   close(): Promise<void> {
     this.progress.close()
     this.#passBacklog(() => true)
-    this.#closed ??= this.#store.close()
+    this.#closed ??= this.store.close()
     return this.#closed
   }
 }

@@ -45,19 +45,19 @@ export class StoreOutboxJournal implements OutboxJournal {
     const end = `${OUTBOX_PREFIX}${nodeId}0`
     for (let page = Math.floor(position / PAGE_POSITIONS); ;) {
       const prefix = `${OUTBOX_PREFIX}${nodeId}/${digits(page, PAGE_DIGITS)}`
-      for await (const [key, value] of this.#writer.range(prefix)) {
+      for await (const [key, value] of this.#writer.reader.range(prefix)) {
         const { record } = decode(key, value)
         if (record.position >= position) yield record
       }
       // Records can be deleted out of order, as when they expire, so the next one may be many pages ahead.
-      const [next] = await this.#writer.page(keyOf(nodeId, (page + 1) * PAGE_POSITIONS), end, 1)
+      const [next] = await this.#writer.reader.page(keyOf(nodeId, (page + 1) * PAGE_POSITIONS), end, 1)
       if (next === undefined) return
       page = Math.floor(decode(...next).record.position / PAGE_POSITIONS)
     }
   }
 
   async *load(): AsyncIterable<{ readonly nodeId: NodeId; readonly record: OutboxRecord }> {
-    for await (const [key, value] of this.#writer.range(OUTBOX_PREFIX)) yield decode(key, value)
+    for await (const [key, value] of this.#writer.reader.range(OUTBOX_PREFIX)) yield decode(key, value)
   }
 }
 

@@ -58,13 +58,13 @@ export class StoreRetainedJournal implements RetainedJournal {
 
   async read(topics: readonly string[]): Promise<readonly (RetainedEntry | undefined)[]> {
     const keys = topics.map(topic => RETAINED_PREFIX + topic)
-    const values = await this.#writer.getMany(keys)
+    const values = await this.#writer.reader.getMany(keys)
     return values.map((value, index) => value && readEntry(keys[index] as string, value))
   }
 
   /** Yields every stored entry. Its payload and properties are views into the row that the store returned. */
   async *load(): AsyncIterable<RetainedEntry> {
-    for await (const page of pagesOf(this.#writer, RETAINED_PREFIX))
+    for await (const page of pagesOf(this.#writer.reader, RETAINED_PREFIX))
       for (const [key, value] of page) {
         const entry = readEntry(key, value)
         if (RETAINED_PREFIX + entry.topic !== key) throw corrupt(key, 'its topic does not match its key')
@@ -81,7 +81,11 @@ export class StoreRetainedJournal implements RetainedJournal {
   }
 
   async readPage(after: string): Promise<readonly RetainedEntry[]> {
-    const page = await this.#writer.page(`${RETAINED_PREFIX}${after}\0`, RETAINED_END, TRANSFER_PAGE_ROWS)
+    const page = await this.#writer.reader.page(
+      `${RETAINED_PREFIX}${after}\0`,
+      RETAINED_END,
+      TRANSFER_PAGE_ROWS,
+    )
     return page.map(([key, value]) => readEntry(key, value))
   }
 
@@ -93,7 +97,7 @@ export class StoreRetainedJournal implements RetainedJournal {
   }
 
   async loadCoverage(): Promise<RetainedCoverage | undefined> {
-    const value = await this.#writer.get(COVERAGE_KEY)
+    const value = await this.#writer.reader.get(COVERAGE_KEY)
     if (value === undefined) return undefined
     const bytes = unseal(COVERAGE_KEY, value, 'retained coverage', 0)
     const coverage = decodeCoverage(bytes.subarray(BODY_AT, bodyEnd(bytes)))

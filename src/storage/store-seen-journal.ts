@@ -75,13 +75,13 @@ export class StoreSeenJournal implements SeenJournal {
 
   async load(): Promise<SeenEarlier> {
     const incarnations: Incarnation[] = []
-    for await (const [key, value] of this.#writer.range(INCARNATION_KEY)) {
+    for await (const [key, value] of this.#writer.reader.range(INCARNATION_KEY)) {
       const bytes = unseal(key, value, 'life', 8)
       for (let at = 2; at + 8 <= bodyEnd(bytes); at += 8) incarnations.push(bytes.readDoubleBE(at))
     }
     this.#incarnations = incarnations
     const found: { readonly count: number; readonly id: SeenId }[] = []
-    for await (const [key, value] of this.#writer.range(SEEN_PREFIX)) {
+    for await (const [key, value] of this.#writer.reader.range(SEEN_PREFIX)) {
       const bytes = unseal(key, value, 'seen id', BODY_BYTES_MIN)
       const isRelayed = bodyEnd(bytes) > 26 && bytes[26] === 1
       const id = { incarnation: bytes.readDoubleBE(10), number: bytes.readDoubleBE(18), isRelayed }
@@ -94,7 +94,7 @@ export class StoreSeenJournal implements SeenJournal {
 
   async #loadShared(): Promise<readonly string[]> {
     const found: { readonly count: number; readonly key: string }[] = []
-    for await (const [place, value] of this.#writer.range(SHARED_PREFIX)) {
+    for await (const [place, value] of this.#writer.reader.range(SHARED_PREFIX)) {
       const bytes = unseal(place, value, 'seen id', 8)
       found.push({ count: bytes.readDoubleBE(2), key: bytes.toString('utf8', 10, bodyEnd(bytes)) })
     }

@@ -77,7 +77,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   constructor(writer: JournalWriter) {
     this.#writer = writer
-    this.#reads = new BatchedReads(writer)
+    this.#reads = new BatchedReads(writer.reader)
   }
 
   get appended(): number {
@@ -259,7 +259,7 @@ export class StoreSessionJournal implements SessionJournal {
       const value = await this.#reads.get(key)
       if (value !== undefined) return [decodeQueueEntry(key, value, position)]
     }
-    const page = await this.#writer.page(queuedKey(prefix, position), queueEnd(prefix), max)
+    const page = await this.#writer.reader.page(queuedKey(prefix, position), queueEnd(prefix), max)
     return page.map(([key, value]) => decodeQueueEntry(key, value, queuedPosition(key)))
   }
 
@@ -380,7 +380,7 @@ export class StoreSessionJournal implements SessionJournal {
 
   async *load(queuedMax = Infinity, keepsLists = false): AsyncIterable<StoredSession> {
     const loader = new SessionLoader(queuedMax, keepsLists)
-    for await (const page of pagesOf(this.#writer, SESSIONS_PREFIX))
+    for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX))
       for (const loaded of loader.take(page)) yield this.#register(loaded)
     const last = loader.finish()
     if (last !== undefined) yield this.#register(last)

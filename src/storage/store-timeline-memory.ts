@@ -18,7 +18,7 @@ export class StoreTimelineMemory implements TimelineMemory {
   }
 
   async load(): Promise<TimelineMark | undefined> {
-    const value = await this.#writer.get(KEY)
+    const value = await this.#writer.reader.get(KEY)
     if (value === undefined) return undefined
     const bytes = unseal(KEY, value, 'time', TIME_BYTES)
     const wallMs = bytes.readDoubleBE(BODY_AT)

@@ -69,7 +69,7 @@ const part: fc.Arbitrary<SessionPart> = fc.oneof(
 function written(parts: readonly SessionPart[], nowMs = 0): Uint8Array {
   const writer = new PartWriter(nowMs)
   for (const one of parts) writer.part(one)
-  return writer.bytes.slice()
+  return writer.bytes().slice()
 }
 
 function read(data: Uint8Array, nowMs = 0): SessionPart[] | undefined {
@@ -172,7 +172,7 @@ describe('session part serialization', () => {
     writer.session(record)
     const { token: _, departure: __, ...sent } = record
     assert.deepEqual(
-      readAll(writer.bytes, 2000, reader => reader.session()),
+      readAll(writer.bytes(), 2000, reader => reader.session()),
       { ...sent, disconnectedAtMs: 1500, nextPosition: 2 ** 40, restTo: 2 ** 41 },
     )
   })

@@ -29,7 +29,7 @@ describe('StoreTimelineMemory', () => {
 
   it('fails with STORE_CORRUPT for a truncated record', async () => {
     memory.save({ atMs: 1, wallMs: 2 })
-    const bytes = (await writer.get('retained-alive')) ?? new Uint8Array()
+    const bytes = (await writer.reader.get('retained-alive')) ?? new Uint8Array()
     writer.put('retained-alive', bytes.slice(0, -1))
     await assert.rejects(memory.load(), { code: 'STORE_CORRUPT' })
   })

@@ -5,6 +5,7 @@
  * `SessionTails` receives the migration tails and `ArrivalWaits` limits the wait for them. Invariant: a message that arrives both in a tail
  * and directly is queued once, as long as `SessionArrival` remembers its id.
  */
+import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { compareTokens, type ClientId, type FencingToken, type Incarnation } from '../../../core/ids.ts'
 import type { PendingForward } from '../../../core/ports/routing.ts'
 import type {
@@ -21,7 +22,6 @@ import type { OrphanedMessages } from '../session/orphaned-messages.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from '../session/session.ts'
 import type { ArrivalWaits } from './arrival-waits.ts'
-import { ForwardSettlement } from './forward-settlement.ts'
 import { IngressGaps } from './ingress-gaps.ts'
 import { StagedSession } from './staged-session.ts'
 import { closeFinishedTails } from './tail-marks.ts'
@@ -162,7 +162,10 @@ export class SessionArrivals implements ArrivingSessions {
   /** Takes over the client's pending forwards before it can publish on this node. */
   #takeOver(session: Session, forwards: readonly PendingForward[]): void {
     if (forwards.length === 0) return
-    const settlement = new ForwardSettlement(session)
+    // The session's next migration waits until these forwards are accepted or in an outbox. It waits for the journal commit anyway.
+    const settlement = new CountingAcceptance()
+    session.publications.awaitSettlement(settlement)
+    settlement.whenSettled(() => session.publications.settled(settlement))
     this.#services.router.takeOver(session.clientId, forwards, settlement)
     settlement.settle()
   }

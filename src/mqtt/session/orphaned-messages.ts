@@ -8,8 +8,8 @@
  * normal publish. A crash therefore loses no journaled message, but the page in flight is sent again and may be delivered twice,
  * even at QoS 2.
  */
+import { CountingAcceptance } from '../../../core/counting-acceptance.ts'
 import { limits } from '../../../core/limits.ts'
-import type { Acceptance } from '../../../core/ports/routing.ts'
 import type { OrphanSetId, QueuedRecord, StoredSession } from '../../../core/ports/storage/session-journal.ts'
 import { CommitWaiters } from './commit-waiters.ts'
 import type { MqttServices } from '../mqtt-services.ts'
@@ -148,9 +148,8 @@ export class OrphanedMessages {
   #redistributePage(orphanSet: OrphanSet): number {
     const { router, timeline, stats } = this.#services
     const page = orphanSet.messages.slice(orphanSet.given, orphanSet.given + limits.orphanedPageMessagesMax)
-    const handover = new Handover(() =>
-      this.#commits.whenCommitted(() => this.#onPageAccepted(orphanSet, page)),
-    )
+    const handover = new CountingAcceptance()
+    handover.whenSettled(() => this.#commits.whenCommitted(() => this.#onPageAccepted(orphanSet, page)))
     const nowMs = timeline.now()
     for (const { publication, target } of page) {
       if (publication.expiresAtMs !== undefined && publication.expiresAtMs <= nowMs) stats.droppedExpired++
@@ -178,25 +177,4 @@ export class OrphanedMessages {
 
 function isOrphaned(entry: QueuedRecord): entry is QueuedRecord & OrphanedMessage {
   return entry.target !== undefined
-}
-
-/** Calls `onSettled` once all receivers have accepted their messages of a page. It ignores the local journal commit. */
-class Handover implements Acceptance {
-  readonly #onSettled: () => void
-  #outstanding = 1
-
-  constructor(onSettled: () => void) {
-    this.#onSettled = onSettled
-  }
-
-  expect(): void {
-    this.#outstanding++
-  }
-
-  settle(): void {
-    if (--this.#outstanding === 0) this.#onSettled()
-  }
-
-  /** Does nothing, because `#redistributePage` waits anyway until all appended changes are committed. */
-  requireCommitted(): void {}
 }

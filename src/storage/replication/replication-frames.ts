@@ -4,6 +4,8 @@
  * Keys and names are UTF-8 with a 4-byte length prefix; group numbers, incarnations and times are IEEE doubles, exact to 2^53. A long
  * write group or index is split into several frames, all but the last with the `hasMore` flag.
  */
+import { ByteReader } from '../../../core/byte-reader.ts'
+import { ByteWriter } from '../../../core/byte-writer.ts'
 import type { StoreOperation } from '../../../core/ports/storage/store.ts'
 
 /** One row of a resync: a key of the owner's store and the fingerprint of its value. */
@@ -76,203 +78,115 @@ export function encodeOperations(
   number: number,
   operations: readonly StoreOperation[],
 ): readonly Uint8Array[] {
-  const frames: Buffer[] = []
+  const frames: Uint8Array[] = []
   for (let from = 0; from < operations.length || frames.length === 0;) {
     let bytes = HEAD_BYTES
     let to = from
     for (; to < operations.length && (to === from || bytes < FRAME_BYTES); to++)
       bytes += operationBytes(operations[to] as StoreOperation)
-    const frame = begin(type, bytes, to < operations.length)
-    let at = frame.writeDoubleBE(number, 2)
-    for (const operation of operations.slice(from, to)) {
-      at = writeText(frame, operation.key, at)
-      if (operation.type === 'del') at = frame.writeUInt32BE(NO_VALUE, at)
-      else {
-        at = frame.writeUInt32BE(operation.value.length, at)
-        frame.set(operation.value, at)
-        at += operation.value.length
-      }
-    }
-    frames.push(frame)
+    const writer = begin(type, to < operations.length, bytes).double(number)
+    frames.push(writer.list(operations.slice(from, to), writeOperation).bytes())
     from = to
   }
   return frames
 }
 
 export function encodeIndex(rows: readonly IndexRow[], hasMore: boolean): Uint8Array {
-  const bytes = rows.reduce((sum, { key }) => sum + textBytes(key) + 8, 2)
-  const frame = begin('index', bytes, hasMore)
-  let at = 2
-  for (const { key, fingerprint } of rows) at = frame.writeBigUInt64BE(fingerprint, writeText(frame, key, at))
-  return frame
+  const writer = begin('index', hasMore)
+  for (const { key, fingerprint } of rows) writer.text(key, 4).bigUint64(fingerprint)
+  return writer.bytes()
 }
 
 export function encodeNeed(keys: readonly string[]): Uint8Array {
-  const frame = begin(
-    'need',
-    keys.reduce((sum, key) => sum + textBytes(key), 2),
-  )
-  let at = 2
-  for (const key of keys) at = writeText(frame, key, at)
-  return frame
+  const writer = begin('need')
+  for (const key of keys) writer.text(key, 4)
+  return writer.bytes()
 }
 
 export function encodeState({ name, incarnation, number }: ReplicaState, origin?: ReplicaOrigin): Uint8Array {
-  const frame = begin(
-    'state',
-    2 + 16 + textBytes(name) + (origin === undefined ? 0 : 8 + textBytes(origin.run)),
-  )
-  const at = writeText(frame, name, frame.writeDoubleBE(number, frame.writeDoubleBE(incarnation, 2)))
-  if (origin !== undefined) writeText(frame, origin.run, frame.writeDoubleBE(origin.keysKnownAbove, at))
-  return frame
+  const writer = begin('state').double(incarnation).double(number).text(name, 4)
+  if (origin !== undefined) writer.double(origin.keysKnownAbove).text(origin.run, 4)
+  return writer.bytes()
 }
 
 export function encodeLevel(number: number, run?: string): Uint8Array {
-  return encodeNumber('level', number, run)
+  const writer = begin('level').double(number)
+  if (run !== undefined) writer.text(run, 4)
+  return writer.bytes()
 }
 
 export function encodeResume(number: number, run: string): Uint8Array {
-  return encodeNumber('resume', number, run)
+  return begin('resume').double(number).text(run, 4).bytes()
 }
 
 export function encodeBeat(lineMs: number): Uint8Array {
-  return encodeNumber('beat', lineMs)
-}
-
-function encodeNumber(type: 'level' | 'resume' | 'beat', number: number, run?: string): Uint8Array {
-  const frame = begin(type, 10 + (run === undefined ? 0 : textBytes(run)))
-  const at = frame.writeDoubleBE(number, 2)
-  if (run !== undefined) writeText(frame, run, at)
-  return frame
+  return begin('beat').double(lineMs).bytes()
 }
 
 export function encodeBare(type: 'ask' | 'compare'): Uint8Array {
-  return begin(type, 2)
+  return begin(type).bytes()
 }
 
 /** Returns undefined for an invalid frame. Decoded values are views of `bytes`. */
 export function decodeReplicationFrame(bytes: Uint8Array): ReplicationFrame | undefined {
   const frame = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  try {
-    return decode(frame)
-  } catch (error) {
-    if (error instanceof RangeError) return undefined
-    throw error
-  }
+  return new ByteReader(frame).readAll(readFrame)
 }
 
-function decode(frame: Buffer): ReplicationFrame | undefined {
-  const type = types[frame.readUInt8(0)]
-  const hasMore = frame.readUInt8(1) === 1
-  const reader = new Reader(frame)
+function readFrame(reader: ByteReader): ReplicationFrame | undefined {
+  const frame = readFields(reader)
+  if (!reader.isAtEnd) reader.rest() // fields that a later version added
+  return frame
+}
+
+function readFields(reader: ByteReader): ReplicationFrame | undefined {
+  const type = types[reader.uint8()]
+  const hasMore = reader.uint8() === 1
   switch (type) {
     case 'ask':
     case 'compare':
       return { type }
     case 'group':
-    case 'rows': {
-      const number = reader.count()
-      const operations: StoreOperation[] = []
-      while (!reader.isAtEnd) operations.push(reader.operation())
-      return { type, number, operations, hasMore }
-    }
+    case 'rows':
+      return { type, number: reader.integer(), operations: reader.list(readOperation), hasMore }
     case 'index': {
-      const rows: IndexRow[] = []
-      while (!reader.isAtEnd) rows.push({ key: reader.text(), fingerprint: reader.fingerprint() })
+      const rows = reader.list(() => ({ key: reader.text(4), fingerprint: reader.bigUint64() }))
       return { type, rows, hasMore }
     }
     case 'level':
-      return { type, number: reader.count(), run: reader.isAtEnd ? undefined : reader.text() }
+      return { type, number: reader.integer(), run: reader.isAtEnd ? undefined : reader.text(4) }
     case 'resume':
-      return { type, number: reader.count(), run: reader.text() }
+      return { type, number: reader.integer(), run: reader.text(4) }
     case 'beat':
-      return { type, lineMs: reader.number() }
+      return { type, lineMs: reader.finite() }
     case 'state': {
-      const state = { incarnation: reader.count(), number: reader.count(), name: reader.text() }
-      const origin = reader.isAtEnd ? undefined : { keysKnownAbove: reader.count(), run: reader.text() }
+      const state = { incarnation: reader.integer(), number: reader.integer(), name: reader.text(4) }
+      const origin = reader.isAtEnd ? undefined : { keysKnownAbove: reader.integer(), run: reader.text(4) }
       return { type, ...state, origin }
     }
-    case 'need': {
-      const keys: string[] = []
-      while (!reader.isAtEnd) keys.push(reader.text())
-      return { type, keys }
-    }
+    case 'need':
+      return { type, keys: reader.list(() => reader.text(4)) }
     default:
       return undefined
   }
 }
 
-/** Reads fields in order. Throws RangeError if the frame is too short or a number is invalid. */
-class Reader {
-  readonly #frame: Buffer
-  #at = 2
-
-  constructor(frame: Buffer) {
-    this.#frame = frame
-  }
-
-  get isAtEnd(): boolean {
-    return this.#at === this.#frame.length
-  }
-
-  number(): number {
-    this.#at += 8
-    const value = this.#frame.readDoubleBE(this.#at - 8)
-    if (!Number.isFinite(value)) throw new RangeError('the number is not finite')
-    return value
-  }
-
-  count(): number {
-    const value = this.number()
-    if (!Number.isSafeInteger(value) || value < 0) throw new RangeError('the number is not a count')
-    return value
-  }
-
-  fingerprint(): bigint {
-    this.#at += 8
-    return this.#frame.readBigUInt64BE(this.#at - 8)
-  }
-
-  text(): string {
-    return this.#take(this.#length()).toString('utf8')
-  }
-
-  operation(): StoreOperation {
-    const key = this.text()
-    const length = this.#length()
-    return length === NO_VALUE ? { type: 'del', key } : { type: 'put', key, value: this.#take(length) }
-  }
-
-  #length(): number {
-    this.#at += 4
-    return this.#frame.readUInt32BE(this.#at - 4)
-  }
-
-  #take(length: number): Buffer {
-    const from = this.#at
-    this.#at += length
-    if (this.#at > this.#frame.length) throw new RangeError('the frame is truncated')
-    return this.#frame.subarray(from, this.#at)
-  }
+function readOperation(reader: ByteReader): StoreOperation {
+  const key = reader.text(4)
+  const length = reader.uint32()
+  return length === NO_VALUE ? { type: 'del', key } : { type: 'put', key, value: reader.raw(length) }
 }
 
-function begin(type: ReplicationFrame['type'], bytes: number, hasMore = false): Buffer {
-  const frame = Buffer.allocUnsafe(bytes)
-  frame[0] = types.indexOf(type)
-  frame[1] = hasMore ? 1 : 0
-  return frame
+function writeOperation(writer: ByteWriter, operation: StoreOperation): void {
+  writer.text(operation.key, 4)
+  if (operation.type === 'del') writer.uint32(NO_VALUE)
+  else writer.uint32(operation.value.length).raw(operation.value)
 }
 
 function operationBytes(operation: StoreOperation): number {
-  return textBytes(operation.key) + 4 + (operation.type === 'put' ? operation.value.length : 0)
+  return 8 + Buffer.byteLength(operation.key) + (operation.type === 'put' ? operation.value.length : 0)
 }
 
-function textBytes(text: string): number {
-  return 4 + Buffer.byteLength(text)
-}
-
-function writeText(frame: Buffer, text: string, at: number): number {
-  const length = frame.write(text, at + 4)
-  frame.writeUInt32BE(length, at)
-  return at + 4 + length
+function begin(type: ReplicationFrame['type'], hasMore = false, capacity = 128): ByteWriter {
+  return new ByteWriter(capacity).uint8(types.indexOf(type)).uint8(Number(hasMore))
 }
