@@ -36,6 +36,11 @@ export class CoordinationKeys {
   readonly kicks: string
   /** Prefix of the durable queue declarations, keyed by name, and of the resize counter `#growth`. */
   readonly queues: string
+  /** Prefix of the directory's records, which continue with `<kind>/<name>`, and of its head. */
+  readonly directory: string
+  readonly directoryHead: string
+  /** Leased key that exists while the directory is being repaired or restored. */
+  readonly directoryLock: string
   readonly #root: string
 
   constructor(cluster: string) {
@@ -56,6 +61,9 @@ export class CoordinationKeys {
     this.copies = `${this.#root}copies/`
     this.kicks = `${this.#root}kicks/`
     this.queues = `${this.#root}queues/`
+    this.directory = `${this.#root}directory/`
+    this.directoryHead = `${this.directory}head`
+    this.directoryLock = `${this.#root}directory-lock`
   }
 
   /** Prefix of one node's member keys, across its incarnations. */

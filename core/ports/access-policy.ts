@@ -61,14 +61,15 @@ export interface RuleSource {
   ): boolean | undefined
   /** False if this source lets a subscription with this filter read no topic. A source that cannot tell returns true. */
   mayReadSome(client: AccessClient, filter: string): boolean
+  /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
+  judgeFilter?(filter: string, client: AccessClient): FilterVerdict
 }
 
 /** An ACL's decision on a subscription filter. `if-readable` accepts it if some rule source's `mayReadSome` does. */
 export type FilterVerdict = 'accepted' | 'refused' | 'if-readable'
 
-export interface PerClientAcl extends RuleSource {
-  /** Applies the rules that concern a subscription's filter itself, which a check on delivery cannot enforce. */
-  judgeFilter(filter: string): FilterVerdict
+/** Rules that stay with a client's session. Only `AccessRules` interprets them. */
+export interface PerClientAcl {
   equals(other: PerClientAcl): boolean
   /** Returns the text that `AccessRules.restoreAcl` reads. It is stored, and sent to other nodes. */
   serialize(): string
@@ -77,9 +78,9 @@ export interface PerClientAcl extends RuleSource {
 export interface CredentialSource extends ProofValidator {
   /**
    * Calls `done` once, synchronously or later; the client's socket is not read until then. May omit the call if
-   * `credentials.isAbandoned`. Never throws or blocks.
+   * `credentials.isAbandoned`. Never throws or blocks. `isLast` is false if another source is asked about an unknown user.
    */
-  check(credentials: Credentials, done: (verdict: Verdict) => void): void
+  check(credentials: Credentials, done: (verdict: Verdict) => void, isLast?: boolean): void
 }
 
 /** The permissions of one client, replaced on reload and by `reauthorize`. Recent topic checks are cached. */
@@ -92,7 +93,33 @@ export interface ClientRights {
   maySubscribe(filter: string): boolean
 }
 
+/** Why an authenticated client may not be connected: its user is disabled or deleted, or may not use the client id. */
+export type UserFault = 'disabled' | 'client-id'
+
+export interface UsersChange {
+  /** The users whose rights or credentials may have changed, deleted ones included. */
+  readonly changed: readonly string[] | 'all'
+  /** The users whose sessions must end. */
+  readonly deleted: readonly string[]
+}
+
+export interface UserListener {
+  /** Resolves when the change is in effect for all sessions and connections. */
+  onUsersChanged(change: UsersChange): Promise<void>
+}
+
+/** User records that change while the node runs. A record applies to its name, whichever source authenticated the client. */
+export interface UserRegistry {
+  /** Returns the grant to use for a new login. Its rules note whether the user has a record, so that a deletion revokes them. */
+  mark(username: string | undefined, grant: Grant | undefined): Grant | undefined
+  faultOf(client: AccessClient, own: Grant['rules']): UserFault | undefined
+  /** Returns a function that removes the listener. */
+  watch(listener: UserListener): () => void
+}
+
 export interface AccessRules {
+  /** Present with `auth.directory`. A reload keeps the same registry. */
+  readonly users?: UserRegistry
   /** `own` is the per-client ACL. Returns undefined for an unrestricted client. */
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined
   /** Reads the result of `PerClientAcl.serialize`. Returns undefined if the text is invalid. */

@@ -50,6 +50,8 @@ export const peerFeatures = {
   bridgeOptions: 16384,
   /** The node applies rules and connector mappings. Shares a bit with `bridgeOptions` (same release). */
   pipeline: 16384,
+  /** The node caches the directory of users and roles. Shares a bit with `bridgeOptions` (same release). */
+  directory: 16384,
 } as const
 
 export const ownFeatures = Object.values<number>(peerFeatures).reduce((all, bit) => all | bit)

@@ -9,6 +9,7 @@ export const programs = {
   etcd: 'etcd-server',
   etcdctl: 'etcd-client',
   mosquitto: 'mosquitto',
+  mosquitto_ctrl: 'mosquitto',
   mosquitto_passwd: 'mosquitto',
   mosquitto_pub: 'mosquitto-clients',
   mosquitto_sub: 'mosquitto-clients',

@@ -13,6 +13,7 @@ import type { QueueControl } from '../../core/ports/queues.ts'
 import type { Rebalancing } from '../../core/ports/operator/rebalancing.ts'
 import type { RoutingControl } from '../../core/ports/operator/routing-control.ts'
 import type { TopicSampling } from '../../core/ports/operator/topic-samples.ts'
+import type { UserControl } from '../../core/ports/operator/users.ts'
 import type { TraceControl } from '../../core/ports/tracing.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { createMetricsRegistry, type MetricsRegistry } from '../observability/metrics-registry.ts'
@@ -21,6 +22,7 @@ import { addAccessRoutes } from './routes/access-routes.ts'
 import { Callers, type AdminTokens } from './callers.ts'
 import { addControlRoutes } from './routes/control-routes.ts'
 import { addDashboard, openPaths } from './dashboard-files.ts'
+import { addDirectoryRoutes } from './directory/directory-routes.ts'
 import { addErrorResponses, clientErrorHandler, errorHandler } from './error-responses.ts'
 import { addMessageRoutes } from './routes/message-routes.ts'
 import { addModeRoutes } from './routes/mode-routes.ts'
@@ -75,6 +77,7 @@ export interface AdminServerOptions extends AdminTokens {
   readonly reload: () => Promise<number>
   readonly recovery: Recovery
   readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
+  readonly users?: UserControl
   readonly bans: BanControl
   readonly queues: QueueControl
   readonly connectors: ConnectorControl
@@ -170,6 +173,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addTopicRoutes(app, source, options.routing, options.topics, askMember)
     addQueueRoutes(app, source, options.queues, askMember)
     addConnectorRoutes(app, options, askMember)
+    if (options.users !== undefined) addDirectoryRoutes(app, nodeId, options.users, askMember)
     if (isListening && workers.length > 1) mergeWorkerResponses(app, workers, askMember)
     addDashboard(app)
     if (isListening) await app.listen({ host: options.host, port: options.port })

@@ -15,6 +15,8 @@ declare module 'fastify' {
   interface FastifyContextConfig {
     /** Marks a non-GET route as read-only: viewers may use it, and it is not audited. */
     readonly isReadOnly?: boolean
+    /** For a route that receives secrets: the only fields that are logged, so that a misspelt field leaks nothing either. */
+    readonly auditedFields?: string[]
   }
 }
 
@@ -49,11 +51,14 @@ function isMutating({ method, routeOptions }: FastifyRequest): boolean {
  * Returns the path, query and body parameters as JSON, truncated if too long. Omits `payload`, and a failed request's `definition`, which
  * may hold a secret.
  */
-function details({ params, query, body }: FastifyRequest, isDone: boolean): string {
+function details({ params, query, body, routeOptions }: FastifyRequest, isDone: boolean): string {
   const fields = typeof body === 'object' && !Array.isArray(body) ? body : undefined
   const all = { ...(params as object), ...(query as object), ...fields }
   const hidden = isDone ? ['payload'] : ['payload', 'definition']
-  const text = JSON.stringify(all, (name, value: unknown) => (hidden.includes(name) ? undefined : value))
+  const { auditedFields } = routeOptions.config
+  const text = auditedFields
+    ? JSON.stringify(all, auditedFields)
+    : JSON.stringify(all, (name, value: unknown) => (hidden.includes(name) ? undefined : value))
   return printable(text, limits.loggedDetailLengthMax)
 }
 

@@ -30,6 +30,17 @@ export const adminErrorCodes = {
     'The coordination store did not respond in time.',
     'Check etcd, then retry.',
   ],
+  DIRECTORY_CONFLICT: [
+    409,
+    'The user or role already exists, has another revision, or is still in use.',
+    'Read the record again, and follow the message.',
+  ],
+  DIRECTORY_FULL: [
+    409,
+    'The directory has reached its maximum size or number of records.',
+    'Delete some, or keep the users in PostgreSQL.',
+  ],
+  DIRECTORY_UNSUPPORTED: [409, 'A member is too old for the directory.', 'Upgrade or stop it.'],
   DRAIN_REFUSED: [
     409,
     'The node is starting or stopping, or no other member is ready to take its sessions.',
@@ -109,6 +120,7 @@ export const adminErrorCodes = {
     'The topic has no retained message.',
     'Check the topic; the message may have expired.',
   ],
+  ROLE_UNKNOWN: [404, 'There is no such role.', 'Check `grapevine roles`.'],
   TOO_LARGE: [413, 'The message exceeds `mqtt.packetBytesMax`.', 'Send a smaller one, or raise the limit.'],
   TOPIC_INVALID: [
     400,
@@ -122,6 +134,7 @@ export const adminErrorCodes = {
   ],
   TRACE_UNKNOWN: [404, 'The node has no such trace.', 'Start a new one; it may have expired.'],
   UNAUTHORIZED: [401, 'The admin token is missing or wrong.', 'Send `Authorization: Bearer TOKEN`.'],
+  USER_UNKNOWN: [404, 'There is no such user.', 'Check `grapevine users`.'],
 } as const satisfies Record<string, readonly [status: number, meaning: string, remedy: string]>
 
 export type AdminErrorCode = keyof typeof adminErrorCodes

@@ -14,7 +14,7 @@ const NODE_TIMEOUT_MS = 3500
 
 /** An admin request forwarded to another member; src/mesh/WIRE.md describes its framing. */
 interface ForwardedRequest {
-  readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   readonly url: string
   /** The request body as JSON text. */
   readonly body?: string
@@ -67,7 +67,7 @@ export function addMemberProxy(
       : (decode(await questions.ask(memberIdOf(member), encode(question))) as ForwardedResponse)
   questions.serve(async question => encode(await answer(decode(question) as ForwardedRequest)))
   app.route<{ Params: { nodeId: string } }>({
-    method: ['GET', 'POST', 'PUT', 'DELETE'],
+    method: ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'],
     url: `${PREFIX}:nodeId/*`,
     // Read-only for every method, because the target node checks the caller's role and audits the request.
     config: { isReadOnly: true },

@@ -10,12 +10,19 @@
 import type { Hash } from 'node:crypto'
 import type { Access, AccessClient, RuleSource } from '../../core/ports/access-policy.ts'
 import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
-import { forEachAuthLine, lineError } from './auth-file.ts'
+import { forEachAuthLine, lineError, type AuthFile } from './auth-file.ts'
 import { allows, TopicRules, type Permission } from './topic-rules.ts'
 
 interface Pattern {
   readonly filter: string
   readonly permission: Permission
+}
+
+/** A `topic` or `pattern` line. */
+export interface AclLine extends Pattern {
+  readonly isPattern: boolean
+  /** The name in the preceding `user` line, if any. */
+  readonly user: string | undefined
 }
 
 export class AclFile implements RuleSource {
@@ -86,6 +93,20 @@ export async function loadAclFile(path: string, digest?: Hash): Promise<AclFile>
   const file = { path, what: 'the ACL file', key: 'auth.aclFile', digest }
   const rulesByUser = new Map<string | undefined, TopicRules>()
   const patterns: Pattern[] = []
+  await forEachAclRule(file, ({ filter, permission, isPattern, user }) => {
+    if (isPattern) {
+      patterns.push({ filter, permission })
+      return
+    }
+    let rules = rulesByUser.get(user)
+    if (rules === undefined) rulesByUser.set(user, (rules = new TopicRules()))
+    rules.add(filter, permission)
+  })
+  return new AclFile(rulesByUser, patterns)
+}
+
+/** Rejects like `loadAclFile`. */
+export async function forEachAclRule(file: AuthFile, visit: (line: AclLine) => void): Promise<void> {
   let user: string | undefined
   await forEachAuthLine(file, (text, number) => {
     const [keyword = '', rest = ''] = splitOnce(text)
@@ -98,15 +119,8 @@ export async function loadAclFile(path: string, digest?: Hash): Promise<AclFile>
       throw lineError(file, number, 'expected a line that begins with "user", "topic" or "pattern"')
     const rule = parseRule(keyword, rest)
     if (typeof rule === 'string') throw lineError(file, number, rule)
-    if (keyword === 'pattern') {
-      patterns.push(rule)
-      return
-    }
-    let rules = rulesByUser.get(user)
-    if (rules === undefined) rulesByUser.set(user, (rules = new TopicRules()))
-    rules.add(rule.filter, rule.permission)
+    visit({ ...rule, isPattern: keyword === 'pattern', user })
   })
-  return new AclFile(rulesByUser, patterns)
 }
 
 const PERMISSIONS: readonly string[] = ['read', 'write', 'readwrite', 'deny'] satisfies Permission[]

@@ -9,7 +9,13 @@
  * widens a deny rule and disables an allow rule.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Access, AccessClient, FilterVerdict, PerClientAcl } from '../../core/ports/access-policy.ts'
+import type {
+  Access,
+  AccessClient,
+  FilterVerdict,
+  PerClientAcl,
+  RuleSource,
+} from '../../core/ports/access-policy.ts'
 import type { QoS } from '../../core/qos.ts'
 import { hasWildcard, levelsMatch, topicFilterFault } from '../../core/topic.ts'
 import { covers, overlap } from './filter-relations.ts'
@@ -48,7 +54,7 @@ type StoredRule = readonly [
   retain: boolean | null,
 ]
 
-export class ClientAcl implements PerClientAcl {
+export class ClientAcl implements PerClientAcl, RuleSource {
   readonly #rules: readonly AclRule[]
 
   private constructor(rules: readonly AclRule[]) {
@@ -61,6 +67,17 @@ export class ClientAcl implements PerClientAcl {
     values.set('clientid', client.clientId)
     if (client.username !== undefined) values.set('username', client.username)
     return new ClientAcl(entriesOf(acl).flatMap(entry => parseRule(entry, values)))
+  }
+
+  /** Like `parse`, for rules that many clients share. Those without placeholders are parsed only once. */
+  static template(entries: readonly unknown[]): (client: AccessClient) => ClientAcl {
+    const fixed = entries.map(entry =>
+      JSON.stringify(entry).includes('${') ? undefined : parseRule(entry, new Map()),
+    )
+    return client =>
+      new ClientAcl(
+        entries.flatMap((entry, index) => fixed[index] ?? ClientAcl.parse([entry], client).#rules),
+      )
   }
 
   /** Reads the result of `serialize`. Returns undefined if the text is invalid. */

@@ -28,8 +28,8 @@ export class ClientRules implements AccessRules {
 
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined {
     if (own === 'any') return undefined
-    const sources = own === undefined ? this.#sources : [...this.#sources, own]
-    return sources.length === 0 ? undefined : new CachedRights(sources, client, own)
+    const sources = own instanceof ClientAcl ? [...this.#sources, own] : this.#sources
+    return sources.length === 0 ? undefined : new CachedRights(sources, client)
   }
 
   restoreAcl(text: string): PerClientAcl | undefined {
@@ -37,19 +37,17 @@ export class ClientRules implements AccessRules {
   }
 }
 
-class CachedRights implements ClientRights {
+export class CachedRights implements ClientRights {
   readonly #sources: readonly RuleSource[]
   readonly #client: AccessClient
-  readonly #own: PerClientAcl | undefined
   readonly #reads = new DecisionCache()
   /**
    * One cache of write decisions per combination of QoS and RETAIN, because rules can depend on both. Each is created on first use.
    */
   readonly #writes: DecisionCache[] = []
 
-  constructor(sources: readonly RuleSource[], client: AccessClient, own: PerClientAcl | undefined) {
+  constructor(sources: readonly RuleSource[], client: AccessClient) {
     this.#sources = sources
-    this.#own = own
     this.#client = client
   }
 
@@ -68,8 +66,9 @@ class CachedRights implements ClientRights {
   }
 
   maySubscribe(filter: string): boolean {
-    const verdict = this.#own?.judgeFilter(filter) ?? 'accepted'
-    if (verdict !== 'if-readable') return verdict === 'accepted'
+    const verdicts = this.#sources.map(source => source.judgeFilter?.(filter, this.#client))
+    if (verdicts.includes('refused')) return false
+    if (!verdicts.includes('if-readable')) return true
     return this.#sources.some(source => source.mayReadSome(this.#client, filter))
   }
 

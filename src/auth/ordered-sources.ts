@@ -22,9 +22,10 @@ export class OrderedSources implements CredentialSource {
       done({ type: 'unknown' })
       return
     }
-    source.check(credentials, verdict => {
+    const onVerdict = (verdict: Verdict): void => {
       if (verdict.type === 'unknown') this.#ask(index + 1, credentials, done)
       else done(verdict)
-    })
+    }
+    source.check(credentials, onVerdict, index === this.#sources.length - 1)
   }
 }

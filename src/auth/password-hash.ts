@@ -1,12 +1,21 @@
 /**
- * Password hashes as `mosquitto_passwd` writes them: `$7$` (PBKDF2-SHA512), `$6$` (SHA-512) and `$argon2id$`. PBKDF2
- * and Argon2 run in the thread pool.
+ * Password hashes. A password file has those that `mosquitto_passwd` writes: `$7$` (PBKDF2-SHA512), `$6$` (SHA-512) and `$argon2id$`. Other
+ * stores also have bcrypt, salted SHA-256 and `$gv1$`, the SHA-256 of a generated secret. PBKDF2, Argon2 and bcrypt run in the thread pool.
  */
 import * as crypto from 'node:crypto'
 import { promisify } from 'node:util'
 import { fromBase64 } from './scram/scram-verifier.ts'
 
-export type PasswordHash =
+export type PasswordHash = MosquittoHash | Sha256Hash | { readonly type: 'bcrypt'; readonly text: string }
+
+interface Sha256Hash {
+  readonly type: 'sha256'
+  readonly salt: Buffer
+  readonly isSaltFirst: boolean
+  readonly key: Buffer
+}
+
+type MosquittoHash =
   | { readonly type: 'pbkdf2'; readonly iterations: number; readonly salt: Buffer; readonly key: Buffer }
   | { readonly type: 'sha512'; readonly salt: Buffer; readonly key: Buffer }
   | {
@@ -19,6 +28,10 @@ export type PasswordHash =
     }
 
 export const ITERATIONS_MAX = 10_000_000
+/** PBKDF2 iterations of a new hash. They cost about 10 ms of CPU for each login that is not cached. */
+export const NEW_HASH_ITERATIONS = 10_000
+/** One login at this cost takes about a second of CPU. */
+const BCRYPT_COST_MAX = 14
 const MEMORY_KIB_MAX = 1024 * 1024
 const PASSES_MAX = 1000
 /** Salt length of new hashes. Mosquitto 2.0 reads no other length in a `$7$` hash. */
@@ -38,6 +51,40 @@ export function parsePasswordHash(text: string): PasswordHash | string {
     : 'the password is not hashed by a supported method ($7$, $6$, $argon2id$); set it again with grapevine passwd'
 }
 
+/** Like `parsePasswordHash`, for a hash in the directory or in a database. */
+export function parseStoredHash(text: string): PasswordHash | string {
+  const type = /^\$(\w+)\$/.exec(text)?.[1] ?? ''
+  const damaged = `the $${type}$ password hash is damaged`
+  if (type === 'gv1') {
+    const key = fromBase64(text.slice('$gv1$'.length))
+    return key?.length === 32 ? { type: 'sha256', salt: Buffer.of(), isSaltFirst: false, key } : damaged
+  }
+  if (type === 'sha256') {
+    const [, position, saltText = '', hex] =
+      /^\$sha256\$(prefix|suffix)\$([^$]*)\$([\da-fA-F]{64})$/.exec(text) ?? []
+    const salt = fromBase64(saltText)
+    if (hex === undefined || salt === undefined) return damaged
+    return { type, salt, isSaltFirst: position === 'prefix', key: Buffer.from(hex, 'hex') }
+  }
+  if (['2a', '2b', '2y'].includes(type)) {
+    const cost = /^\$2.\$(\d\d)\$[./A-Za-z\d]{53}$/.exec(text)?.[1]
+    if (cost === undefined) return damaged
+    return countOf(cost, 4, BCRYPT_COST_MAX)
+      ? { type: 'bcrypt', text }
+      : `the bcrypt cost must be 4 to ${BCRYPT_COST_MAX}`
+  }
+  if (!['7', '6', 'argon2id'].includes(type))
+    return 'the password hash is in none of the formats $7$, $6$, $argon2id$, $2a$, $2b$, $2y$, $sha256$ and $gv1$'
+  const hash = parsePasswordHash(text)
+  return hash === DAMAGED ? damaged : hash
+}
+
+/** A fast hash is safe here only because the secret has 256 random bits. Hex needs no quoting, and cannot be mistaken for a flag. */
+export function generateSecret(): { readonly secret: string; readonly hash: string } {
+  const secret = crypto.randomBytes(32).toString('hex')
+  return { secret, hash: `$gv1$${crypto.hash('sha256', secret, 'base64')}` }
+}
+
 /** Hashes a new password in the `$7$` format. */
 export async function hashPassword(password: string, iterations: number): Promise<string> {
   const salt = crypto.randomBytes(SALT_BYTES)
@@ -46,10 +93,17 @@ export async function hashPassword(password: string, iterations: number): Promis
 }
 
 export async function isPasswordOf(hash: PasswordHash, password: Uint8Array): Promise<boolean> {
+  if (hash.type === 'sha256') return matchesSha256(hash, password)
+  if (hash.type === 'bcrypt') return (await import('@node-rs/bcrypt')).verify(password, hash.text)
   return crypto.timingSafeEqual(await keyOf(hash, password), hash.key)
 }
 
-function keyOf(hash: PasswordHash, password: Uint8Array): Promise<Buffer> | Buffer {
+export function matchesSha256({ salt, isSaltFirst, key }: Sha256Hash, password: Uint8Array): boolean {
+  const salted = Buffer.concat(isSaltFirst ? [salt, password] : [password, salt])
+  return crypto.timingSafeEqual(crypto.hash('sha256', salted, 'buffer'), key)
+}
+
+function keyOf(hash: MosquittoHash, password: Uint8Array): Promise<Buffer> | Buffer {
   const { salt, key } = hash
   switch (hash.type) {
     case 'pbkdf2':

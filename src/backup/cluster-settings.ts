@@ -1,4 +1,9 @@
-/** The records of the coordination store that a backup or a migration copies: bans, queues, connectors and the subscription mode. */
+/** The records of the coordination store that a backup or a migration copies: the directory, bans, queues, connectors and the subscription mode. */
+import {
+  decodeDirectory,
+  decodeHead,
+  rewriteDirectory,
+} from '../../coordination/directory/stored-directory.ts'
 import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { parseRecord } from '../../coordination/records/json-record.ts'
 import { decodeMode, encodeMode } from '../../coordination/records/mode-record.ts'
@@ -20,6 +25,8 @@ export interface SettingsPlan {
   readonly conflictingQueues: readonly string[]
   readonly queues: number
   readonly bans: number
+  /** True if the target store has an unrelated directory, which it keeps. */
+  readonly hasConflictingDirectory: boolean
   /** The imported subscription mode, if the target store already has a different one. */
   readonly conflictingMode: SubscriptionMode | undefined
 }
@@ -29,7 +36,8 @@ const GROWTH = '#growth'
 const WRITES_PER_TRANSACTION = 50
 
 export async function readSettings(store: CoordinationStore, keys: CoordinationKeys): Promise<StorePage> {
-  return (await readEntries(store, keys)).map(({ key, value }) => [key, value] as const)
+  const { entries: directory } = await store.range(keys.directory)
+  return [...(await readEntries(store, keys)), ...directory].map(({ key, value }) => [key, value] as const)
 }
 
 async function readEntries(store: CoordinationStore, keys: CoordinationKeys): Promise<CoordinationEntry[]> {
@@ -88,7 +96,22 @@ export async function planSettings(
     writes.push({ key: keys.mode, value: encodeMode(imported), atRevision: 0 })
   const conflictingMode =
     present !== undefined && present.mode !== imported?.mode ? imported?.mode : undefined
-  return { writes, conflictingQueues, queues, bans, conflictingMode }
+  const importedHead = decodeHead(settings.find(([key]) => key === keys.directoryHead)?.[1])
+  const storedHead = decodeHead((await store.get(keys.directoryHead)).entry?.value)
+  const hasConflictingDirectory =
+    importedHead !== undefined && storedHead !== undefined && importedHead.id !== storedHead.id
+  return { writes, conflictingQueues, queues, bans, conflictingMode, hasConflictingDirectory }
+}
+
+/** Writes the directory in `settings` only into a store that has none, because a merge would revive deleted users. */
+export async function importDirectory(
+  store: CoordinationStore,
+  keys: CoordinationKeys,
+  settings: StorePage,
+): Promise<void> {
+  const contents = decodeDirectory(keys, settings)
+  if (contents.head !== undefined && (await store.get(keys.directoryHead)).entry === undefined)
+    await rewriteDirectory({ store, keys }, contents, 0)
 }
 
 /** Decodes a mode record. A switch in progress counts as complete: the incarnations that it waits for do not exist after an import. */

@@ -7,7 +7,7 @@ export async function readPassword(username: string): Promise<string> {
   const password = process.stdin.isTTY
     ? await askTwice(`password for ${username}: `, 'repeat the password: ')
     : await firstLine()
-  if (password === '') throw new UsageError('the password is empty', 'grapevine passwd')
+  if (password === '') throw new UsageError('the password is empty')
   return password
 }
 

@@ -43,6 +43,12 @@ export const authSchema = z.strictObject({
     .describe(
       'accept clients without credentials; with a source of users, only clients that send no user name',
     ),
+  directory: z
+    .boolean()
+    .default(false)
+    .describe(
+      'use the cluster-wide users and roles of grapevine users and grapevine roles; whatever no ACL allows is then denied',
+    ),
   passwordFile: path
     .optional()
     .describe('file of user names and password hashes, as grapevine passwd and mosquitto_passwd write it'),
@@ -53,7 +59,9 @@ export const authSchema = z.strictObject({
     .describe(
       'order of the configured authentication sources; the first that allows or denies a client decides',
     ),
-  aclFile: path.optional().describe('ACL file in Mosquitto syntax; without it, clients may use all topics'),
+  aclFile: path
+    .optional()
+    .describe('ACL file in Mosquitto syntax; without it or auth.directory, clients may use all topics'),
   refuseUnreadable: z
     .boolean()
     .default(false)

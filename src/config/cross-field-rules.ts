@@ -93,7 +93,7 @@ function orderFaults(config: NodeConfig): ConfigFault[] {
   if (new Set(auth.order).size < auth.order.length) return [{ path, message: 'lists a source twice' }]
   const given = givenSources(config)
   const asked = [auth.order, ...mqtt.listeners.map(listener => listener.auth.order ?? [])].flat()
-  return (['jwt', 'passwordFile', 'http'] as const)
+  return (['jwt', 'directory', 'passwordFile', 'http'] as const)
     .filter(name => given[name] !== undefined && !asked.includes(name))
     .map(name => ({
       path,

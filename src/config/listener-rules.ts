@@ -55,7 +55,12 @@ export function givenSources({
   auth,
 }: NodeConfig): Readonly<Record<Exclude<CredentialSourceName, 'certificate'>, unknown>> {
   const { jwt, passwordFile, http } = auth
-  return { jwt: jwt.secretFile ?? jwt.publicKeyFile ?? jwt.jwks, passwordFile, http: http.url }
+  return {
+    jwt: jwt.secretFile ?? jwt.publicKeyFile ?? jwt.jwks,
+    directory: auth.directory || undefined,
+    passwordFile,
+    http: http.url,
+  }
 }
 
 function hasUsers(

@@ -15,7 +15,12 @@ import { queueOfPartition } from '../../core/queue-partitions.ts'
 import { IMPORTED_COVERAGE } from '../../core/retained-coverage.ts'
 import { dataDirId } from '../node/data-dir.ts'
 import { storeJournals } from '../storage/store-journals.ts'
-import { planSettings, writeSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
+import {
+  importDirectory,
+  planSettings,
+  writeSettings,
+  type SettingsPlan,
+} from '../backup/cluster-settings.ts'
 import { readMember, registerDirectory, type MemberState } from './member-records.ts'
 import {
   claim,
@@ -55,6 +60,7 @@ export interface ImportReport {
   /** Descriptions of the first few conflicting sessions. */
   readonly examples: readonly string[]
   readonly conflictingQueues: readonly string[]
+  readonly hasConflictingDirectory: boolean
   readonly conflictingMode: SettingsPlan['conflictingMode']
 }
 
@@ -98,6 +104,8 @@ export async function importIntoCluster(context: ImportContext, plan: ImportRepo
   const report = await claimSessions(context, { epoch, incarnations }, plan)
   // Write the settings after the sessions: a member that sees a declared queue without an owner creates it, empty.
   await retrying(async () => writeSettings(store, await planSettings(store, keys, context.settings)))
+  progress('writing users and roles')
+  await retrying(() => importDirectory(store, keys, context.settings))
 
   const { revision } = await retrying(() => store.get(keys.epoch))
   for (const [index, memory] of memories.entries()) {
@@ -206,7 +214,13 @@ async function importRetainedMessages(context: ImportContext, { store }: WorkerS
 
 type Tally = { -readonly [Key in keyof ImportReport]: ImportReport[Key] }
 
-function newReport({ queues, bans, conflictingQueues, conflictingMode }: SettingsPlan | ImportReport): Tally {
+function newReport({
+  queues,
+  bans,
+  conflictingQueues,
+  conflictingMode,
+  hasConflictingDirectory,
+}: SettingsPlan | ImportReport): Tally {
   return {
     sessions: 0,
     queues,
@@ -215,6 +229,7 @@ function newReport({ queues, bans, conflictingQueues, conflictingMode }: Setting
     examples: [],
     conflictingQueues,
     conflictingMode,
+    hasConflictingDirectory,
   }
 }
 

@@ -156,7 +156,12 @@ async function setCoordination(
   await writeMarker(dir, { ...(await readMarker(dir)), cluster, node, coordination })
 }
 
-function assertNoConflicts({ conflictingSessions, examples, conflictingQueues }: ImportReport): void {
+function assertNoConflicts({
+  conflictingSessions,
+  examples,
+  conflictingQueues,
+  hasConflictingDirectory,
+}: ImportReport): void {
   const sessions = [...examples]
   if (conflictingSessions > sessions.length) sessions.push(`${conflictingSessions - sessions.length} more`)
   const conflicts = [
@@ -164,6 +169,9 @@ function assertNoConflicts({ conflictingSessions, examples, conflictingQueues }:
     ...(conflictingQueues.length === 0
       ? []
       : [`queues with the same names (${conflictingQueues.join(', ')})`]),
+    ...(hasConflictingDirectory
+      ? ['its own users and roles (move these with grapevine users export and import)']
+      : []),
   ]
   if (conflicts.length === 0) return
   throw new GrapevineError(

@@ -79,7 +79,7 @@ describe('HttpCredentials', () => {
     assert.equal(verdict.username, 'device')
     assert.equal(verdict.grant?.expiresAtMs, 2e12)
     const rules = verdict.grant.rules
-    assert.ok(typeof rules === 'object')
+    assert.ok(rules instanceof ClientAcl)
     assert.equal(rules.judge({ clientId: 'c1', username: 'device' }, 'write', 'admin/1', 0, false), true)
 
     server.answer = () => json({ result: 'allow', acl: [] })

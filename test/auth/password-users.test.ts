@@ -4,13 +4,14 @@ import { LoginQueue } from '../../src/auth/login-queue.ts'
 import { hashPassword, parsePasswordHash, type PasswordHash } from '../../src/auth/password-hash.ts'
 import { PasswordUsers } from '../../src/auth/password-users.ts'
 import type { Verdict } from '../../core/ports/access-policy.ts'
+import { PasswordVerifier } from '../../src/auth/password-verifier.ts'
 
 describe('PasswordUsers', () => {
   let users: PasswordUsers
 
   before(async () => {
     const hash = parsePasswordHash(await hashPassword('secret', 1)) as PasswordHash
-    users = new PasswordUsers(new Map([['alice', hash]]), new SeededRandom(1))
+    users = new PasswordUsers(new Map([['alice', hash]]), new PasswordVerifier(new SeededRandom(1)))
   })
 
   /** Returns the verdict, and whether it was synchronous, which means that no hash was computed. */

@@ -1,6 +1,6 @@
 // @ts-check
 
-/** @typedef {{ node?: string | undefined, method?: 'GET' | 'POST' | 'PUT' | 'DELETE', body?: object }} Question */
+/** @typedef {{ node?: string | undefined, method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE', body?: object }} Question */
 
 const KEY = 'grapevine-token'
 

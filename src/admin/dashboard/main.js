@@ -12,6 +12,7 @@ import { operationsPage } from './operations-page.js'
 import { queuesPage } from './queues-page.js'
 import { routingPage } from './routing-page.js'
 import { topicsPage } from './topics-page.js'
+import { usersPage } from './users-page.js'
 
 const EVERY_MS = 2000
 
@@ -19,6 +20,7 @@ const EVERY_MS = 2000
 const pages = {
   '': clusterPage,
   clients: (main, id) => (id === null ? clientsPage(main) : clientPage(main, id)),
+  users: usersPage,
   topics: topicsPage,
   routing: routingPage,
   messages: messagesPage,

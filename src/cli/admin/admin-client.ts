@@ -9,7 +9,7 @@ export interface AdminRequest {
   /** Includes the query string. */
   readonly path: string
   /** Default GET. */
-  readonly method?: 'GET' | 'POST' | 'PUT' | 'DELETE'
+  readonly method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   /** Sent as JSON. */
   readonly body?: unknown
   /** A field that a successful response always has, which distinguishes a Grapevine node from another HTTP server. */

@@ -27,6 +27,8 @@ import { startCommand } from './start.ts'
 import { historyCommand } from './admin/history.ts'
 import { traceCommand } from './admin/trace.ts'
 import { statusCommand } from './admin/status.ts'
+import { rolesCommand } from './admin/roles.ts'
+import { usersCommand } from './admin/users.ts'
 
 /** Registers all commands, including the internal ones. */
 export function addCommands<T>(yargs: Argv<T>): Argv<T> {
@@ -48,6 +50,8 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(queuesCommand)
     .command(connectorsCommand)
     .command(configCommand)
+    .command(usersCommand)
+    .command(rolesCommand)
     .command(passwdCommand)
     .command(reloadCommand)
     .command(kickCommand)

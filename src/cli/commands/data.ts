@@ -126,6 +126,7 @@ function contentsOf({
   conflictingSessions,
   conflictingQueues,
   conflictingMode,
+  hasConflictingDirectory,
 }: ImportReport): string {
   const lines = [
     `${counted(sessions, 'session')}, ${counted(queues, 'queue')}, ${counted(bans, 'ban')} and the retained messages`,
@@ -136,6 +137,7 @@ function contentsOf({
     lines.push(
       `left out queues that the cluster has deleted or declared differently: ${conflictingQueues.join(', ')}`,
     )
+  if (hasConflictingDirectory) lines.push('left out the users and roles, because the cluster has its own')
   if (conflictingMode !== undefined)
     lines.push(
       `left out the subscription mode, because the cluster has another; to switch, run grapevine mode set ${conflictingMode}`,

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import type { CommandModule } from 'yargs'
 import { usernameFault } from '../../auth/password-file.ts'
-import { hashPassword } from '../../auth/password-hash.ts'
+import { hashPassword, NEW_HASH_ITERATIONS } from '../../auth/password-hash.ts'
 import { saslPrepared } from '../../auth/scram/saslprep.ts'
 import { formatVerifier, makeVerifier, SCRAM_ITERATIONS_MIN } from '../../auth/scram/scram-verifier.ts'
 import { changeUser } from '../../auth/user-file.ts'
@@ -14,9 +14,6 @@ interface PasswdArguments {
   readonly delete: boolean
   readonly scram: boolean
 }
-
-/** PBKDF2 iterations of a new password hash (not of a SCRAM verifier). They cost about 10 ms of CPU for each login that is not cached. */
-const ITERATIONS = 10_000
 
 export const passwdCommand: CommandModule<object, PasswdArguments> = {
   command: 'passwd <file> <user>',
@@ -46,7 +43,9 @@ export const passwdCommand: CommandModule<object, PasswdArguments> = {
     const fault = scram ? (usernameFault(user.replaceAll(':', '-')) ?? scramFault(user)) : usernameFault(user)
     if (fault !== undefined) throw new UsageError(fault, 'grapevine passwd')
     const password = await readPassword(user)
-    const line = scram ? scramLine(user, password) : `${user}:${await hashPassword(password, ITERATIONS)}`
+    const line = scram
+      ? scramLine(user, password)
+      : `${user}:${await hashPassword(password, NEW_HASH_ITERATIONS)}`
     const wasThere = await changeUser(file, user, line)
     console.log(wasThere ? `changed the password of ${user} in ${file}` : `added ${user} to ${file}`)
   },

@@ -1,5 +1,5 @@
 import type { ClientId } from '../../../core/ids.ts'
-import type { ListenerAuth, Grant, Verdict } from '../../../core/ports/access-policy.ts'
+import type { ListenerAuth, Grant, UserFault, Verdict } from '../../../core/ports/access-policy.ts'
 import { reason } from '../reason-codes.ts'
 import type { ConnectPacket } from '../wire/connect-decoder.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
@@ -104,4 +104,14 @@ export function isStillAuthenticated(connection: AuthenticatedConnection): boole
       ? listenerAuthOf(connection).credentials
       : services.access.policy.methods?.find(({ name }) => name === authentication.method.name)
   return judge?.isProofValid?.(username, grant.proof) === true
+}
+
+/** Checks an authenticated client against its user's record, if there is one. */
+export function userFaultOf({
+  clientId = '',
+  username,
+  grant,
+  services,
+}: AuthenticatedConnection): UserFault | undefined {
+  return services.access.policy.rules?.users?.faultOf({ clientId, username }, grant?.rules)
 }

@@ -34,7 +34,7 @@ export function handleAuth(connection: AuthConnection, packet: AuthPacket): Sink
   if (method !== undefined) authentication.method = method // use the current users, which may have been reloaded
   return authentication.begin(data, {
     onSuccess: (newUsername, finalData, proof) => {
-      connection.grant = { proof }
+      connection.grant = { ...connection.grant, proof }
       if (newUsername === username)
         connection.send(encodeAuth(reason.success, authenticationMethod, finalData))
       else connection.disconnect(reason.notAuthorized, 're-authentication as another user')

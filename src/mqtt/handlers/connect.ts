@@ -8,6 +8,7 @@ import {
   checkCredentials,
   isStillAuthenticated,
   loggableUsername,
+  userFaultOf,
   type AuthenticatedConnection,
 } from '../connection/credential-check.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
@@ -89,10 +90,15 @@ export function handleConnect(connection: ConnectingConnection, packet: ConnectP
   if (rateFault !== undefined) return refuse(rateFault.reasonCode, rateFault.detail)
   const admit = (username: string | undefined, admitted: Request, grant?: Grant): SinkAction => {
     connection.username = username
-    connection.grant = grant
+    connection.grant = services.access.policy.rules?.users?.mark(username, grant) ?? grant
     if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
     if (!isStillAuthenticated(connection))
       return refuse(reason.notAuthorized, 'the credentials changed during authentication')
+    const userFault = userFaultOf(connection)
+    if (userFault === 'disabled')
+      return refuse(reason.notAuthorized, 'authentication failed', { inLog: 'the user is disabled' })
+    if (userFault === 'client-id')
+      return refuse(reason.clientIdentifierNotValid, 'the user may not use this client id')
     if (services.sessions.isDraining) {
       const { serverReference, serverMoved } = services.options
       const elsewhere = serverMoved === true ? reason.serverMoved : reason.useAnotherServer // MQTT 5 section 4.11

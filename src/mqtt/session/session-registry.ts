@@ -12,7 +12,6 @@ import type { StoredSession, WillRecord } from '../../../core/ports/storage/sess
 import type { SessionPorts } from '../../../core/ports/session-ownership.ts'
 import type { ConnectClaims } from '../connection/connect-request.ts'
 import { ClientConnection, type ClientServices } from '../connection/client-connection.ts'
-import { isStillAuthenticated } from '../connection/credential-check.ts'
 import { ConnectionWatch } from '../connection/connection-watch.ts'
 import { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { ConnectionServices, SessionsForConnections } from '../connection/connection-services.ts'
@@ -29,6 +28,7 @@ import { HeldSessions } from './held-sessions.ts'
 import { makeSession } from '../queue-port.ts'
 import type { Session } from './session.ts'
 import { WillScheduler } from './will-scheduler.ts'
+import { Reauthorization } from './reauthorization.ts'
 
 const SWEEP_INTERVAL_MS = 1000
 
@@ -52,6 +52,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   readonly #waits: ArrivalWaits
   readonly #sweepTimer: Timer
   readonly #watch: ConnectionWatch
+  readonly #reauthorization: Reauthorization
   /** While true, CONNECTs are refused. MQTT 5 network clients are redirected if `serverReference` is set. */
   isDraining = false
   connectionCountMax = 0
@@ -76,6 +77,12 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     const following = { claims, held, orphans, arrivals, establisher, waits, commits }
     this.tails = new SessionTails(services, following)
     this.#watch = new ConnectionWatch(shared, this.#connections)
+    this.#reauthorization = new Reauthorization(shared, {
+      held,
+      wills,
+      connections: this.#connections,
+      redistributeDenied: session => this.#redistributeDenied(session),
+    })
     this.#sweepTimer = shared.clock.repeat(SWEEP_INTERVAL_MS, () => this.#sweep())
     shared.journal.onCommitted(() => {
       shared.scheduler.onCommitted()
@@ -147,7 +154,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Starts processing waiting and future CONNECTs, unless `delayConnects` holds them. */
   serve(): void {
     this.held.serve()
-    this.#redistributeDenied()
+    for (const session of this.sessions.values()) this.#redistributeDenied(session)
     this.orphans.serve()
     void this.verification.verifyAll()
     this.#services.scheduler.wake()
@@ -266,31 +273,12 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
    * Returns the number of clients disconnected.
    */
   reauthorize(): number {
-    for (const session of this.sessions.values()) session.reauthorize()
-    this.#services.index.clearMatchCache()
-    this.#redistributeDenied()
-    for (const connection of this.#connections) {
-      const { session, will } = connection
-      if (will === undefined || session === undefined) continue
-      const { topic, qos, retain } = will.publication
-      if (session.rights.mayWrite(topic, qos, retain)) continue
-      connection.will = undefined
-      session.saveWill(undefined)
-      this.#wills.discard(session)
-    }
-    const unwanted = [...this.#connections].filter(connection => !isStillAuthenticated(connection))
-    for (const connection of unwanted)
-      connection.disconnect(
-        reason.notAuthorized,
-        'the user was removed, or its credentials are no longer valid',
-      )
-    return unwanted.length
+    return this.#reauthorization.all()
   }
 
   /** Skipped while stored sessions may be stale, because another node may deliver the same messages. */
-  #redistributeDenied(): void {
-    if (!this.isServing || this.departures.isVerifying) return
-    for (const session of this.sessions.values()) this.orphans.takeDenied(session)
+  #redistributeDenied(session: Session): void {
+    if (this.isServing && !this.departures.isVerifying) this.orphans.takeDenied(session)
   }
 
   /** Disconnects the matching clients on an operator's request. */
@@ -323,6 +311,7 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
     this.held.stop()
     this.verification.stop()
     this.#watch.stop()
+    this.#reauthorization.stop()
     for (const connection of [...this.#connections]) {
       connection.disconnect(reason.serverShuttingDown, 'the node is stopping')
     }

@@ -33,6 +33,9 @@ import { managedEtcdStatus } from './open-coordination.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import type { NodeComponents, Startup } from './startup.ts'
+import { openDirectory } from './open-directory.ts'
+import { UserStores } from './user-stores.ts'
+import type { UserControl } from '../../../core/ports/operator/users.ts'
 
 /**
  * Starts a node. Resolves when it has joined its cluster and is listening; `whenReady` resolves when it serves clients. Rejects with a
@@ -55,15 +58,17 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
   const startup = { config, components, ports, closers }
   let membership: NodeMembership | undefined
   try {
-    const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, components.access)
+    const stores = new UserStores(config, ports)
+    const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, components.access, stores)
     const access = await readAccess()
     const storage = await openStorage(startup)
     membership = await openMembership(startup, storage)
-    const opened = await openBroker(startup, access, storage, membership)
+    const opened = await openBroker(startup, access, storage, membership, stores.metrics)
+    const users = await openDirectory(startup, stores, membership, opened)
     await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
     const files = new FileReload({ loadAccess: readAccess, listeners, webhooks, broker, logger })
-    const adminUrl = await openAdmin(startup, storage, membership, opened, files)
+    const adminUrl = await openAdmin(startup, storage, membership, opened, files, users)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {
     const mustRetry = membership !== undefined && (await isCausedByFailover(error, config, membership))
@@ -95,6 +100,7 @@ async function openAdmin(
   { coordination: { coordinationStore }, identity: { nodeId, configuredId }, isTrial }: NodeMembership,
   { broker, mesh }: OpenBroker,
   files: FileReload,
+  users: UserControl,
 ): Promise<string> {
   const { config, components, ports, closers } = startup
   const { worker, siblings } = components
@@ -111,6 +117,7 @@ async function openAdmin(
       fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
     },
     etcdStatus: () => managedEtcdStatus(config, ports),
+    users,
     bans: broker.bans,
     queues: broker.queues,
     connectors: broker.connectors,

@@ -2,7 +2,7 @@ import { createHash, type Hash } from 'node:crypto'
 import { HookCredentials, HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import { loadAclFile } from '../../auth/acl-file.ts'
 import { CertificateCredentials } from '../../auth/certificate-credentials.ts'
-import { ClientRules } from '../../auth/client-rules.ts'
+import { DirectoryCredentials } from '../../auth/directory/directory-credentials.ts'
 import { loadHttpCredentials } from '../../auth/http-credentials.ts'
 import { OrderedSources } from '../../auth/ordered-sources.ts'
 import { loadPasswords } from '../../auth/password-file.ts'
@@ -22,6 +22,7 @@ import type {
 } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import type { BasePorts } from '../broker-ports.ts'
+import { UserStores } from './user-stores.ts'
 
 /**
  * Builds the access policy from the files named under `auth`. Rejects with AUTH_FILE_INVALID, naming the file,
@@ -31,6 +32,7 @@ export async function loadAccess(
   config: NodeConfig,
   ports: BasePorts,
   hooks: AccessHooks = {},
+  stores = new UserStores(config, ports),
 ): Promise<AccessPolicy> {
   const faults = hooks.authenticate === undefined ? entryFaults(config) : []
   if (faults.length > 0) {
@@ -38,19 +40,20 @@ export async function loadAccess(
     throw new GrapevineError('CONFIG_INVALID', ['the configuration has errors:', ...lines].join('\n  '))
   }
   const { auth, mqtt } = config
-  const { random, logger } = ports
-  const { anonymous, order, refuseUnreadable } = auth
-  const digest = createHash('sha256').update(JSON.stringify([anonymous, order, refuseUnreadable]))
+  const { logger } = ports
+  const { anonymous, order } = auth
+  const digest = createHash('sha256').update(JSON.stringify(comparedSettings(auth)))
   const methods: AuthenticationMethod[] = []
   const rules: RuleSource[] = []
   const sources: Partial<Record<CredentialSourceName, CredentialSource | undefined>> = {
     jwt: await loadTokens(auth, ports),
+    directory: auth.directory ? new DirectoryCredentials(stores.cache, stores.verifier) : undefined,
     http: await loadHttpCredentials(auth, ports),
   }
   if (hooks.authorize !== undefined) rules.push(new HookRules(hooks.authorize, logger))
   if (auth.scram.file !== undefined) methods.push(await loadScram(auth.scram.file, digest, ports))
   if (auth.passwordFile !== undefined)
-    sources.passwordFile = new PasswordUsers(await loadPasswords(auth.passwordFile, digest), random)
+    sources.passwordFile = new PasswordUsers(await loadPasswords(auth.passwordFile, digest), stores.verifier)
   if (auth.aclFile !== undefined) {
     const acl = await loadAclFile(auth.aclFile, digest)
     if (acl.isEmpty)
@@ -82,8 +85,14 @@ export async function loadAccess(
     methods,
     ...(credentials && { credentials }),
     entries,
-    rules: new ClientRules(rules),
+    rules: stores.rulesWith(rules),
   }
+}
+
+/** Returns the settings on which nodes must agree. Those that release 0.2.0 lacks count only if set, so that its digest stays comparable. */
+function comparedSettings({ anonymous, order, refuseUnreadable, directory }: NodeConfig['auth']): unknown[] {
+  if (directory) return [anonymous, order, refuseUnreadable, { directory }]
+  return [anonymous, order.filter(name => name !== 'directory'), refuseUnreadable]
 }
 
 async function loadScram(file: string, digest: Hash, { random, logger }: BasePorts): Promise<ScramSha256> {

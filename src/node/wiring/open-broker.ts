@@ -7,6 +7,7 @@ import { connectorQueue } from '../../../core/connector-queue.ts'
 import { limits } from '../../../core/limits.ts'
 import type { AccessPolicy } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
+import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { EventListeners } from '../../embedding/event-listeners.ts'
 import { NodeMessaging } from '../../embedding/node-messaging.ts'
 import type { Listener } from '../../listeners/listener.ts'
@@ -42,6 +43,7 @@ export async function openBroker(
   access: AccessPolicy,
   { room, replicated, journals }: NodeStorage,
   { isStandalone, isTrial, coordination, leaseStandby, restartNotice, identity }: NodeMembership,
+  accessMetrics: readonly Metric[],
 ): Promise<OpenBroker> {
   const { config, components, ports, closers } = startup
   const { clock, logger } = ports
@@ -91,6 +93,7 @@ export async function openBroker(
         storeMetrics(coordination.coordinationStore, coordination.storeSize),
         meshMetrics(mesh),
         webhooks.metrics,
+        accessMetrics,
         listenerMetrics(listeners),
         replication?.metrics ?? [],
       ].flat(),

@@ -2,8 +2,9 @@
 import { writeFile } from 'node:fs/promises'
 // Preloads the etcd client while the child is idle, so that loading it does not delay the failover.
 import '../../../coordination/etcd/etcd-coordination-store.ts'
+import { DirectoryFollower } from '../../../coordination/directory/directory-follower.ts'
+import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { loadAclFile } from '../../auth/acl-file.ts'
-import { ClientRules } from '../../auth/client-rules.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import type { AccessRules } from '../../../core/ports/access-policy.ts'
@@ -17,6 +18,7 @@ import { Closers } from './closers.ts'
 import { connectEtcd, guardCoordination } from './open-coordination.ts'
 import { PromotedBroker } from './promoted-broker.ts'
 import type { FromPromotionProcess, PromoteMessage } from './promotion-processes.ts'
+import { UserStores } from './user-stores.ts'
 
 const PROGRESS_INTERVAL_MS = 250
 
@@ -68,7 +70,21 @@ async function run(
   // Monotonic clocks differ between processes, so the time of the last heartbeat is converted through the wall clock.
   const offsetMs = clockOriginMs - (clock.wallNow() - clock.now())
   const line = replica.line && { ...replica.line, heardMs: replica.line.heardMs + offsetMs }
-  const rules = await loadRules(config.auth.aclFile, logger)
+  const stores = new UserStores(config, ports)
+  if (config.auth.directory) {
+    const context = {
+      ...ports,
+      store: coordination.coordinationStore,
+      keys: new CoordinationKeys(options.cluster),
+    }
+    const follower = new DirectoryFollower(
+      { ...context, mayRepair: () => Promise.resolve(false) },
+      stores.cache,
+    )
+    closers.add(() => follower.close())
+    await follower.start()
+  }
+  const rules = await loadRules(config.auth.aclFile, stores, logger)
   const broker = new PromotedBroker(
     { config, options },
     { ...replica, line },
@@ -83,9 +99,13 @@ async function run(
 }
 
 /** An invalid ACL file must not prevent a failover. A promoted replica serves no client, so nothing is delivered unchecked. */
-async function loadRules(aclFile: string | undefined, logger: Logger): Promise<AccessRules | undefined> {
+async function loadRules(
+  aclFile: string | undefined,
+  stores: UserStores,
+  logger: Logger,
+): Promise<AccessRules | undefined> {
   try {
-    return new ClientRules(aclFile === undefined ? [] : [await loadAclFile(aclFile)])
+    return stores.rulesWith(aclFile === undefined ? [] : [await loadAclFile(aclFile)])
   } catch (error) {
     logger.warn(
       'cannot read auth.aclFile; the failover continues, and the ACL applies to each session once it has migrated',

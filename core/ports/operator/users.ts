@@ -1,0 +1,42 @@
+/** Administration of the directory. Every method may fail with a `DirectoryRefusal`, and writes also as `Directory.write` does. */
+import type { Directory, DirectoryHead, RoleRecord, UserRecord } from '../directory.ts'
+
+export interface UserInput extends UserRecord {
+  readonly password?: string | undefined
+  /** Replaces the password with a random secret, which the write returns. */
+  readonly generate?: boolean | undefined
+}
+
+export interface WriteOptions {
+  /** Makes the write conditional on the record's revision; 0 requires that there is no record. */
+  readonly revision?: number | undefined
+  /** Keeps the fields that the input omits. The record must exist. */
+  readonly isPatch?: boolean
+}
+
+export interface Written {
+  readonly head: DirectoryHead | undefined
+  readonly secret?: string | undefined
+}
+
+export interface RecordEditor<Input> {
+  put(name: string, input: Input, options: WriteOptions): Promise<Written>
+  delete(name: string, options: WriteOptions): Promise<Written>
+}
+
+export interface NamedUser extends UserRecord {
+  readonly name: string
+}
+
+export interface UserControl {
+  readonly directory: Directory
+  /** The value of `auth.directory` on this node. */
+  readonly isEnabled: boolean
+  readonly users: RecordEditor<UserInput> & {
+    /** Validates all users, then writes them in several transactions. Existing names are skipped unless `overwrite` is set. */
+    putAll(users: readonly NamedUser[], overwrite: boolean): Promise<Written & { readonly written: number }>
+  }
+  readonly roles: RecordEditor<RoleRecord>
+  /** Returns the members that serve clients, with each worker separately. */
+  memberIds(): readonly string[]
+}

@@ -1,0 +1,109 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { FastifyInstance } from 'fastify'
+import type { z } from 'zod'
+import type { DirectoryHead } from '../../../core/ports/directory.ts'
+import type { UserControl } from '../../../core/ports/operator/users.ts'
+import type { Caller } from '../callers.ts'
+import type { AskMember } from '../member-proxy.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
+import {
+  batchSchema,
+  batchWrittenSchema,
+  exportSchema,
+  pageQuerySchema,
+  roleInputSchema,
+  roleSchema,
+  userInputSchema,
+  userSchema,
+  type Confirmation,
+  type PageQuery,
+} from './directory-schemas.ts'
+import { addRecordRoutes, pageOf, writeOptions, type DirectoryApi } from './record-routes.ts'
+
+/** A message from the member that handles an admin request to all members. */
+interface Notice {
+  readonly head?: DirectoryHead | undefined
+}
+
+const NOTICE_URL = '/api/v1/directory/notice'
+const CONFIRM_TIMEOUT_MS = 2000
+/** No HTTP client can obtain `isWorker`, so it proves that a member sent the notice. */
+const MEMBER: Caller = { name: 'directory', role: 'operator', from: '', isWorker: true }
+const USER_DEFAULTS = { roles: [], acl: [], clientIds: [], superuser: false, disabled: false }
+
+/** Adds the routes for users and roles. */
+export function addDirectoryRoutes(
+  app: FastifyInstance,
+  nodeId: () => string,
+  control: UserControl,
+  ask: AskMember,
+): void {
+  const notify = async (body: Notice): Promise<Confirmation> => {
+    const late = delay(CONFIRM_TIMEOUT_MS, undefined, { ref: false })
+    const members = control.memberIds()
+    const request = { method: 'POST', url: NOTICE_URL, body, caller: MEMBER }
+    const responses = await Promise.all(members.map(member => Promise.race([ask(member, request), late])))
+    const pending = members.filter((_, index) => responses[index]?.status !== 200)
+    return { nodeId: nodeId(), enabled: control.isEnabled, pending }
+  }
+  // The sender has audited the request that caused the notice.
+  app.post<{ Body: Notice }>(
+    NOTICE_URL,
+    { config: { isReadOnly: true } },
+    async ({ caller, body }, reply) => {
+      if (caller?.isWorker !== true) return sendError(reply, 'FORBIDDEN', 'only members may use this route')
+      if (body.head !== undefined) await control.directory.receive(body.head)
+      return {}
+    },
+  )
+
+  const api: DirectoryApi = { control, nodeId, confirm: head => notify({ head }) }
+  addRecordRoutes(app, api, {
+    kind: 'users',
+    unknownCode: 'USER_UNKNOWN',
+    editor: control.users,
+    inputSchema: userInputSchema,
+    viewSchema: userSchema,
+    view: ({ passwordHash, ...user }) => ({
+      ...USER_DEFAULTS,
+      ...user,
+      hasPassword: passwordHash !== undefined,
+    }),
+  })
+  addBulkRoutes(app, api)
+  addRecordRoutes(app, api, {
+    kind: 'roles',
+    unknownCode: 'ROLE_UNKNOWN',
+    editor: control.roles,
+    inputSchema: roleInputSchema,
+    viewSchema: roleSchema,
+    view: role => role,
+  })
+}
+
+function addBulkRoutes(app: FastifyInstance, api: DirectoryApi): void {
+  app.post<{ Body: z.output<typeof batchSchema> }>(
+    '/api/v1/users',
+    {
+      ...routeSpec(
+        'Write a batch of users; if one is invalid, none is written',
+        { 200: batchWrittenSchema },
+        { body: batchSchema },
+      ),
+      ...writeOptions(userSchema, 'USER_UNKNOWN'),
+    },
+    async ({ body: { users, overwrite } }) => {
+      const { head, written } = await api.control.users.putAll(users, overwrite)
+      return { ...(await api.confirm(head)), written, skipped: users.length - written }
+    },
+  )
+  app.post<{ Querystring: PageQuery }>(
+    '/api/v1/directory/export',
+    routeSpec(
+      'List the users with their password hashes',
+      { 200: exportSchema },
+      { querystring: pageQuerySchema },
+    ),
+    ({ query }) => pageOf(api, 'users', query, user => user),
+  )
+}

@@ -1,0 +1,55 @@
+/** The ACLs of a node with `auth.directory`: roles and users' own rules join the other sources, and whatever none of them allows is denied. */
+import type {
+  AccessClient,
+  AccessRules,
+  ClientRights,
+  Grant,
+  PerClientAcl,
+  RuleSource,
+} from '../../../core/ports/access-policy.ts'
+import { ClientAcl } from '../client-acl.ts'
+import { CachedRights } from '../client-rules.ts'
+import { userFault, type DirectoryUsers } from './directory-users.ts'
+import { ListedUser } from './listed-user.ts'
+import { SharedAcl } from './shared-acl.ts'
+
+const NO_RIGHTS: ClientRights = {
+  mayWrite: () => false,
+  mayRead: () => false,
+  mayReadSome: () => false,
+  // The session keeps its subscriptions, in case the user is enabled again.
+  maySubscribe: () => true,
+}
+
+export class DirectoryRules implements AccessRules {
+  readonly users: DirectoryUsers
+  readonly #sources: readonly RuleSource[]
+
+  /** `sources` apply to all clients: the ACL file and the `authorize` hook. */
+  constructor(users: DirectoryUsers, sources: readonly RuleSource[]) {
+    this.users = users
+    this.#sources = sources
+  }
+
+  rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined {
+    const records = this.users.recordsOf(client, own)
+    if (userFault(records, client) !== undefined) return NO_RIGHTS
+    const granted = own instanceof ListedUser ? own.granted : own
+    if (granted === 'any' || records.some(({ superuser }) => superuser)) return undefined
+    const roles = records.flatMap(record => record.roles ?? []).map(name => this.users.role(name))
+    // A missing role may have had denials.
+    if (roles.includes(undefined)) return NO_RIGHTS
+    const sources = [
+      ...this.#sources,
+      this.users.role(client.username === undefined ? 'anonymous' : 'authenticated'),
+      ...roles,
+      ...records.map(({ acl }) => acl && new SharedAcl(acl)),
+      granted instanceof ClientAcl ? granted : undefined,
+    ].filter(source => source !== undefined)
+    return new CachedRights(sources, client)
+  }
+
+  restoreAcl(text: string): PerClientAcl | undefined {
+    return ListedUser.restore(text) ?? ClientAcl.restore(text)
+  }
+}

@@ -1,0 +1,86 @@
+/** Applies the directory's records to authenticated clients, whichever source authenticated them. It outlives reloads. */
+import type {
+  AccessClient,
+  Grant,
+  RuleSource,
+  UserFault,
+  UserListener,
+  UserRegistry,
+  UsersChange,
+} from '../../../core/ports/access-policy.ts'
+import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/ports/directory.ts'
+import { LISTED, ListedUser } from './listed-user.ts'
+import { SharedAcl } from './shared-acl.ts'
+
+/** Takes the place of a record that existed at login and is now missing. */
+const MISSING: UserRecord = { disabled: true }
+/** The form of the client ids that the broker assigns. A client may reconnect with such an id to resume its session. */
+const ASSIGNED_ID = /^auto-[0-9a-f]{24}$/
+
+export class DirectoryUsers implements UserRegistry {
+  readonly #directory: DirectoryReader
+  readonly #roles = new Map<string, SharedAcl>()
+  readonly #listeners = new Set<UserListener>()
+
+  constructor(directory: DirectoryReader) {
+    this.#directory = directory
+    directory.watch(events => this.#onEvents(events))
+  }
+
+  mark(username: string | undefined, grant: Grant | undefined): Grant | undefined {
+    if (username === undefined || this.#directory.get('users', username) === undefined) return grant
+    return { ...grant, rules: grant?.rules === undefined ? LISTED : new ListedUser(grant.rules) }
+  }
+
+  faultOf(client: AccessClient, own: Grant['rules']): UserFault | undefined {
+    return userFault(this.recordsOf(client, own), client)
+  }
+
+  watch(listener: UserListener): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
+  }
+
+  /** Returns the records that apply to the client. */
+  recordsOf({ username }: AccessClient, own: Grant['rules']): readonly UserRecord[] {
+    if (username === undefined) return []
+    const record = this.#directory.get('users', username)
+    if (record !== undefined) return [record]
+    return own instanceof ListedUser ? [MISSING] : []
+  }
+
+  /** Returns undefined if the role is not defined. */
+  role(name: string): RuleSource | undefined {
+    if (!this.#roles.has(name)) {
+      const record = this.#directory.get('roles', name)
+      if (record !== undefined) this.#roles.set(name, new SharedAcl(record.acl))
+    }
+    return this.#roles.get(name)
+  }
+
+  #onEvents(events: readonly DirectoryEvent[]): Promise<void> {
+    for (const { kind, name } of events) if (kind === 'roles') this.#roles.delete(name)
+    const users = events.filter(({ kind }) => kind === 'users')
+    return this.#announce({
+      changed: users.length < events.length ? 'all' : users.map(({ name }) => name),
+      deleted: users.filter(({ isDeleted }) => isDeleted).map(({ name }) => name),
+    })
+  }
+
+  async #announce(change: UsersChange): Promise<void> {
+    await Promise.all(Array.from(this.#listeners, listener => listener.onUsersChanged(change)))
+  }
+}
+
+export function userFault(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
+  if (records.some(({ disabled }) => disabled)) return 'disabled'
+  return records.every(({ clientIds = [] }) => allowsClientId(clientIds, client)) ? undefined : 'client-id'
+}
+
+function allowsClientId(patterns: readonly string[], { clientId, username = '' }: AccessClient): boolean {
+  if (patterns.length === 0 || ASSIGNED_ID.test(clientId)) return true
+  return patterns.some(pattern => {
+    const resolved = pattern.split('${username}').join(username)
+    return pattern.endsWith('*') ? clientId.startsWith(resolved.slice(0, -1)) : clientId === resolved
+  })
+}

@@ -1,0 +1,55 @@
+/** The requests and output that the commands for all kinds of directory records share. */
+import { directoryLimits, type RecordKind } from '../../../core/ports/directory.ts'
+import type { Confirmation, PageView, WrittenView } from '../../admin/directory/directory-schemas.ts'
+import { nameFault } from '../../auth/directory/record-faults.ts'
+import type { AdminClient, AdminRequest } from '../admin/admin-client.ts'
+import { say, UsageError } from '../errors.ts'
+import { progressBar } from '../progress-bar.ts'
+
+/** Longer than a node waits for the coordination store and for the members' confirmations. */
+export const WRITE_TIMEOUT_MS = 30_000
+
+export function recordPath(kind: RecordKind, name: string): string {
+  const fault = nameFault(name)
+  if (fault !== undefined) throw new UsageError(fault, `grapevine ${kind}`)
+  return `/api/v1/${kind}/${encodeURIComponent(name)}`
+}
+
+/** Returns the records of all pages. */
+export async function fetchRecords<View>(
+  client: AdminClient,
+  kind: RecordKind,
+  route: Pick<AdminRequest, 'method' | 'path'> = { path: `/api/v1/${kind}` },
+): Promise<View[]> {
+  const records: View[] = []
+  const bar = progressBar(`reading ${kind}`)
+  try {
+    for (let next: string | null = ''; next !== null;) {
+      const path = `${route.path}?limit=${directoryLimits.requestRecords}&next=${encodeURIComponent(next)}`
+      const page: PageView & Record<RecordKind, View[]> = await client.ask({ ...route, path, mark: kind })
+      records.push(...page[kind])
+      bar.show(records.length / Math.max(1, page.total))
+      next = page.next
+    }
+    return records
+  } finally {
+    bar.close()
+  }
+}
+
+export async function writeRecord(
+  client: AdminClient,
+  request: Pick<AdminRequest, 'method' | 'path' | 'body'>,
+): Promise<WrittenView> {
+  const written = await client.ask<WrittenView>({ ...request, mark: 'pending', timeoutMs: WRITE_TIMEOUT_MS })
+  reportConfirmation(written)
+  return written
+}
+
+/** Warns if a change is not in effect everywhere. Unconfirmed members make the command exit with 1. */
+export function reportConfirmation({ nodeId, enabled, pending }: Confirmation): void {
+  if (!enabled) say(`${nodeId} ignores the directory until it is started with auth.directory: true`)
+  if (pending.length === 0) return
+  say(`the change is stored, but still pending on ${pending.join(', ')}; check grapevine nodes`)
+  process.exitCode = 1
+}

@@ -1,0 +1,137 @@
+/** Applies changed users and ACLs to the node's sessions, wills and connections. */
+import { pause } from '../../../core/backoff.ts'
+import type { UserListener, UsersChange } from '../../../core/ports/access-policy.ts'
+import type { ClientConnection } from '../connection/client-connection.ts'
+import { isStillAuthenticated, userFaultOf } from '../connection/credential-check.ts'
+import type { MqttServices } from '../mqtt-services.ts'
+import { reason } from '../reason-codes.ts'
+import type { HeldSessions } from './held-sessions.ts'
+import type { Session } from './session.ts'
+import type { WillScheduler } from './will-scheduler.ts'
+
+type Services = Pick<MqttServices, 'clock' | 'index' | 'access'>
+
+interface Components {
+  readonly held: HeldSessions
+  readonly wills: WillScheduler
+  readonly connections: ReadonlySet<ClientConnection>
+  /** Passes the shared-subscription messages that the session may no longer read to other members of their groups. */
+  redistributeDenied(session: Session): void
+}
+
+/** The changes that wait for the next scan. */
+interface PendingChanges {
+  isAll: boolean
+  readonly changed: Set<string>
+  readonly deleted: Set<string>
+}
+
+const SCAN_INTERVAL_MS = 100
+const SLICE_MS = 10
+
+export class Reauthorization implements UserListener {
+  readonly #services: Services
+  readonly #components: Components
+  readonly #unwatch: (() => void) | undefined
+  #pending: PendingChanges | undefined
+  #lastScan: Promise<void> = Promise.resolve()
+  #nextScanMs = -Infinity
+  #isStopped = false
+
+  constructor(services: Services, components: Components) {
+    this.#services = services
+    this.#components = components
+    this.#unwatch = services.access.policy.rules?.users?.watch(this)
+  }
+
+  /** Rechecks everything in one turn, so that a reload is atomic. Returns the number of clients disconnected. */
+  all(): number {
+    const { held, connections } = this.#components
+    for (const session of held.byId.values()) session.reauthorize()
+    this.#services.index.clearMatchCache()
+    for (const session of held.byId.values()) this.#components.redistributeDenied(session)
+    return [...connections].filter(connection => !this.#recheck(connection)).length
+  }
+
+  onUsersChanged({ changed, deleted }: UsersChange): Promise<void> {
+    const pending = (this.#pending ??= this.#scheduleScan())
+    if (changed === 'all') pending.isAll = true
+    else for (const name of changed) pending.changed.add(name)
+    for (const name of deleted) pending.deleted.add(name)
+    return this.#lastScan
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#unwatch?.()
+  }
+
+  #scheduleScan(): PendingChanges {
+    const { clock } = this.#services
+    const pending = { isAll: false, changed: new Set<string>(), deleted: new Set<string>() }
+    this.#lastScan = this.#lastScan.then(async () => {
+      await pause(clock, Math.max(0, this.#nextScanMs - clock.now()))
+      this.#pending = undefined
+      await this.#scan(pending)
+      this.#nextScanMs = clock.now() + SCAN_INTERVAL_MS
+    })
+    return pending
+  }
+
+  /** Rights change first, so that neither a disconnect nor the end of a session publishes a will that is now denied. */
+  async #scan({ isAll, changed, deleted }: PendingChanges): Promise<void> {
+    const { held, connections } = this.#components
+    const sessions: Session[] = []
+    await this.#inSlices(held.byId.values(), session => {
+      if (!isAll && !changed.has(session.rights.username ?? '')) return
+      session.reauthorize()
+      sessions.push(session)
+    })
+    if (sessions.length > 0) this.#services.index.clearMatchCache()
+    await this.#inSlices(connections, connection => {
+      if (isAll || changed.has(connection.username ?? '')) this.#recheck(connection)
+    })
+    await this.#inSlices(sessions, session => {
+      if (held.get(session.clientId) !== session) return
+      this.#components.redistributeDenied(session)
+      if (session.disconnectedAtMs === undefined || session.departure !== undefined) return
+      this.#discardDeniedWill(session)
+      if (deleted.has(session.rights.username ?? '') && held.mayExpire) held.endOwned(session, 'expired')
+    })
+  }
+
+  async #inSlices<Item>(items: Iterable<Item>, visit: (item: Item) => void): Promise<void> {
+    const { clock } = this.#services
+    let endMs = clock.now() + SLICE_MS
+    for (const item of items) {
+      if (this.#isStopped) return
+      visit(item)
+      if (clock.now() < endMs) continue
+      await pause(clock, 0)
+      endMs = clock.now() + SLICE_MS
+    }
+  }
+
+  /** Returns false if the client was disconnected. */
+  #recheck(connection: ClientConnection): boolean {
+    const { session, will } = connection
+    if (will !== undefined && session !== undefined && this.#discardDeniedWill(session))
+      connection.will = undefined
+    if (isStillAuthenticated(connection) && userFaultOf(connection) === undefined) return true
+    connection.disconnect(
+      reason.notAuthorized,
+      'the user was removed, or its credentials are no longer valid',
+    )
+    return false
+  }
+
+  #discardDeniedWill(session: Session): boolean {
+    if (session.will === undefined) return false
+    const { topic, qos, retain } = session.will.publication
+    if (session.rights.mayWrite(topic, qos, retain)) return false
+    this.#components.wills.cancel(session.clientId)
+    session.saveWill(undefined)
+    this.#components.wills.discard(session)
+    return true
+  }
+}

@@ -1,0 +1,154 @@
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
+import { readFile, truncate, writeFile } from 'node:fs/promises'
+import { hash as bcrypt } from '@node-rs/bcrypt'
+import { isPasswordOf, parseStoredHash } from '../../src/auth/password-hash.ts'
+import { readImport, type ImportSource } from '../../src/cli/directory/read-import.ts'
+import type { UserRecord } from '../../core/ports/directory.ts'
+import { runCli } from '../cli/run-cli.ts'
+import { inProcessNodes } from '../data-tools/in-process-nodes.ts'
+import { allow, api, login, mayPublish, PASSWORD } from './support.ts'
+
+const HEADER = 'user_id,password_hash,salt,is_superuser\n'
+const SHA256 = { format: 'emqx', hash: 'sha256', 'salt-position': 'prefix' } as const
+const DYNSEC = { format: 'dynsec' } as const
+const SALTED = hash('sha256', `salt${PASSWORD}`)
+const row = (name: string): string => `${name},${SALTED},salt,false\n`
+
+describe('grapevine users import', function () {
+  this.timeout(180_000)
+  const { path, configOf, start } = inProcessNodes()
+
+  async function read(contents: string | object, source: Omit<ImportSource, 'file'>) {
+    await writeFile(path('input'), typeof contents === 'string' ? contents : JSON.stringify(contents))
+    return readImport({ ...source, file: path('input') }, new Set())
+  }
+
+  async function assertVerifies(user: UserRecord | undefined, password = PASSWORD): Promise<void> {
+    const parsed = parseStoredHash(user?.passwordHash ?? '')
+    if (typeof parsed === 'string') assert.fail(parsed)
+    assert.equal(await isPasswordOf(parsed, Buffer.from(password)), true)
+    assert.equal(await isPasswordOf(parsed, Buffer.from('wrong')), false)
+  }
+
+  it("imports Mosquitto's files all or nothing, and exports the result", async () => {
+    const node = await start(configOf('a', { auth: { directory: true, anonymous: true } }))
+    const run = (...args: string[]) => runCli(['users', ...args, '--admin', node.adminUrl])
+    execFileSync('mosquitto_passwd', ['-c', '-b', path('passwords'), 'ann', PASSWORD])
+    await writeFile(
+      path('acl'),
+      'topic public\nuser ann\ntopic a/#\ntopic deny a/secret\npattern write own/%u\n',
+    )
+    await writeFile(path('broken'), `${await readFile(path('passwords'), 'utf8')}bob:plain\n`)
+    const options = ['--format', 'mosquitto', '--acl', path('acl')]
+
+    const refused = await run('import', path('broken'), ...options)
+    assert.equal(refused.code, 2)
+    assert.match(refused.stderr, /nothing was imported.*line 2/)
+    assert.match(
+      (await run('import', path('passwords'), ...options, '--dry-run')).stdout,
+      /would import 1 user/,
+    )
+    for (const kind of ['users', 'roles']) assert.equal((await api(node, 'GET', kind))['total'], 0)
+
+    assert.match((await run('import', path('passwords'), ...options)).stdout, /imported 1 user and 2 roles/)
+    const [ann, anonymous] = [await login(node, 'ann'), await login(node, '')]
+    for (const topic of ['a/1', 'a/secret', 'own/ann', 'own/bob', 'public']) {
+      assert.equal(await mayPublish(ann, topic), ['a/1', 'own/ann'].includes(topic), topic)
+      assert.equal(await mayPublish(anonymous, topic), topic === 'public', topic)
+    }
+    await assertVerifies((await read((await run('export')).stdout, { format: 'grapevine' })).users.get('ann'))
+    assert.match(
+      (await run('import', path('input'), '--format', 'grapevine')).stdout,
+      /0 roles\nskipped 1 existing/,
+    )
+  })
+
+  it('reads the file that mosquitto_ctrl creates', async () => {
+    execFileSync('mosquitto_ctrl', ['dynsec', 'init', path('dynsec.json'), 'admin', PASSWORD])
+    const { users } = await readImport({ ...DYNSEC, file: path('dynsec.json') }, new Set())
+    await assertVerifies(users.get('admin'))
+    assert.deepEqual(users.get('admin')?.roles, ['admin'])
+  })
+
+  it('flattens dynamic-security groups, orders rules by priority, and renames a role that would apply to everyone', async () => {
+    const acls = [
+      { acltype: 'subscribePattern', topic: 'a/#', priority: 9, allow: true },
+      { acltype: 'publishClientReceive', topic: '#', allow: true },
+      { acltype: 'publishClientReceive', topic: 'a/secret', allow: false },
+      { acltype: 'publishClientSend', topic: '#', priority: 1, allow: false },
+      { acltype: 'publishClientSend', topic: 'a/%u', priority: 2, allow: true },
+    ]
+    const file = {
+      clients: [{ username: 'ann', clientid: 'lamp', disabled: true }],
+      groups: [{ groupname: 'all', roles: [{ rolename: 'anonymous' }], clients: [{ username: 'ann' }] }],
+      roles: [{ rolename: 'anonymous', acls }],
+    }
+    const { users, roles, notes } = await read(file, DYNSEC)
+    assert.partialDeepStrictEqual(users.get('ann'), {
+      roles: ['dynsec-anonymous'],
+      clientIds: ['lamp'],
+      disabled: true,
+    })
+    const acl = [
+      allow('a/${username}', 'publish'),
+      { ...allow('#', 'publish'), permission: 'deny' },
+      { ...allow('a/secret', 'subscribe'), permission: 'deny' },
+      allow('a/#', 'subscribe'),
+    ]
+    assert.deepEqual([...roles], [['dynsec-anonymous', { acl }]])
+    assert.match([...notes].join(), /stricter/)
+  })
+
+  it("reads EMQX's CSV with a BOM, CRLF, semicolons and quotes", async () => {
+    const csv = `\ufeffuser_id;password_hash;salt;is_superuser\r\n\r\n"a;""b";${SALTED};salt;TRUE\r\nc,d;${SALTED};salt;`
+    const { users } = await read(csv, SHA256)
+    assert.deepEqual(
+      Array.from(users, ([name, { superuser }]) => [name, superuser]),
+      [
+        ['a;"b', true],
+        ['c,d', false],
+      ],
+    )
+    await assertVerifies(users.get('c,d'))
+  })
+
+  it("verifies the example hash in EMQX's manual", async () => {
+    const example =
+      'b6c743545a7817ae8c8f624371d5f5f0373234bb0ff36b8ffbf19bce0e06ab75,de1024f462fb83910fd13151bd4bd235'
+    await assertVerifies((await read(`${HEADER}a,${example},false`, SHA256)).users.get('a'), 'mypassword3')
+  })
+
+  it("reads EMQX's JSON with bcrypt, and with a salt suffix", async () => {
+    const suffixed = [{ user_id: 'a', password_hash: hash('sha256', `${PASSWORD}salt`), salt: 'salt' }]
+    await assertVerifies((await read(suffixed, { ...SHA256, 'salt-position': 'suffix' })).users.get('a'))
+    for (const version of ['$2a', '$2b', '$2y']) {
+      const entries = [{ user_id: 'a', password_hash: version + (await bcrypt(PASSWORD, 4)).slice(3) }]
+      await assertVerifies((await read(entries, { format: 'emqx', hash: 'bcrypt' })).users.get('a'))
+    }
+  })
+
+  for (const [contents, source, expected] of [
+    [HEADER + row('a') + row('b') + row('a'), SHA256, /line 4: "a" is also in line 2/],
+    [`${HEADER}${row('a')}b,12,salt,false\n${row('c')}`, SHA256, /line 3: .* damaged/],
+    [`${HEADER}a,b\n`, SHA256, /line 2: expected 4 fields/],
+    [`${HEADER}"a,b\n`, SHA256, /line 2: a quoted field/],
+    [row('a'), SHA256, /line 1: expected the header/],
+    [HEADER + row('a'), { format: 'emqx' }, /does not name its algorithm/],
+    [HEADER + row('a'), { ...SHA256, role: ['none'] }, /"none" is not defined/],
+    ['', { format: 'mosquitto' }, /no users/],
+    ['{\n"clients": [] []', DYNSEC, /line 2: the file is not valid JSON/],
+    [{ clients: [null] }, DYNSEC, /entry 1 of clients/],
+    [{ defaultACLAccess: { publishClientReceive: false } }, DYNSEC, /must be true/],
+    [{ clients: [{ username: 'a', clientid: 'a*' }] }, DYNSEC, /allows other ids/],
+    [{ users: [{ name: 'a', disable: true }] }, { format: 'grapevine' }, /not a known field/],
+  ] as const)
+    it(`refuses a file with: ${expected.source}`, () => assert.rejects(read(contents, source), expected))
+
+  it('refuses a file of the size of a million users without reading it, and names the alternative', async () => {
+    await writeFile(path('huge'), '')
+    await truncate(path('huge'), 1_000_000 * row('device-1').length)
+    await assert.rejects(readImport({ ...SHA256, file: path('huge') }, new Set()), /100000 users.*PostgreSQL/)
+  })
+})
