@@ -13,7 +13,7 @@ export interface PinnedCommand {
 
 /**
  * Returns the V8 heap flags that bin/grapevine.js would use for this node count and pinning, except the heap limit. Aedes
- * and the `RequestWorker` processes get them, so that they are not measured with V8's defaults.
+ * and the helper processes get them, so that they are not measured with V8's defaults.
  */
 export function nodeHeapFlags(core: number | null, nodes = 1): string[] {
   const cores = core === null ? availableParallelism() : 1

@@ -1,25 +1,20 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { cpuSecondsOf, reapedCpuSecondsOf } from './load/cpu-meter.ts'
 import type { LoadTiming } from './load/flow-spec.ts'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
-import { LoadGenerator, RunFailure } from './load-generator.ts'
+import { startLoad } from './load-generator.ts'
 import { machineCpuSeconds } from './machine.ts'
 import type { BrokerPeer, RunningBroker, StartOptions, StorageSync } from './peers/broker-peer.ts'
 import { createCertificate } from './peers/certificate.ts'
 import type { RunReport } from './report/bench-report.ts'
 import type { Scenario } from './scenarios/scenario.ts'
+import { type Placement, scoped } from './scope.ts'
 
-export interface SingleRunOptions {
+export interface SingleRunOptions extends Placement {
   scenario: Scenario
   peer: BrokerPeer
   storageSync: StorageSync | undefined
   version: ProtocolVersion
   timing: LoadTiming
-  signal: AbortSignal
-  /** The CPU cores for the broker and the load process; null if pinning is unavailable. */
-  cores: { broker: number; load: number } | null
 }
 
 /**
@@ -37,22 +32,15 @@ export async function singleRun(options: SingleRunOptions): Promise<RunReport> {
     isTls: scenario.needs?.tls === true && options.peer.hasTls === true,
     ...(storageSync === undefined ? {} : { storageSync }),
   }
-  return await withBroker(options.peer, start, async (broker, certFile) => {
-    const load = new LoadGenerator(cores?.load ?? null, signal)
-    try {
+  return await withBroker(options.peer, start, (broker, certFile) =>
+    scoped({ broker, timing, cores, signal }, async scope => {
+      const load = startLoad(scope)
       const watch = watchOthers()
       const address = certFile === undefined ? { port: broker.port } : { port: broker.tlsPort ?? 0, certFile }
       const target = { ...address, version, pid: broker.pid }
-      const measurement = await scenario.measure({ broker, load, target, timing, cores, signal })
-      return { ...measurement, otherCores: watch() }
-    } catch (error) {
-      const exitOutput = broker.exitOutput()
-      if (!(error instanceof RunFailure) || exitOutput === '') throw error
-      throw new RunFailure(`${error.message}; broker output: ${exitOutput}`)
-    } finally {
-      await load.stop()
-    }
-  })
+      return { ...(await scenario.measure({ ...scope, load, target })), otherCores: watch() }
+    }),
+  )
 }
 
 /** Runs `use` against a fresh broker with a directory of its own. */
@@ -61,18 +49,10 @@ export async function withBroker<T>(
   { isTls = false, ...options }: Omit<StartOptions, 'directory'> & { isTls?: boolean },
   use: (broker: RunningBroker, certFile: string | undefined) => Promise<T>,
 ): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-'))
-  try {
+  return await scoped({ cores: null, signal: options.signal }, async ({ directory, own }) => {
     const certificate = isTls ? createCertificate(directory) : undefined
-    const broker = await peer.start({ ...options, directory, certificate })
-    try {
-      return await use(broker, certificate?.certFile)
-    } finally {
-      await broker.stop()
-    }
-  } finally {
-    await rm(directory, { recursive: true, force: true })
-  }
+    return use(own(await peer.start({ ...options, directory, certificate })), certificate?.certFile)
+  })
 }
 
 /**

@@ -1,34 +1,29 @@
-import { RequestWorker } from '../request-worker.ts'
+import { type Helper, startHelper } from '../helper-process.ts'
 import type { Metric, Scenario } from '../scenarios/scenario.ts'
-import type { CallsResponse, CallsRequest } from './calls-protocol.ts'
+import { siblingScript } from '../sibling-script.ts'
+import type { CallsApi } from './calls-process.ts'
 
 /** Topic match times that were published for another broker on another machine. The exact match was among 10,000 subscriptions. */
 const published = { publishedExactNs: 148, publishedWildcardNs: 212 }
 
 interface CallsInit extends Pick<Scenario, 'id' | 'title' | 'description' | 'metrics' | 'budgets'> {
   readonly group?: string
-  readonly request: CallsRequest
+  readonly run: (helper: Helper<CallsApi>) => Promise<Record<string, number>>
   /** Published figures that are added to the measured metrics for comparison. */
   readonly known?: Readonly<Record<string, number>>
 }
 
 /** Builds a scenario that runs a microbenchmark in a fresh process, on the broker's CPU core if pinning is available. */
-function callsScenario({ request, known = {}, ...described }: CallsInit): Scenario {
+function callsScenario({ run, known = {}, ...described }: CallsInit): Scenario {
   return {
     ...described,
     against: 'own',
     contestant: 'one process',
-    measure: async ({ cores, signal }) => {
-      const worker = new RequestWorker<CallsRequest, CallsResponse>({
-        ...{ importer: import.meta.url, script: './calls-process', args: [] },
-        ...{ core: cores?.broker ?? null, signal },
-      })
-      try {
-        const { figures } = await worker.request(request)
-        return { metrics: { ...figures, ...known } }
-      } finally {
-        await worker.stop()
-      }
+    async measure(context) {
+      const figures = await run(
+        startHelper(context, 'broker', siblingScript(import.meta.url, './calls-process')),
+      )
+      return { metrics: { ...figures, ...known } }
     },
   }
 }
@@ -62,7 +57,7 @@ export const matchScenarios: readonly Scenario[] = [
       { metric: 'wildcardNs', kind: 'at-most', value: 500 },
       { metric: 'missNs', kind: 'at-most', value: 500 },
     ],
-    request: { kind: 'local-match', sizes: { filters: 10_000, topics: 200_000, clients: 20_000 } },
+    run: helper => helper.call('localMatch', { filters: 10_000, topics: 200_000, clients: 20_000 }),
     known: published,
   }),
   callsScenario({
@@ -95,13 +90,14 @@ export const matchScenarios: readonly Scenario[] = [
       { metric: 'wastedNobody', kind: 'at-most', value: 1.5 },
       { metric: 'wastedOne', kind: 'at-most', value: 1.5 },
     ],
-    request: {
-      kind: 'remote-match',
-      sizes: {
-        ...{ nodes: 20, filtersPerNode: 500_000, wildcardsPerNode: 500 },
-        ...{ topics: 200_000, trieFilters: 100_000 },
-      },
-    },
+    run: helper =>
+      helper.call('remoteMatch', {
+        nodes: 20,
+        filtersPerNode: 500_000,
+        wildcardsPerNode: 500,
+        topics: 200_000,
+        trieFilters: 100_000,
+      }),
   }),
   callsScenario({
     id: 'mesh-remote-changes',
@@ -110,7 +106,7 @@ export const matchScenarios: readonly Scenario[] = [
     description: 'added and removed filters of 20 nodes with 500,000 each, decoded from messages and applied',
     metrics: [{ key: 'changesPerSecond', title: 'applied', unit: '/s', better: 'higher' }],
     budgets: [{ kind: 'at-least', value: 1_000_000 }],
-    request: { kind: 'remote-changes', nodes: 20, filtersPerNode: 500_000, changes: 1_000_000 },
+    run: helper => helper.call('remoteChanges', 20, 500_000, 1_000_000),
   }),
 ]
 
@@ -127,5 +123,5 @@ export const codecScenario: Scenario = callsScenario({
     ns('frameStampedNs', 'stamped'),
     ns('frameDecodedNs', 'decoded'),
   ],
-  request: { kind: 'codecs', calls: 200_000 },
+  run: helper => helper.call('codecs', 200_000),
 })

@@ -1,7 +1,8 @@
 /**
- * A process that claims sessions through etcd, with the production claim code or with an unbatched baseline. claim-worker.ts starts it
+ * A process that claims sessions through etcd, with the production claim code or with an unbatched baseline. `startClaimant` starts it
  * with etcd's URL, a node id and an incarnation.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { EtcdCoordinationStore } from '../../coordination/etcd/etcd-coordination-store.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { encodeOwnership } from '../../coordination/records/session-record.ts'
@@ -9,8 +10,8 @@ import { isAtRevision, isPresent, newNonce } from '../../coordination/store/stor
 import type { ClaimAnswer } from '../../core/ports/session-ownership.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
+import { serve } from '../helper-process.ts'
 import { standaloneClaims, silent } from './standalone-claims.ts'
-import type { ClaimRequest, ClaimResponse, ClaimResult } from './claim-protocol.ts'
 
 const [url = '', nodeId = '', incarnationText = ''] = process.argv.slice(2)
 const incarnation = Number(incarnationText)
@@ -21,6 +22,31 @@ const keys = new CoordinationKeys('bench')
 const store = await EtcdCoordinationStore.connect({ endpoints: [url], clock, random, logger: silent })
 const memberKey = keys.member(nodeId, incarnation)
 const claims = await standaloneClaims({ store, clock, random, keys, nodeId, incarnation })
+
+/** A request to a claim process. Requests are sent one at a time. */
+export type ClaimRequest = {
+  /** The prefix of the client ids whose sessions are claimed. */
+  prefix: string
+  warmupMs: number
+  measureMs: number
+  /** `batched`: several claims per etcd transaction, as a node does. `single`: one transaction per claim, for comparison. */
+  how: 'batched' | 'single'
+} & (
+  | { kind: 'storm'; /** Number of claims kept in flight. */ underWay: number }
+  | { kind: 'paced'; perSecond: number }
+)
+
+/** The result of one `ClaimRequest`. Latencies are in ms, and include a claim's wait for its batch. */
+export interface ClaimResult {
+  perSecond: number
+  p50: number
+  p99: number
+  curve: [percentile: number, ms: number][]
+  /** Mean number of CPU cores that the claim process used during the measurement. */
+  cores: number
+  /** Mean claims per batch; 0 if no batch was sent. */
+  perBatch: number
+}
 
 /** Claims a session through the production `SessionClaims`, which batches claims. */
 function claimBatched(clientId: string): Promise<ClaimAnswer> {
@@ -81,7 +107,7 @@ async function run(request: ClaimRequest): Promise<ClaimResult> {
     const underWay: Promise<void>[] = []
     for (let dueMs = performance.now(); dueMs < endMs; dueMs += intervalMs) {
       const waitMs = dueMs - performance.now()
-      if (waitMs > 0) await new Promise(resolve => setTimeout(resolve, waitMs))
+      if (waitMs > 0) await sleep(waitMs)
       // Measure from now, so that a late timer does not count as claim latency.
       underWay.push(one(performance.now()))
     }
@@ -103,10 +129,6 @@ async function run(request: ClaimRequest): Promise<ClaimResult> {
   }
 }
 
-process.on('message', (request: ClaimRequest) => {
-  run(request).then(
-    result => process.send?.({ result } satisfies ClaimResponse),
-    (error: unknown) => process.send?.({ fault: String(error) } satisfies ClaimResponse),
-  )
-})
-process.on('disconnect', () => process.exit(0))
+const api = { run }
+export type ClaimApi = typeof api
+serve(api)

@@ -1,9 +1,7 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { ConnectStormResult } from '../load/connect-storm.ts'
-import { startNode } from '../peers/grapevine.ts'
+import { ownNode } from '../peers/grapevine.ts'
 import type { RunContext, Scenario } from '../scenarios/scenario.ts'
+import { scoped } from '../scope.ts'
 
 /** Connects clients one at a time: `window` is the number of CONNECTs in flight. */
 const LOW = { clients: 200, window: 1 }
@@ -18,23 +16,13 @@ interface Connects {
 }
 
 /** Measures CONNACK latency on a fresh node that uses the given coordination store. */
-async function connects(
-  { load, timing, cores, signal }: RunContext,
-  coordination: object,
-): Promise<Connects> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-connack-'))
-  const node = await startNode({
-    ...{ id: 'node-0', directory, core: cores?.broker ?? null, signal, configuration: { coordination } },
-  })
-  const target = { version: 4, port: node.port, pid: node.pid } as const
-  const run = (spec: typeof LOW, warmupMs: number): Promise<ConnectStormResult> =>
-    load.request({ kind: 'connect-storm', spec, target, timing: { ...timing, warmupMs } })
-  try {
+function connects(context: RunContext, coordination: object): Promise<Connects> {
+  return scoped(context, async scope => {
+    const { port, pid } = await ownNode(scope, { coordination })
+    const run = (spec: typeof LOW, warmupMs: number): Promise<ConnectStormResult> =>
+      scope.load.call('connect-storm', spec, { version: 4, port, pid }, { ...scope.timing, warmupMs })
     return { storm: await run(STORM, WARM_UP_MS), low: await run(LOW, 500) }
-  } finally {
-    await node.stop()
-    await rm(directory, { recursive: true, force: true })
-  }
+  })
 }
 
 export const connackScenario: Scenario = {

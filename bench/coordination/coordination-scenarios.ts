@@ -1,5 +1,9 @@
+import { type Helper, startHelper } from '../helper-process.ts'
+import type { RunningBroker } from '../peers/broker-peer.ts'
 import type { Measurement, RunContext, Scenario } from '../scenarios/scenario.ts'
-import { ClaimWorker } from './claim-worker.ts'
+import type { Scope } from '../scope.ts'
+import { siblingScript } from '../sibling-script.ts'
+import type { ClaimApi } from './claim-process.ts'
 
 /** Session claims that each process keeps in flight during the connection storm. */
 const STORM_CLAIMS = 1000
@@ -7,69 +11,60 @@ const STORM_CLAIMS = 1000
 const SINGLE_CLAIMS = 64
 const LOW_RATE = 200
 
-/** Runs `use` with `count` claim processes and stops them afterwards. */
-async function withWorkers(
-  { broker, cores, signal }: RunContext,
-  count: number,
-  use: (workers: readonly ClaimWorker[]) => Promise<Measurement>,
-): Promise<Measurement> {
-  const workers = Array.from(
-    { length: count },
-    (_, number) => new ClaimWorker({ etcdPort: broker.port, number, core: cores?.load ?? null, signal }),
-  )
-  try {
-    return await use(workers)
-  } finally {
-    await Promise.all(workers.map(worker => worker.stop()))
-  }
+/** Starts a claim process. Its node id and incarnation are derived from `index`. */
+export function startClaimant(scope: Scope, etcd: RunningBroker, index = 0): Helper<ClaimApi> {
+  const args = [`http://127.0.0.1:${etcd.port}`, `node-${index}`, 1000 + index]
+  return startHelper(scope, 'load', siblingScript(import.meta.url, './claim-process'), args)
 }
 
 async function measureStorm(context: RunContext): Promise<Measurement> {
-  const { timing } = context
-  return await withWorkers(context, 3, async ([first, ...others]) => {
-    if (first === undefined) throw new Error('there is no claim process')
-    const storm = { kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, ...timing } as const
-    const single = await first.request({ ...storm, how: 'single', underWay: SINGLE_CLAIMS, prefix: 'single' })
-    const one = await first.request({ ...storm, prefix: 'one' })
-    const three = await Promise.all(
-      [first, ...others].map(worker => worker.request({ ...storm, prefix: 'three' })),
-    )
-    return {
-      metrics: {
-        claims: one.perSecond,
-        claimsOfThree: three.reduce((sum, { perSecond }) => sum + perSecond, 0),
-        singleClaims: single.perSecond,
-        gain: one.perSecond / single.perSecond,
-        stormP50: one.p50,
-        stormP99: one.p99,
-        stormP99OfThree: Math.max(...three.map(({ p99 }) => p99)),
-        perBatch: one.perBatch,
-        claimCores: one.cores,
-      },
-      latencyCurve: one.curve,
-    }
+  const { timing, broker } = context
+  const first = startClaimant(context, broker)
+  const others = [1, 2].map(index => startClaimant(context, broker, index))
+  const storm = { kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, ...timing } as const
+  const single = await first.call('run', {
+    ...storm,
+    how: 'single',
+    underWay: SINGLE_CLAIMS,
+    prefix: 'single',
   })
+  const one = await first.call('run', { ...storm, prefix: 'one' })
+  const three = await Promise.all(
+    [first, ...others].map(worker => worker.call('run', { ...storm, prefix: 'three' })),
+  )
+  return {
+    metrics: {
+      claims: one.perSecond,
+      claimsOfThree: three.reduce((sum, { perSecond }) => sum + perSecond, 0),
+      singleClaims: single.perSecond,
+      gain: one.perSecond / single.perSecond,
+      stormP50: one.p50,
+      stormP99: one.p99,
+      stormP99OfThree: Math.max(...three.map(({ p99 }) => p99)),
+      perBatch: one.perBatch,
+      claimCores: one.cores,
+    },
+    latencyCurve: one.curve,
+  }
 }
 
 async function measureLowLoad(context: RunContext): Promise<Measurement> {
-  const { timing } = context
-  return await withWorkers(context, 1, async ([worker]) => {
-    if (worker === undefined) throw new Error('there is no claim process')
-    const paced = { kind: 'paced', perSecond: LOW_RATE, ...timing } as const
-    const single = await worker.request({ ...paced, how: 'single', prefix: 'single' })
-    const batched = await worker.request({ ...paced, how: 'batched', prefix: 'batched' })
-    return {
-      metrics: {
-        addedP50: Math.max(0, batched.p50 - single.p50),
-        addedP99: Math.max(0, batched.p99 - single.p99),
-        batchedP50: batched.p50,
-        batchedP99: batched.p99,
-        singleP50: single.p50,
-        singleP99: single.p99,
-      },
-      latencyCurve: batched.curve,
-    }
-  })
+  const { timing, broker } = context
+  const worker = startClaimant(context, broker)
+  const paced = { kind: 'paced', perSecond: LOW_RATE, ...timing } as const
+  const single = await worker.call('run', { ...paced, how: 'single', prefix: 'single' })
+  const batched = await worker.call('run', { ...paced, how: 'batched', prefix: 'batched' })
+  return {
+    metrics: {
+      addedP50: Math.max(0, batched.p50 - single.p50),
+      addedP99: Math.max(0, batched.p99 - single.p99),
+      batchedP50: batched.p50,
+      batchedP99: batched.p99,
+      singleP50: single.p50,
+      singleP99: single.p99,
+    },
+    latencyCurve: batched.curve,
+  }
 }
 
 /** Benchmarks of session claim throughput and latency against a real etcd. */

@@ -1,5 +1,5 @@
 import { limits } from '../../core/limits.ts'
-import { withTwoNodes } from '../mesh/linked-nodes.ts'
+import { startCluster } from '../mesh/linked-nodes.ts'
 import type { Scenario } from '../scenarios/scenario.ts'
 
 const payloadBytes = 256
@@ -36,22 +36,22 @@ function takeover(queued: number, sessions: number): Scenario {
     against: 'etcd',
     contestant: 'two nodes',
     tuneFor: 'latency',
-    measure: async context =>
-      await withTwoNodes(context, { configuration, secondOn: 'load' }, async ([first, second]) => {
-        const { load, timing, target } = context
-        const { latency, lost, delivered } = await load.request({
-          kind: 'takeover',
-          spec: { sessions, queued, payloadBytes, pauseMs: pauseMs(queued) },
-          target: { ports: [first.port, second.port], version: target.version },
-          timing,
-        })
-        const { p50Ms, p99Ms, maxMs, count } = latency
-        return {
-          metrics: { p50Ms, p99Ms, maxMs, takeovers: count, lost, delivered },
-          latencyCurve: latency.curve,
-          ...(lost === 0 ? {} : { fault: `${lost} queued messages were lost` }),
-        }
-      }),
+    async measure(context) {
+      const [first, second] = await startCluster(context, ['broker', 'load'], configuration)
+      const { load, timing, target } = context
+      const { latency, lost, delivered } = await load.call(
+        'takeover',
+        { sessions, queued, payloadBytes, pauseMs: pauseMs(queued) },
+        { ports: [first.port, second.port], version: target.version },
+        timing,
+      )
+      const { p50Ms, p99Ms, maxMs, count } = latency
+      return {
+        metrics: { p50Ms, p99Ms, maxMs, takeovers: count, lost, delivered },
+        latencyCurve: latency.curve,
+        ...(lost === 0 ? {} : { fault: `${lost} queued messages were lost` }),
+      }
+    },
   }
 }
 

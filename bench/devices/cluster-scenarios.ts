@@ -1,11 +1,12 @@
-import { untilInSync } from '../mesh/replication-scenarios.ts'
-import { withTwoNodes } from '../mesh/linked-nodes.ts'
+import { untilInSync, startCluster } from '../mesh/linked-nodes.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
-import { nats, withNatsCluster } from '../peers/nats.ts'
+import { nats, startNatsCluster } from '../peers/nats.ts'
 import type { Measurement, RunContext, Scenario } from '../scenarios/scenario.ts'
+import { scoped } from '../scope.ts'
 import { deviceMeasurement, deviceMetrics, deviceWarmupMs } from './device-scenarios.ts'
 import type { DeviceSpec } from './device-spec.ts'
 
+const roles = ['unpinned', 'unpinned', 'unpinned'] as const
 const base: DeviceSpec = { shape: 'pairs', devices: 999, qos: 0, topicsPerDevice: 1, ratePerSecond: 3000 }
 const durable: DeviceSpec = { ...base, qos: 1, reconnectsPerSecond: 0 }
 
@@ -21,13 +22,10 @@ function clusterScenario(id: string, guarantee: string, spec: DeviceSpec): Scena
     against: 'etcd',
     contestant: 'three nodes',
     openFiles: 2 * spec.devices + 500,
-    measure(context) {
-      const configuration = { sessions: { drainTimeoutMs: 0 } }
-      const options = { configuration, secondOn: 'broker', hasThird: true } as const
-      return withTwoNodes({ ...context, cores: null }, options, async (_pair, nodes) => {
-        for (const { adminUrl } of nodes) await untilInSync(adminUrl)
-        return drive(context, spec, nodes)
-      })
+    async measure(context) {
+      const nodes = await startCluster(context, roles, { sessions: { drainTimeoutMs: 0 } })
+      for (const { adminUrl } of nodes) await untilInSync(adminUrl)
+      return drive(context, spec, nodes)
     },
   }
 }
@@ -46,10 +44,8 @@ function besideNats(id: string, guarantee: string, spec: DeviceSpec): Scenario {
       { key: 'natsPerCore', title: 'NATS', unit: '/s' },
     ],
     async measure(context) {
-      const ours = await own.measure(context)
-      const theirs = await withNatsCluster([null, null, null], context.signal, servers =>
-        drive(context, spec, servers),
-      )
+      const ours = await scoped(context, scope => own.measure(scope))
+      const theirs = await drive(context, spec, await startNatsCluster(context, roles))
       const { saturatedPerSecond: natsPerSecond = NaN, perBrokerCore: natsPerCore = NaN } = theirs.metrics
       const share = (100 * (ours.metrics['saturatedPerSecond'] ?? NaN)) / natsPerSecond
       return {
@@ -68,7 +64,7 @@ async function drive(
 ): Promise<Measurement> {
   const target = { ...context.target, nodes: brokers.map(({ port, pid }) => ({ port, pid })) }
   const timing = { ...context.timing, warmupMs: deviceWarmupMs }
-  return deviceMeasurement(spec, await context.load.request({ kind: 'devices', spec, target, timing }))
+  return deviceMeasurement(spec, await context.load.call('devices', spec, target, timing))
 }
 
 /** Device traffic in which every message crosses nodes. */

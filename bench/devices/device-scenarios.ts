@@ -54,7 +54,7 @@ function deviceScenario(
     openFiles: 2 * spec.devices + 2000,
     async measure({ load, target, timing: { measureMs } }) {
       const timing = { warmupMs: deviceWarmupMs, measureMs }
-      return deviceMeasurement(spec, await load.request({ kind: 'devices', spec, target, timing }))
+      return deviceMeasurement(spec, await load.call('devices', spec, target, timing))
     },
   }
 }

@@ -1,13 +1,9 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { hashPassword } from '../../src/auth/password-hash.ts'
+import { writeAccess } from '../scenarios/access-scenarios.ts'
 import type { DeviceSpec } from './device-spec.ts'
 import { createCertificate } from '../peers/certificate.ts'
 import { deviceMeasurement, deviceMetrics } from './device-scenarios.ts'
 import type { Scenario } from '../scenarios/scenario.ts'
-import { withTwoNodes } from '../mesh/linked-nodes.ts'
-import { untilInSync } from '../mesh/replication-scenarios.ts'
+import { untilInSync, startCluster } from '../mesh/linked-nodes.ts'
 
 const spec: DeviceSpec = {
   ...{ shape: 'pairs', devices: 1000, qos: 1, topicsPerDevice: 100 },
@@ -37,32 +33,14 @@ export const productionScenario: Scenario = {
   needs: { tls: true },
   openFiles: 2 * spec.devices + 500,
   async measure(context) {
-    const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-production-'))
-    try {
-      const certificate = createCertificate(directory)
-      const configuration = { auth: await writeAccess(directory), sessions: { copies: 2, drainTimeoutMs: 0 } }
-      const options = { configuration, certificate, secondOn: 'broker', hasThird: true } as const
-      return await withTwoNodes(context, options, async (_pair, all) => {
-        for (const { adminUrl } of all) await untilInSync(adminUrl)
-        const nodes = all.map(({ tlsPort = 0, pid }) => ({ port: tlsPort, pid }))
-        const target = { ...context.target, nodes, users, certFile: certificate.certFile }
-        const { load, timing } = context
-        return deviceMeasurement(spec, await load.request({ kind: 'devices', spec, target, timing }))
-      })
-    } finally {
-      await rm(directory, { recursive: true, force: true })
-    }
+    const { directory, load, timing } = context
+    const certificate = createCertificate(directory)
+    const auth = await writeAccess(directory, users, iterations, ['pattern readwrite bench/%u/#'])
+    const configuration = { auth, sessions: { copies: 2, drainTimeoutMs: 0 } }
+    const all = await startCluster(context, ['broker', 'broker', 'load'], configuration, certificate)
+    for (const { adminUrl } of all) await untilInSync(adminUrl)
+    const nodes = all.map(({ tlsPort = 0, pid }) => ({ port: tlsPort, pid }))
+    const target = { ...context.target, nodes, users, certFile: certificate.certFile }
+    return deviceMeasurement(spec, await load.call('devices', spec, target, timing))
   },
-}
-
-/** Writes a password file, and an ACL that confines each user to its own topics. */
-async function writeAccess(directory: string): Promise<{ passwordFile: string; aclFile: string }> {
-  const [passwordFile, aclFile] = [join(directory, 'users'), join(directory, 'acl')]
-  const names = Array.from({ length: users }, (_, index) => `bench-${index}`)
-  const lines = await Promise.all(
-    names.map(async name => `${name}:${await hashPassword(name, iterations)}\n`),
-  )
-  await writeFile(passwordFile, lines.join(''))
-  await writeFile(aclFile, 'pattern readwrite bench/%u/#\n')
-  return { passwordFile, aclFile }
 }

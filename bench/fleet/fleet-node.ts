@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterStatusView } from '../../src/admin/routes/status-schemas.ts'
 import { freePorts } from '../peers/free-ports.ts'
 import { launcherPath } from '../peers/grapevine.ts'
+import { respondsOk } from '../peers/launch.ts'
 
 const READY_TIMEOUT_MS = 300_000
 const POLL_MS = 100
@@ -57,7 +58,7 @@ export class FleetNode {
     })
     closeSync(log)
     const endMs = performance.now() + READY_TIMEOUT_MS
-    while (!(await this.#isReady())) {
+    while (!(await respondsOk(`http://127.0.0.1:${this.#adminPort}/ready`, 5000))) {
       if (!this.#isRunning || performance.now() > endMs)
         throw new Error(
           `${this.name} did not become ready: ${readFileSync(`${this.#path}.log`, 'utf8').slice(-2000)}`,
@@ -100,13 +101,6 @@ export class FleetNode {
   async #status(): Promise<ClusterStatusView> {
     const response = await fetch(`http://127.0.0.1:${this.#adminPort}/cluster/status`)
     return (await response.json()) as ClusterStatusView
-  }
-
-  #isReady(): Promise<boolean> {
-    return fetch(`http://127.0.0.1:${this.#adminPort}/ready`, { signal: AbortSignal.timeout(5000) }).then(
-      ({ ok }) => ok,
-      () => false,
-    )
   }
 }
 

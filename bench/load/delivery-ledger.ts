@@ -7,19 +7,38 @@ export interface DeliveryTotals {
 }
 
 /** Counts deliveries of one run. */
-export interface Ledger {
+export abstract class Ledger {
   /** Number of deliveries so far, excluding those counted as `duplicated`. */
-  readonly delivered: number
+  delivered = 0
+  protected duplicated = 0
+  protected readonly settledCounts: Float64Array
+  protected readonly writtenOffBelow: Uint32Array
+
+  constructor(publishers: number) {
+    this.settledCounts = new Float64Array(publishers)
+    this.writtenOffBelow = new Uint32Array(publishers)
+  }
+
   /** Returns how many deliveries of this publisher's messages have arrived, are known to be lost, or are written off. */
-  settled(publisher: number): number
-  deliver(subscriber: number, publisher: number, sequence: number): void
+  settled(publisher: number): number {
+    return this.settledCounts[publisher] ?? 0
+  }
+
+  abstract deliver(subscriber: number, publisher: number, sequence: number): void
+
   /**
    * Settles all `copies` deliveries of each of the `sent` messages that this publisher has sent so far. A delivery that arrives
    * afterwards still counts as delivered, but is not settled again.
    */
-  writeOff(publisher: number, sent: number, copies: number): void
+  writeOff(publisher: number, sent: number, copies: number): void {
+    this.writtenOffBelow[publisher] = sent
+    this.settledCounts[publisher] = sent * copies
+  }
+
   /** Returns the totals of a finished run in which `awaited` deliveries were expected. */
-  totals(awaited: number): DeliveryTotals
+  totals(awaited: number): DeliveryTotals {
+    return { delivered: this.delivered, lost: awaited - this.delivered, duplicated: this.duplicated }
+  }
 }
 
 /**
@@ -27,50 +46,28 @@ export interface Ledger {
  * so a sequence above the expected one means that the messages between were dropped (settled but not delivered), and a
  * sequence below it counts as a duplicate.
  */
-export class SequenceLedger implements Ledger {
+export class SequenceLedger extends Ledger {
   readonly #publishers: number
   readonly #next: Uint32Array
-  readonly #settled: Float64Array
-  readonly #writtenOffBelow: Uint32Array
-  #delivered = 0
-  #duplicated = 0
 
   constructor(publishers: number, subscribers: number) {
+    super(publishers)
     this.#publishers = publishers
     this.#next = new Uint32Array(publishers * subscribers)
-    this.#settled = new Float64Array(publishers)
-    this.#writtenOffBelow = new Uint32Array(publishers)
-  }
-
-  get delivered(): number {
-    return this.#delivered
-  }
-
-  settled(publisher: number): number {
-    return this.#settled[publisher] ?? 0
-  }
-
-  writeOff(publisher: number, sent: number, copies: number): void {
-    this.#writtenOffBelow[publisher] = sent
-    this.#settled[publisher] = sent * copies
   }
 
   deliver(subscriber: number, publisher: number, sequence: number): void {
     const pair = subscriber * this.#publishers + publisher
     const expected = this.#next[pair] ?? 0
     if (sequence < expected) {
-      this.#duplicated++
+      this.duplicated++
       return
     }
     this.#next[pair] = sequence + 1
-    const from = Math.max(expected, this.#writtenOffBelow[publisher] ?? 0)
-    if (sequence >= from) this.#settled[publisher] = (this.#settled[publisher] ?? 0) + (sequence - from + 1)
-    this.#delivered++
-  }
-
-  /** Call this only after the last delivery: every one of the `awaited` deliveries that is still missing counts as lost. */
-  totals(awaited: number): DeliveryTotals {
-    return { delivered: this.#delivered, lost: awaited - this.#delivered, duplicated: this.#duplicated }
+    const from = Math.max(expected, this.writtenOffBelow[publisher] ?? 0)
+    if (sequence >= from)
+      this.settledCounts[publisher] = (this.settledCounts[publisher] ?? 0) + (sequence - from + 1)
+    this.delivered++
   }
 }
 
@@ -78,30 +75,12 @@ export class SequenceLedger implements Ledger {
  * A ledger that ignores order and subscriber, as needed for shared subscriptions and queues, whose consumers see gaps by design.
  * One bit per message distinguishes first deliveries from duplicates.
  */
-export class SharedLedger implements Ledger {
+export class SharedLedger extends Ledger {
   readonly #seen: Uint8Array[]
-  readonly #settled: Float64Array
-  readonly #writtenOffBelow: Uint32Array
-  #delivered = 0
-  #duplicated = 0
 
   constructor(publishers: number) {
+    super(publishers)
     this.#seen = Array.from({ length: publishers }, () => new Uint8Array(64 * 1024))
-    this.#settled = new Float64Array(publishers)
-    this.#writtenOffBelow = new Uint32Array(publishers)
-  }
-
-  get delivered(): number {
-    return this.#delivered
-  }
-
-  settled(publisher: number): number {
-    return this.#settled[publisher] ?? 0
-  }
-
-  writeOff(publisher: number, sent: number, copies: number): void {
-    this.#writtenOffBelow[publisher] = sent
-    this.#settled[publisher] = sent * copies
   }
 
   deliver(_subscriber: number, publisher: number, sequence: number): void {
@@ -115,16 +94,12 @@ export class SharedLedger implements Ledger {
       this.#seen[publisher] = seen = larger
     }
     if (((seen[byte] ?? 0) & bit) !== 0) {
-      this.#duplicated++
+      this.duplicated++
       return
     }
     seen[byte] = (seen[byte] ?? 0) | bit
-    this.#delivered++
-    if (sequence >= (this.#writtenOffBelow[publisher] ?? 0))
-      this.#settled[publisher] = (this.#settled[publisher] ?? 0) + 1
-  }
-
-  totals(awaited: number): DeliveryTotals {
-    return { delivered: this.#delivered, lost: awaited - this.#delivered, duplicated: this.#duplicated }
+    this.delivered++
+    if (sequence >= (this.writtenOffBelow[publisher] ?? 0))
+      this.settledCounts[publisher] = (this.settledCounts[publisher] ?? 0) + 1
   }
 }

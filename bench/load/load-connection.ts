@@ -1,12 +1,7 @@
 import type { Socket } from 'node:net'
+import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import { openSocket } from './load-socket.ts'
-import {
-  encodeConnect,
-  encodeSubscribe,
-  packetType,
-  type ProtocolVersion,
-  type SubackBarrier,
-} from './mqtt-packets.ts'
+import { encodeConnect, encodeSubscribe, type ProtocolVersion, type SubackBarrier } from './mqtt-packets.ts'
 import { PacketScanner, type PacketSink } from './packet-scanner.ts'
 import type { ReceiveBuffer } from './receive-buffer.ts'
 

@@ -3,20 +3,6 @@
 /** 4 is MQTT 3.1.1, 5 is MQTT 5.0. */
 export type ProtocolVersion = 4 | 5
 
-export const packetType = {
-  connect: 1,
-  connack: 2,
-  publish: 3,
-  puback: 4,
-  pubrec: 5,
-  pubrel: 6,
-  pubcomp: 7,
-  subscribe: 8,
-  suback: 9,
-  pingresp: 13,
-  disconnect: 14,
-} as const
-
 /** The variable byte integer that follows a packet's first byte [MQTT5 1.5.5]. */
 export function encodeRemainingLength(length: number): Buffer {
   const bytes: number[] = []

@@ -1,4 +1,4 @@
-import { packetType } from './mqtt-packets.ts'
+import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import { stampBytes } from './publish-batch.ts'
 
 /** Receives a connection's packets. Called synchronously from `PacketScanner.scan`. */

@@ -1,6 +1,7 @@
+import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import type { Ledger } from './delivery-ledger.ts'
 import type { LoadConnection, LoadReceiver } from './load-connection.ts'
-import { acknowledgementHead, packetType, writeAcknowledgement } from './mqtt-packets.ts'
+import { acknowledgementHead, writeAcknowledgement } from './mqtt-packets.ts'
 import type { PublishBatch } from './publish-batch.ts'
 
 export interface PublisherInit {

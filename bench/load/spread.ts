@@ -1,10 +1,11 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connectMany } from './connect-many.ts'
 import type { LoadTiming } from './flow-spec.ts'
-import { LatencyRecorder } from './latency-recorder.ts'
+import { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 import { BrokerFault, type LoadConnection, type LoadReceiver } from './load-connection.ts'
+import type { SubackBarrier } from './mqtt-packets.ts'
 import { PublishBatch } from './publish-batch.ts'
 import { createReceiveBuffer } from './receive-buffer.ts'
-import type { SpreadResult, SpreadSpec, SpreadTarget } from './spread-spec.ts'
 
 const payloadBytes = 64
 
@@ -13,6 +14,33 @@ const lossTimeoutMs = 2000
 
 /** One in this many subscriptions uses a wildcard filter. */
 const wildcardEvery = 4
+
+/** A load of new subscriptions, made round-robin at the brokers of one cluster. */
+export interface SpreadSpec {
+  /** Part of every topic and client id. It must differ between runs against the same cluster. */
+  prefix: string
+  /** The SUBACK barrier to request. If absent, the nodes' configured barrier applies. */
+  barrier?: SubackBarrier
+  /** Subscriptions per second in the whole cluster. Each has a distinct filter, and every fourth has a wildcard. */
+  changesPerSecond: number
+  /** Delays after SUBACK, in ms, at which each of the other brokers is sent a probe (a message matching the new filter). May be empty. */
+  probesAfterMs: readonly number[]
+}
+
+/** The MQTT ports of the cluster's brokers. */
+export interface SpreadTarget {
+  ports: readonly number[]
+}
+
+export interface SpreadResult {
+  changes: number
+  /** Number of SUBSCRIBEs that failed, for example because the SUBACK barrier timed out. */
+  refused: number
+  /** Time from when a SUBSCRIBE was due to its SUBACK. */
+  suback: LatencySummary
+  /** Per entry of `probesAfterMs`: probes published, and probes that the subscriber never received. */
+  probes: { sent: number; missed: number }[]
+}
 
 /**
  * Measures subscription propagation: subscribes at each broker in turn, then publishes at the others. An instance runs only once, and its
@@ -155,5 +183,5 @@ export class Spread {
 
 async function until(atMs: number): Promise<void> {
   const waitMs = atMs - performance.now()
-  if (waitMs > 0) await new Promise(resolve => setTimeout(resolve, waitMs))
+  if (waitMs > 0) await sleep(waitMs)
 }

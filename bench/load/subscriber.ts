@@ -1,7 +1,8 @@
+import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import type { Ledger } from './delivery-ledger.ts'
 import type { LatencyRecorder } from './latency-recorder.ts'
 import type { LoadConnection, LoadReceiver } from './load-connection.ts'
-import { acknowledgementHead, packetType, writeAcknowledgement } from './mqtt-packets.ts'
+import { acknowledgementHead, writeAcknowledgement } from './mqtt-packets.ts'
 
 export interface SubscriberInit {
   index: number

@@ -1,20 +1,43 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { AcknowledgementCounter } from './acknowledgement-counter.ts'
 import { forEachConcurrently } from './connect-many.ts'
 import { SequenceLedger } from './delivery-ledger.ts'
 import type { LoadTiming } from './flow-spec.ts'
-import { LatencyRecorder } from './latency-recorder.ts'
+import { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 import { BrokerFault, LoadConnection, type LoadConnectionOptions } from './load-connection.ts'
-import { disconnectPacket } from './mqtt-packets.ts'
+import { disconnectPacket, type ProtocolVersion } from './mqtt-packets.ts'
 import { PublishBatch } from './publish-batch.ts'
 import { createReceiveBuffer } from './receive-buffer.ts'
 import { Subscriber } from './subscriber.ts'
-import type { TakeoverResult, TakeoverSpec, TakeoverTarget } from './takeover-spec.ts'
 
 /** Publishes in flight while the queues are filled. */
 const window = 100
 
 /** Time without a message after which the missing ones count as lost. */
 const lossTimeoutMs = 5000
+
+/** A load of sessions that migrate between two brokers while their client is still connected to the old owner. */
+export interface TakeoverSpec {
+  sessions: number
+  /** QoS 1 messages queued in each session. They are not acknowledged until the run ends, so the queue length stays constant. */
+  queued: number
+  payloadBytes: number
+  /** Pause between one takeover and the next. */
+  pauseMs: number
+}
+
+export interface TakeoverTarget {
+  ports: readonly [number, number]
+  version: ProtocolVersion
+}
+
+export interface TakeoverResult {
+  /** Time from opening the socket to a CONNACK with Session Present 1. */
+  latency: LatencySummary
+  /** Queued messages received when the sessions are drained at the end of the run. */
+  delivered: number
+  lost: number
+}
 
 /** Migrates sessions with queued messages back and forth, one at a time. Single use. */
 export class Takeover {
@@ -45,7 +68,7 @@ export class Takeover {
     this.#latency.measure(from, from + measureMs)
     for (let session = 0; performance.now() < from + measureMs; session = (session + 1) % sessions) {
       await this.#migrate(session)
-      await pause(pauseMs)
+      await sleep(pauseMs)
     }
     return { latency: this.#latency.summary(), ...(await this.#fetch()) }
   }
@@ -125,7 +148,7 @@ export class Takeover {
       new Subscriber({ index: 0, connection, ledger, latency: new LatencyRecorder(), wake })
       return connection
     })
-    while (ledger.delivered < sessions * queued && performance.now() - lastAt < lossTimeoutMs) await pause(5)
+    while (ledger.delivered < sessions * queued && performance.now() - lastAt < lossTimeoutMs) await sleep(5)
     const before = this.#places.map(({ connection }) => connection)
     await Promise.all([...connections, ...before].map(connection => connection.close()))
     const { delivered, lost } = ledger.totals(sessions * queued)
@@ -135,8 +158,4 @@ export class Takeover {
 
 function topicOf(session: number): string {
   return `bench/takeover/${session}`
-}
-
-async function pause(ms: number): Promise<void> {
-  await new Promise(resolve => setTimeout(resolve, ms))
 }

@@ -1,7 +1,7 @@
 import type { FlowResult, FlowSpec } from '../load/flow-spec.ts'
 import type { Measurement, Metric, RunContext, Scenario } from '../scenarios/scenario.ts'
-import { flowFault, pairs, acknowledgedWindow } from '../scenarios/flow-scenario.ts'
-import { withTwoNodes } from './linked-nodes.ts'
+import { flowFault, pairs, acknowledgedWindow, runFlow } from '../scenarios/flow-scenario.ts'
+import { startCluster } from './linked-nodes.ts'
 
 const latencyRate = 20_000
 
@@ -26,15 +26,10 @@ async function bothFlows(
   secondOn: 'broker' | 'load',
   use: (flows: ForwardFlows) => Measurement,
 ): Promise<Measurement> {
-  return await withTwoNodes(context, { configuration, secondOn }, async ([first, second]) => {
-    const { load, timing, target } = context
-    const at = { version: target.version, port: first.port, pid: first.pid }
-    const subscribers = { port: second.port, pid: second.pid }
-    const alone = await load.request({ kind: 'flow', spec, target: at, timing })
-    const forwarded = await load.request({ kind: 'flow', spec, target: { ...at, subscribers }, timing })
-    const fault = flowFault(spec, alone) ?? flowFault(spec, forwarded)
-    return { ...use({ alone, forwarded }), ...(fault === undefined ? {} : { fault }) }
-  })
+  const [first, second] = await startCluster(context, ['broker', secondOn], configuration)
+  const alone = await runFlow(context, spec, first)
+  const forwarded = await runFlow(context, spec, first, second)
+  return { ...use({ alone, forwarded }), fault: flowFault(spec, alone) ?? flowFault(spec, forwarded) }
 }
 
 const accounts: readonly Metric[] = [

@@ -1,9 +1,10 @@
 import type { FlowResult } from '../load/flow-spec.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
-import { nats, withNatsCluster } from '../peers/nats.ts'
-import { flowFault, pairs } from '../scenarios/flow-scenario.ts'
-import type { RunContext, Scenario } from '../scenarios/scenario.ts'
-import { withTwoNodes } from './linked-nodes.ts'
+import { nats, startNatsCluster } from '../peers/nats.ts'
+import { flowFault, pairs, runFlow } from '../scenarios/flow-scenario.ts'
+import type { Scenario } from '../scenarios/scenario.ts'
+import { scoped } from '../scope.ts'
+import { startCluster } from './linked-nodes.ts'
 
 /** Compares the same cross-node flow on three-node clusters of Grapevine and NATS. */
 export const natsScenario: Scenario = {
@@ -25,8 +26,11 @@ export const natsScenario: Scenario = {
   contestant: 'three nodes',
   beside: nats,
   async measure(context) {
-    const ours = await throughNodes(context)
-    const theirs = await throughNats(context)
+    const roles = ['broker', 'load', 'load'] as const
+    const through = ([first, second]: readonly RunningBroker[]) => runFlow(context, pairs, first!, second)
+    const configuration = { routing: { subackBarrier: 'all' } }
+    const ours = await scoped(context, scope => startCluster(scope, roles, configuration).then(through))
+    const theirs = await startNatsCluster(context, roles).then(through)
     const [perCore, natsPerCore] = [perCoreOf(ours), perCoreOf(theirs)]
     const fault = flowFault(pairs, ours) ?? flowFault(pairs, theirs)
     return {
@@ -34,42 +38,11 @@ export const natsScenario: Scenario = {
         ...{ share: (100 * perCore) / natsPerCore, perCore, natsPerCore },
         ...{ forwardedPerSecond: ours.deliveredPerSecond, natsPerSecond: theirs.deliveredPerSecond },
       },
-      ...(fault === undefined ? {} : { fault }),
+      fault,
     }
   },
 }
 
 function perCoreOf({ deliveredPerSecond, brokerCores, subscriberBrokerCores = 0 }: FlowResult): number {
   return deliveredPerSecond / (brokerCores + subscriberBrokerCores)
-}
-
-async function throughNodes(context: RunContext): Promise<FlowResult> {
-  const flows: FlowResult[] = []
-  const configuration = { routing: { subackBarrier: 'all' } }
-  await withTwoNodes(
-    context,
-    { configuration, secondOn: 'load', hasThird: true },
-    async ([first, second]) => {
-      flows.push(await flow(context, first, second))
-      return { metrics: {} }
-    },
-  )
-  return flows[0] as FlowResult
-}
-
-async function throughNats(context: RunContext): Promise<FlowResult> {
-  const { cores, signal } = context
-  const [own, shared] = [cores?.broker ?? null, cores?.load ?? null]
-  return await withNatsCluster([own, shared, shared], signal, servers =>
-    flow(context, ...(servers as [RunningBroker, RunningBroker])),
-  )
-}
-
-async function flow(
-  { load, timing, target: { version } }: RunContext,
-  { port, pid }: RunningBroker,
-  { port: otherPort, pid: otherPid }: RunningBroker,
-): Promise<FlowResult> {
-  const target = { version, port, pid, subscribers: { port: otherPort, pid: otherPid } }
-  return await load.request({ kind: 'flow', spec: pairs, target, timing })
 }

@@ -1,13 +1,12 @@
 import type { FlowResult, FlowSpec } from '../load/flow-spec.ts'
 import type { WorkResult } from '../load/work.ts'
-import { RunFailure } from '../load-generator.ts'
-import { acknowledgedWindow, flowFault, pairs } from '../scenarios/flow-scenario.ts'
-import { workSpec } from '../scenarios/queue-scenarios.ts'
+import { acknowledgedWindow, flowFault, pairs, runFlow } from '../scenarios/flow-scenario.ts'
+import { workSpec, lossFault, workQueues, fillAndDrain } from '../scenarios/queue-scenarios.ts'
 import type { RunContext, Scenario } from '../scenarios/scenario.ts'
-import { withTwoNodes } from './linked-nodes.ts'
+import { scoped } from '../scope.ts'
+import { startCluster, untilInSync, type LinkedNodes } from './linked-nodes.ts'
 
 const spec: FlowSpec = { ...pairs, qos: 1, window: acknowledgedWindow, cleanSession: false }
-const inSyncWithinMs = 20_000
 
 /** Compares the QoS 1 throughput of persistent sessions on one node without and with a replica on a second node. */
 export const replicationScenario: Scenario = {
@@ -28,8 +27,8 @@ export const replicationScenario: Scenario = {
   against: 'etcd',
   contestant: 'two disks',
   async measure(context) {
-    const one = await flow(context, 1)
-    const two = await flow(context, 2)
+    const one = await scoped(context, scope => flow(scope, 1))
+    const two = await scoped(context, scope => flow(scope, 2))
     const fault = flowFault(spec, one.result) ?? flowFault(spec, two.result)
     const [onePerSecond, twoPerSecond] = [one.result.deliveredPerSecond, two.result.deliveredPerSecond]
     return {
@@ -37,7 +36,7 @@ export const replicationScenario: Scenario = {
         ...{ share: (100 * twoPerSecond) / onePerSecond, twoPerSecond, onePerSecond },
         ...{ twoCost: two.cost, oneCost: one.cost },
       },
-      ...(fault === undefined ? {} : { fault }),
+      fault,
     }
   },
 }
@@ -71,8 +70,8 @@ export const queueReplicationScenario: Scenario = {
   against: 'etcd',
   contestant: 'two disks',
   async measure(context) {
-    const one = await work(context, 1)
-    const two = await work(context, 2)
+    const one = await scoped(context, scope => work(scope, 1))
+    const two = await scoped(context, scope => work(scope, 2))
     const lost = one.lost + two.lost
     return {
       metrics: {
@@ -83,55 +82,27 @@ export const queueReplicationScenario: Scenario = {
         oneAppendedPerSecond: one.appendedPerSecond,
         oneDonePerSecond: one.deliveredPerSecond,
       },
-      ...(lost > 0 ? { fault: `${lost} messages were lost` } : {}),
+      fault: lossFault(lost),
     }
   },
 }
 
+async function startPair(context: RunContext, copies: number, configuration = {}): Promise<LinkedNodes> {
+  const sessions = { inflightMax: 1000, drainTimeoutMs: 0, copies }
+  const nodes = await startCluster(context, ['broker', 'load'], { sessions, ...configuration })
+  if (copies > 1) await untilInSync(nodes[0].adminUrl)
+  return nodes
+}
+
 async function work(context: RunContext, copies: number): Promise<WorkResult> {
-  const { load, timing, target } = context
-  const results: WorkResult[] = []
-  const queue = { name: workSpec.queue, filters: ['bench/work'], inflightMax: 100 }
-  const configuration = {
-    sessions: { inflightMax: 1000, drainTimeoutMs: 0, copies },
-    queues: { declared: [queue] },
-  }
-  await withTwoNodes(context, { configuration, secondOn: 'load' }, async ([first]) => {
-    if (copies > 1) await untilInSync(first.adminUrl)
-    const at = { version: target.version, port: first.port, pid: first.pid }
-    results.push(await load.request({ kind: 'work', spec: workSpec, target: at, timing }))
-    return { metrics: {} }
-  })
-  return results[0] as WorkResult
+  const [first] = await startPair(context, copies, { queues: workQueues })
+  return fillAndDrain(context, first)
 }
 
 /** Runs the flow. `cost` is the CPU time per message of both nodes, in nanoseconds. */
-async function flow(
-  context: RunContext,
-  copies: number,
-): Promise<{ readonly result: FlowResult; readonly cost: number }> {
-  const { load, timing, target } = context
-  const flows: { result: FlowResult; cost: number }[] = []
-  const configuration = { sessions: { inflightMax: 1000, drainTimeoutMs: 0, copies } }
-  await withTwoNodes(context, { configuration, secondOn: 'load' }, async ([first, second]) => {
-    if (copies > 1) await untilInSync(first.adminUrl)
-    const at = { version: target.version, port: first.port, pid: first.pid }
-    const subscribers = { port: first.port, pid: second.pid }
-    const result = await load.request({ kind: 'flow', spec, target: { ...at, subscribers }, timing })
-    const cores = result.brokerCores + (result.subscriberBrokerCores ?? 0)
-    flows.push({ result, cost: (1e9 * cores) / result.deliveredPerSecond })
-    return { metrics: {} }
-  })
-  return flows[0] as { result: FlowResult; cost: number }
-}
-
-export async function untilInSync(adminUrl: string): Promise<void> {
-  const deadline = performance.now() + inSyncWithinMs
-  for (;;) {
-    const response = await fetch(`${adminUrl}/metrics`, { signal: AbortSignal.timeout(1000) })
-    if (/^grapevine_store_copy_in_sync 1$/m.test(await response.text())) return
-    if (performance.now() > deadline)
-      throw new RunFailure('timed out waiting for the node’s replica to be in sync')
-    await new Promise(resolve => setTimeout(resolve, 50))
-  }
+async function flow(context: RunContext, copies: number): Promise<{ result: FlowResult; cost: number }> {
+  const [first, second] = await startPair(context, copies)
+  const result = await runFlow(context, spec, first, { port: first.port, pid: second.pid })
+  const cores = result.brokerCores + (result.subscriberBrokerCores ?? 0)
+  return { result, cost: (1e9 * cores) / result.deliveredPerSecond }
 }

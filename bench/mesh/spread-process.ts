@@ -4,26 +4,19 @@
  * coordination store, as in `grapevine dev`. Requests are answered once the nodes know all their peers.
  */
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { parseConfig } from '../../src/config/parse-config.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import { createNode } from '../../src/node/wiring/create-node.ts'
 import type { GrapevineNode } from '../../src/node/grapevine-node.ts'
 import { openSharedCoordination } from '../../src/node/wiring/shared-coordination.ts'
 import { tuneProcess } from '../../src/node/wiring/tune-process.ts'
+import { helperLogger as logger, serve } from '../helper-process.ts'
 import { ownCpuSeconds } from '../load/cpu-meter.ts'
-import type { SpreadResponse, SpreadCounts, SpreadRequest } from './spread-protocol.ts'
 
 tuneProcess()
 const [directory = '', ...numbers] = process.argv.slice(2)
 const [count = 0, first = 0, last = 0] = numbers.slice(0, 3).map(Number)
 const etcd = numbers[3]
-const logger: Logger = {
-  debug() {},
-  info() {},
-  warn: (message, fields) => console.error(message, fields),
-  error: (message, fields) => console.error(message, fields),
-  child: () => logger,
-}
 
 async function startNodes(): Promise<GrapevineNode[]> {
   const shared =
@@ -43,7 +36,7 @@ async function startNodes(): Promise<GrapevineNode[]> {
       return createNode(config, { ...shared, logger })
     }),
   )
-  while (!nodes.every(isLinked)) await new Promise(resolve => setTimeout(resolve, 50))
+  while (!nodes.every(isLinked)) await sleep(50)
   return nodes
 }
 
@@ -55,6 +48,17 @@ function isLinked(node: GrapevineNode): boolean {
     others.length === count - 1 &&
     others.every(({ linkUp, interestKnown }) => linkUp && interestKnown)
   )
+}
+
+/** Histogram of the time a batch of subscription changes takes to reach all nodes, summed over the nodes since their start. */
+export interface SpreadCounts {
+  /** Upper bounds of the buckets, in ms. */
+  bounds: number[]
+  /** One entry per bound, plus one for the unbounded last bucket. */
+  counts: number[]
+  /** The longest propagation time. */
+  maxMs: number
+  cpuSeconds: number
 }
 
 /** Sums the histograms of subscription propagation time from the nodes' public metrics. */
@@ -73,19 +77,12 @@ function spreadCounts(nodes: readonly GrapevineNode[]): SpreadCounts {
   return sum
 }
 
-const started = startNodes()
-process.on('message', (request: SpreadRequest) => {
-  void started.then(nodes => {
-    const answer: SpreadResponse =
-      request.kind === 'ports'
-        ? {
-            ports: nodes.map(({ mqttAddress }) => Number(mqttAddress.split(':').at(-1))),
-            adminUrls: nodes.map(({ adminUrl }) => adminUrl),
-          }
-        : { counts: spreadCounts(nodes) }
-    process.send?.(answer)
-  })
-})
-process.on('disconnect', () => process.exit(0))
-// Exit immediately: the data is no longer needed, and the parent removes the directory.
-process.on('SIGTERM', () => process.exit(0))
+process.on('disconnect', () => process.exit(0)) // also while the nodes start
+const nodes = await startNodes()
+const api = {
+  ports: () => nodes.map(({ mqttAddress }) => Number(mqttAddress.split(':').at(-1))),
+  adminUrls: () => nodes.map(({ adminUrl }) => adminUrl),
+  counts: () => spreadCounts(nodes),
+}
+export type SpreadApi = typeof api
+serve(api)

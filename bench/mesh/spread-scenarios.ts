@@ -1,10 +1,9 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import type { SpreadResult, SpreadSpec } from '../load/spread-spec.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { startHelper } from '../helper-process.ts'
+import type { SpreadResult, SpreadSpec } from '../load/spread.ts'
 import type { Measurement, RunContext, Scenario } from '../scenarios/scenario.ts'
-import { RequestWorker } from '../request-worker.ts'
-import type { SpreadResponse, SpreadCounts, SpreadRequest } from './spread-protocol.ts'
+import { siblingScript } from '../sibling-script.ts'
+import type { SpreadCounts, SpreadApi } from './spread-process.ts'
 
 const nodeCount = 20
 const changesPerSecond = 20
@@ -24,51 +23,31 @@ interface Cluster {
   counts(): Promise<SpreadCounts>
 }
 
-/** Runs `use` with a fresh cluster: one process on the broker core, or several unpinned processes on the run's etcd. */
-async function withCluster(
-  { broker, cores, load, timing, signal }: RunContext,
-  { nodes = nodeCount, processes = 1 }: { nodes?: number; processes?: number },
-  use: (cluster: Cluster) => Promise<Measurement>,
-): Promise<Measurement> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-spread-'))
+/** Starts a cluster: one process on the broker core, or several unpinned processes on the run's etcd. */
+async function startNodes(context: RunContext, { nodes = nodeCount, processes = 1 }): Promise<Cluster> {
+  const { broker, load, timing, directory } = context
   const each = nodes / processes
-  const workers = Array.from({ length: processes }, (_, index) => {
-    const numbers = [nodes, index * each, (index + 1) * each - 1].map(String)
-    return new RequestWorker<SpreadRequest, SpreadResponse>({
-      ...{ importer: import.meta.url, script: './spread-process' },
-      args: [directory, ...numbers, ...(processes === 1 ? [] : [`http://127.0.0.1:${broker.port}`])],
-      core: processes === 1 ? (cores?.broker ?? null) : null,
-      nodes: each,
-      signal,
-    })
+  const script = siblingScript(import.meta.url, './spread-process')
+  const helpers = Array.from({ length: processes }, (_, index) => {
+    const args = [directory, nodes, index * each, (index + 1) * each - 1]
+    if (processes > 1) args.push(`http://127.0.0.1:${broker.port}`)
+    return startHelper<SpreadApi>(context, processes > 1 ? 'unpinned' : 'broker', script, args, each)
   })
-  const ask = async (request: SpreadRequest): Promise<SpreadResponse[]> =>
-    await Promise.all(workers.map(worker => worker.request(request)))
-  try {
-    const ports = (await ask({ kind: 'ports' })).flatMap(answer => answer.ports ?? [])
-    const counts = async (): Promise<SpreadCounts> => sumOf(await ask({ kind: 'counts' }))
-    return await use({
-      counts,
-      spread: async (spec, measured) => {
-        const result = await load.request({
-          ...{ kind: 'spread', target: { ports }, timing },
-          spec: { ...spec, changesPerSecond },
-        })
-        await measured?.()
-        await load.request({ kind: 'spread-close' })
-        return result
-      },
-    })
-  } finally {
-    await Promise.all(workers.map(worker => worker.stop()))
-    await rm(directory, { recursive: true, force: true })
+  const ports = (await Promise.all(helpers.map(helper => helper.call('ports')))).flat()
+  return {
+    counts: async () => sumOf(await Promise.all(helpers.map(helper => helper.call('counts')))),
+    spread: async (spec, measured) => {
+      const result = await load.call('spread', { ...spec, changesPerSecond }, { ports }, timing)
+      await measured?.()
+      await load.call('spread-close')
+      return result
+    },
   }
 }
 
-function sumOf(answers: readonly SpreadResponse[]): SpreadCounts {
+function sumOf(parts: readonly SpreadCounts[]): SpreadCounts {
   const sum: SpreadCounts = { bounds: [], counts: [], maxMs: 0, cpuSeconds: 0 }
-  for (const { counts } of answers) {
-    if (counts === undefined) throw new Error('the cluster did not return its counters')
+  for (const counts of parts) {
     sum.bounds = counts.bounds
     for (const [index, count] of counts.counts.entries()) sum.counts[index] = (sum.counts[index] ?? 0) + count
     sum.maxMs = Math.max(sum.maxMs, counts.maxMs)
@@ -78,51 +57,50 @@ function sumOf(answers: readonly SpreadResponse[]): SpreadCounts {
 }
 
 async function measureSpread(context: RunContext, processes: number): Promise<Measurement> {
-  return await withCluster(context, { processes }, async cluster => {
-    // Warm up, so that cold code is not measured.
-    await cluster.spread({ prefix: 'warm-up', barrier: 'local', probesAfterMs: [] })
-    const settled = await settledCounts(cluster)
-    const idleFromMs = performance.now()
-    await new Promise(resolve => setTimeout(resolve, idleMs))
-    const before = await cluster.counts()
-    let after = before
-    const startMs = performance.now()
-    const idleCores = ((before.cpuSeconds - settled.cpuSeconds) * 1000) / (startMs - idleFromMs)
-    const spec = { prefix: 'local', barrier: 'local', probesAfterMs: [] } as const
-    const { changes } = await cluster.spread(spec, async () => {
-      after = await cluster.counts()
-    })
-    const seconds = (performance.now() - startMs) / 1000
-    const cpuSeconds = after.cpuSeconds - before.cpuSeconds
-    const counts = after.counts.map((count, index) => count - (before.counts[index] ?? 0))
-    const bounds = [...after.bounds, Number.POSITIVE_INFINITY].map(bound => Math.min(bound, after.maxMs))
-    const batches = counts.reduce((sum, count) => sum + count, 0)
-    const all = await cluster.spread({ prefix: 'all', barrier: 'all', probesAfterMs: [] })
-    return {
-      metrics: {
-        spreadP99: percentileOf(bounds, counts, 99),
-        spreadP50: percentileOf(bounds, counts, 50),
-        spreadMax: percentileOf(bounds, counts, 100),
-        batches,
-        changes,
-        subackP50: all.suback.p50Ms,
-        subackP99: all.suback.p99Ms,
-        subackMax: all.suback.maxMs,
-        refused: all.refused,
-        brokerCores: cpuSeconds / seconds,
-        changeCpu: ((cpuSeconds - idleCores * seconds) * 1000) / changes / nodeCount,
-      },
-      latencyCurve: all.suback.curve,
-      ...(batches === 0 ? { fault: 'the nodes measured no change' } : {}),
-    }
+  const cluster = await startNodes(context, { processes })
+  // Warm up, so that cold code is not measured.
+  await cluster.spread({ prefix: 'warm-up', barrier: 'local', probesAfterMs: [] })
+  const settled = await settledCounts(cluster)
+  const idleFromMs = performance.now()
+  await sleep(idleMs)
+  const before = await cluster.counts()
+  let after = before
+  const startMs = performance.now()
+  const idleCores = ((before.cpuSeconds - settled.cpuSeconds) * 1000) / (startMs - idleFromMs)
+  const spec = { prefix: 'local', barrier: 'local', probesAfterMs: [] } as const
+  const { changes } = await cluster.spread(spec, async () => {
+    after = await cluster.counts()
   })
+  const seconds = (performance.now() - startMs) / 1000
+  const cpuSeconds = after.cpuSeconds - before.cpuSeconds
+  const counts = after.counts.map((count, index) => count - (before.counts[index] ?? 0))
+  const bounds = [...after.bounds, Number.POSITIVE_INFINITY].map(bound => Math.min(bound, after.maxMs))
+  const batches = counts.reduce((sum, count) => sum + count, 0)
+  const all = await cluster.spread({ prefix: 'all', barrier: 'all', probesAfterMs: [] })
+  return {
+    metrics: {
+      spreadP99: percentileOf(bounds, counts, 99),
+      spreadP50: percentileOf(bounds, counts, 50),
+      spreadMax: percentileOf(bounds, counts, 100),
+      batches,
+      changes,
+      subackP50: all.suback.p50Ms,
+      subackP99: all.suback.p99Ms,
+      subackMax: all.suback.maxMs,
+      refused: all.refused,
+      brokerCores: cpuSeconds / seconds,
+      changeCpu: ((cpuSeconds - idleCores * seconds) * 1000) / changes / nodeCount,
+    },
+    latencyCurve: all.suback.curve,
+    ...(batches === 0 ? { fault: 'the nodes measured no change' } : {}),
+  }
 }
 
 /** Returns the counters once the histogram is unchanged for `quietMs`, so that the previous run's unsubscriptions are not measured. */
 async function settledCounts(cluster: Cluster): Promise<SpreadCounts> {
   let counts = await cluster.counts()
   for (;;) {
-    await new Promise(resolve => setTimeout(resolve, quietMs))
+    await sleep(quietMs)
     const next = await cluster.counts()
     if (next.counts.every((count, index) => count === counts.counts[index])) return next
     counts = next
@@ -141,51 +119,49 @@ function percentileOf(bounds: readonly number[], counts: readonly number[], perc
 }
 
 async function measureMisses(context: RunContext): Promise<Measurement> {
-  return await withCluster(context, {}, async cluster => {
-    await cluster.spread({ prefix: 'warm-up', barrier: 'local', probesAfterMs: [0, settledMs] })
-    const local = await cluster.spread({
-      prefix: 'local',
-      barrier: 'local',
-      probesAfterMs: [0, settledMs],
-    })
-    const quorum = await cluster.spread({ prefix: 'quorum', barrier: 'quorum', probesAfterMs: [0] })
-    const all = await cluster.spread({ prefix: 'all', barrier: 'all', probesAfterMs: [0] })
-    const missedAtAll = all.probes[0]?.missed ?? Number.NaN
-    return {
-      metrics: {
-        missedSettled: shareOf(local, 1),
-        missedLocal: shareOf(local, 0),
-        missedQuorum: shareOf(quorum, 0),
-        missedAll: shareOf(all, 0),
-        missedSettledCount: local.probes[1]?.missed ?? Number.NaN,
-        missedAllCount: missedAtAll,
-        probes: all.probes[0]?.sent ?? 0,
-        refused: quorum.refused + all.refused,
-      },
-      ...(missedAtAll === 0
-        ? {}
-        : { fault: `${missedAtAll} messages were missed after a SUBACK with barrier all` }),
-    }
+  const cluster = await startNodes(context, {})
+  await cluster.spread({ prefix: 'warm-up', barrier: 'local', probesAfterMs: [0, settledMs] })
+  const local = await cluster.spread({
+    prefix: 'local',
+    barrier: 'local',
+    probesAfterMs: [0, settledMs],
   })
+  const quorum = await cluster.spread({ prefix: 'quorum', barrier: 'quorum', probesAfterMs: [0] })
+  const all = await cluster.spread({ prefix: 'all', barrier: 'all', probesAfterMs: [0] })
+  const missedAtAll = all.probes[0]?.missed ?? Number.NaN
+  return {
+    metrics: {
+      missedSettled: shareOf(local, 1),
+      missedLocal: shareOf(local, 0),
+      missedQuorum: shareOf(quorum, 0),
+      missedAll: shareOf(all, 0),
+      missedSettledCount: local.probes[1]?.missed ?? Number.NaN,
+      missedAllCount: missedAtAll,
+      probes: all.probes[0]?.sent ?? 0,
+      refused: quorum.refused + all.refused,
+    },
+    ...(missedAtAll === 0
+      ? {}
+      : { fault: `${missedAtAll} messages were missed after a SUBACK with barrier all` }),
+  }
 }
 
 /** Measures a three-node cluster with default settings. */
 async function measureDefaults(context: RunContext): Promise<Measurement> {
-  return await withCluster(context, { nodes: 3 }, async cluster => {
-    await cluster.spread({ prefix: 'warm-up', probesAfterMs: [0] })
-    const result = await cluster.spread({ prefix: 'default', probesAfterMs: [0] })
-    const { sent = 0, missed = 0 } = result.probes[0] ?? {}
-    return {
-      metrics: {
-        missed,
-        probes: sent,
-        subackP50: result.suback.p50Ms,
-        subackP99: result.suback.p99Ms,
-        subackMax: result.suback.maxMs,
-      },
-      latencyCurve: result.suback.curve,
-    }
-  })
+  const cluster = await startNodes(context, { nodes: 3 })
+  await cluster.spread({ prefix: 'warm-up', probesAfterMs: [0] })
+  const result = await cluster.spread({ prefix: 'default', probesAfterMs: [0] })
+  const { sent = 0, missed = 0 } = result.probes[0] ?? {}
+  return {
+    metrics: {
+      missed,
+      probes: sent,
+      subackP50: result.suback.p50Ms,
+      subackP99: result.suback.p99Ms,
+      subackMax: result.suback.maxMs,
+    },
+    latencyCurve: result.suback.curve,
+  }
 }
 
 function shareOf({ probes }: SpreadResult, place: number): number {

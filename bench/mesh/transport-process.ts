@@ -2,6 +2,8 @@
  * A process with only a libp2p host, the mesh transport and the forwarding codec. transport-scenarios.ts starts it with
  * a node id and, for a link over Unix sockets, the socket directory.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import { gossipsubService } from '../../gossip/gossipsub-adapter.ts'
 import {
   decodePublish,
@@ -10,7 +12,6 @@ import {
   PACKETS_OFFSET,
   stampPublish,
 } from '../../routing/wire/forward-codec.ts'
-import type { Logger } from '../../core/ports/logger.ts'
 import type { Publication } from '../../core/publication.ts'
 import { generateHostKey, openHostKey } from '../../src/mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../src/mesh/libp2p-peer-transport.ts'
@@ -20,21 +21,21 @@ import { PlainPacketDecoder } from '../../src/mqtt/wire/plain-packet-decoder.ts'
 import { PublishEncoder } from '../../src/mqtt/wire/publish-encoder.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { SystemRandom } from '../../src/system/system-random.ts'
+import { helperLogger as logger, serve } from '../helper-process.ts'
 import { ownCpuSeconds } from '../load/cpu-meter.ts'
-import type { TransportResponse, TransportCodec, TransportRequest } from './transport-protocol.ts'
+
+/**
+ * The traffic to send. `packets`: plain PUBLISH packets as a publisher sent them. `frames`: publications encoded
+ * individually, as at QoS ≥ 1. `none`: one constant frame, counted but not decoded. `lone`: that frame, once per event
+ * loop turn. `echo`: that frame, one round trip at a time.
+ */
+export type TransportCodec = 'packets' | 'frames' | 'none' | 'lone' | 'echo'
 
 /** Publications sent per event loop turn: about one read from a busy publisher's socket. `lone` and `echo` send one at a time. */
 const framesPerTurn = 256
 
 const [nodeId = '', directory] = process.argv.slice(2)
 const cluster = 'bench'
-const logger: Logger = {
-  debug() {},
-  info() {},
-  warn: (message, fields) => console.error(message, fields),
-  error: (message, fields) => console.error(message, fields),
-  child: () => logger,
-}
 const host = await createMeshHost({
   privateKey: openHostKey(await generateHostKey()),
   listenHost: '127.0.0.1',
@@ -59,9 +60,9 @@ transport.start(nodeId, 1)
 
 let received = 0
 
-async function linkTo(peer: Extract<TransportRequest, { kind: 'link' }>['peer']): Promise<void> {
+async function link(peer: PeerAddress): Promise<void> {
   transport.setMembers([peer])
-  while (!transport.isUp(peer.nodeId)) await new Promise(resolve => setTimeout(resolve, 10))
+  while (!transport.isUp(peer.nodeId)) await sleep(10)
 }
 
 function receive(codec: TransportCodec): void {
@@ -81,7 +82,8 @@ function receive(codec: TransportCodec): void {
   })
 }
 
-function send({ to, payloadBytes, codec }: Extract<TransportRequest, { kind: 'send' }>): void {
+/** Starts sending to the node `to`, and continues until the process ends. */
+function send(to: string, payloadBytes: number, codec: TransportCodec): void {
   const publication: Publication = {
     topic: 'bench/topic-0',
     payload: new Uint8Array(payloadBytes),
@@ -119,25 +121,12 @@ function send({ to, payloadBytes, codec }: Extract<TransportRequest, { kind: 'se
   turn()
 }
 
-async function perform(request: TransportRequest): Promise<TransportResponse> {
-  switch (request.kind) {
-    case 'address':
-      return { address: { nodeId, incarnation: 1, ...transport.self } }
-    case 'link':
-      await linkTo(request.peer)
-      return {}
-    case 'receive':
-      receive(request.codec)
-      return {}
-    case 'send':
-      send(request)
-      return {}
-    case 'count':
-      return { count: { publications: received, atMs: performance.now(), cpuSeconds: ownCpuSeconds() } }
-  }
+const api = {
+  address: (): PeerAddress => ({ nodeId, incarnation: 1, ...transport.self }),
+  link,
+  receive,
+  send,
+  count: () => ({ publications: received, atMs: performance.now(), cpuSeconds: ownCpuSeconds() }),
 }
-
-process.on('message', (request: TransportRequest) => {
-  void perform(request).then(answer => process.send?.(answer))
-})
-process.on('disconnect', () => process.exit(0))
+export type TransportApi = typeof api
+serve(api)

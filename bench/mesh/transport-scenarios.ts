@@ -1,13 +1,11 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { startHelper } from '../helper-process.ts'
 import type { Measurement, RunContext, Scenario } from '../scenarios/scenario.ts'
-import { RequestWorker } from '../request-worker.ts'
-import type { TransportResponse, TransportCodec, TransportRequest } from './transport-protocol.ts'
+import { scoped } from '../scope.ts'
+import { siblingScript } from '../sibling-script.ts'
+import type { TransportCodec, TransportApi } from './transport-process.ts'
 
 const payloadBytes = 256
-
-type TransportWorker = RequestWorker<TransportRequest, TransportResponse>
 
 interface Rate {
   perSecond: number
@@ -18,72 +16,43 @@ interface Rate {
 }
 
 /**
- * Measures a link between two fresh processes: the sender on the broker core and the receiver on the load core. With a
- * `directory`, they use Unix sockets, as the workers of one node do.
+ * Measures a link between two fresh processes: the sender on the broker core and the receiver on the load core. Siblings
+ * use Unix sockets, as the workers of one node do.
  */
-async function rateOf(
-  { cores, timing, signal }: RunContext,
-  codec: TransportCodec,
-  directory: string | undefined,
-): Promise<Rate> {
-  const start = (nodeId: string, core: number | null): TransportWorker =>
-    new RequestWorker({
-      ...{ importer: import.meta.url, script: './transport-process' },
-      args: [nodeId, ...(directory === undefined ? [] : [directory])],
-      ...{ core, signal },
-    })
-  const sender = start('sender', cores?.broker ?? null)
-  const receiver = start('receiver', cores?.load ?? null)
-  try {
-    const [from, to] = await Promise.all([addressOf(sender), addressOf(receiver)])
-    await Promise.all([
-      sender.request({ kind: 'link', peer: to }),
-      receiver.request({ kind: 'link', peer: from }),
-    ])
-    await receiver.request({ kind: 'receive', codec })
-    await sender.request({ kind: 'send', to: to.nodeId, payloadBytes, codec })
-    await pause(timing.warmupMs)
-    const before = await Promise.all([countOf(sender), countOf(receiver)])
-    await pause(timing.measureMs)
-    const after = await Promise.all([countOf(sender), countOf(receiver)])
-    const seconds = (after[1].atMs - before[1].atMs) / 1000
-    const publications = after[1].publications - before[1].publications
-    const [senderSeconds, receiverSeconds] = [0, 1].map(
-      end => (after[end]?.cpuSeconds ?? 0) - (before[end]?.cpuSeconds ?? 0),
-    ) as [number, number]
-    return {
-      perSecond: publications / seconds,
-      senderCores: senderSeconds / seconds,
-      receiverCores: receiverSeconds / seconds,
-      cpuNs: ((senderSeconds + receiverSeconds) / publications) * 1e9,
-    }
-  } finally {
-    await Promise.all([sender.stop(), receiver.stop()])
+async function rateOf(context: RunContext, codec: TransportCodec, areSiblings: boolean): Promise<Rate> {
+  const { timing, directory } = context
+  const script = siblingScript(import.meta.url, './transport-process')
+  const sockets = areSiblings ? [directory] : []
+  const sender = startHelper<TransportApi>(context, 'broker', script, ['sender', ...sockets])
+  const receiver = startHelper<TransportApi>(context, 'load', script, ['receiver', ...sockets])
+  const [from, to] = await Promise.all([sender.call('address'), receiver.call('address')])
+  await Promise.all([sender.call('link', to), receiver.call('link', from)])
+  await receiver.call('receive', codec)
+  await sender.call('send', to.nodeId, payloadBytes, codec)
+  await sleep(timing.warmupMs)
+  const before = await Promise.all([sender.call('count'), receiver.call('count')])
+  await sleep(timing.measureMs)
+  const after = await Promise.all([sender.call('count'), receiver.call('count')])
+  const seconds = (after[1].atMs - before[1].atMs) / 1000
+  const publications = after[1].publications - before[1].publications
+  const [senderSeconds, receiverSeconds] = [0, 1].map(
+    end => (after[end]?.cpuSeconds ?? 0) - (before[end]?.cpuSeconds ?? 0),
+  ) as [number, number]
+  return {
+    perSecond: publications / seconds,
+    senderCores: senderSeconds / seconds,
+    receiverCores: receiverSeconds / seconds,
+    cpuNs: ((senderSeconds + receiverSeconds) / publications) * 1e9,
   }
 }
 
-async function addressOf(worker: TransportWorker) {
-  const { address } = await worker.request({ kind: 'address' })
-  if (address === undefined) throw new Error('a transport process has no address')
-  return address
-}
-
-async function countOf(worker: TransportWorker) {
-  const { count } = await worker.request({ kind: 'count' })
-  if (count === undefined) throw new Error('a transport process did not return its count')
-  return count
-}
-
-async function pause(ms: number): Promise<void> {
-  await new Promise(resolve => setTimeout(resolve, ms))
-}
-
-async function measureLink(context: RunContext, directory?: string): Promise<Measurement> {
-  const packets = await rateOf(context, 'packets', directory)
-  const frames = await rateOf(context, 'frames', directory)
-  const bare = await rateOf(context, 'none', directory)
-  const lone = await rateOf(context, 'lone', directory)
-  const echo = await rateOf(context, 'echo', directory)
+async function measureLink(context: RunContext, areSiblings = false): Promise<Measurement> {
+  const measure = (codec: TransportCodec) => scoped(context, scope => rateOf(scope, codec, areSiblings))
+  const packets = await measure('packets')
+  const frames = await measure('frames')
+  const bare = await measure('none')
+  const lone = await measure('lone')
+  const echo = await measure('echo')
   return {
     metrics: {
       packetsPerSecond: packets.perSecond,
@@ -95,15 +64,6 @@ async function measureLink(context: RunContext, directory?: string): Promise<Mea
       loneCpu: lone.cpuNs,
       echoCpu: echo.cpuNs,
     },
-  }
-}
-
-async function measureSiblings(context: RunContext): Promise<Measurement> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-siblings-'))
-  try {
-    return await measureLink(context, directory)
-  } finally {
-    await rm(directory, { recursive: true, force: true })
   }
 }
 
@@ -142,6 +102,6 @@ export const transportScenarios: readonly Scenario[] = [
     id: 'mesh-siblings',
     title: 'Raw link between nodes of one machine',
     description: `${ways}; over their Unix sockets`,
-    measure: measureSiblings,
+    measure: context => measureLink(context, true),
   },
 ]

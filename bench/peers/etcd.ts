@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import type { BrokerPeer } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
-import { launch } from './launch.ts'
+import { launch, respondsOk } from './launch.ts'
 
 /** A single etcd member on free loopback ports, wrapped as a `BrokerPeer` so that the bench can start and stop it. */
 export const etcd: BrokerPeer = {
@@ -33,20 +33,11 @@ export const etcd: BrokerPeer = {
     // `launch` takes no environment, so the `env` command sets the variable that etcd needs on an unsupported architecture.
     const command = 'env'
     const withEnvironment = [`ETCD_UNSUPPORTED_ARCH=${process.arch}`, 'etcd', ...args]
-    const isReady = async (): Promise<boolean> => await isHealthy(url)
+    const isReady = (): Promise<boolean> => respondsOk(`${url}/health`)
     return await launch({ name: 'etcd', command, args: withEnvironment, core, port, signal, isReady })
   },
 }
 
 function etcdEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch }
-}
-
-async function isHealthy(url: string): Promise<boolean> {
-  try {
-    const response = await fetch(`${url}/health`, { signal: AbortSignal.timeout(500) })
-    return response.ok && (await response.text()).includes('true')
-  } catch {
-    return false
-  }
 }

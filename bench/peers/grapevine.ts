@@ -1,13 +1,13 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { stringify } from 'yaml'
+import { packageDirectory, packageVersion } from '../../src/config/package-version.ts'
+import { type Scope, type CoreRole, placeOn } from '../scope.ts'
 import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { freePorts } from './free-ports.ts'
-import { collectingNodeArgs, launch } from './launch.ts'
+import { collectingNodeArgs, launch, respondsOk } from './launch.ts'
 
-const root = projectRoot()
-export const launcherPath = join(root, 'bin', 'grapevine.js')
+export const launcherPath = join(packageDirectory(), 'bin', 'grapevine.js')
 
 /** One Grapevine node, started as an operator would start it. */
 export const grapevine: BrokerPeer = {
@@ -15,10 +15,7 @@ export const grapevine: BrokerPeer = {
   settings: 'grapevine start, embedded coordination, 1000 in flight, log level warn; otherwise the defaults',
   hasTls: true,
 
-  check() {
-    const manifest: unknown = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-    return { version: (manifest as { version: string }).version }
-  },
+  check: () => ({ version: packageVersion() }),
 
   async start(options) {
     return await startNode({
@@ -75,7 +72,7 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
     signal,
     port,
     collectsOnSignal: true,
-    isReady: async () => await isNodeReady(adminPort),
+    isReady: () => respondsOk(`http://127.0.0.1:${adminPort}/ready`),
   })
   return {
     ...broker,
@@ -85,23 +82,18 @@ export async function startNode(options: NodeStart): Promise<StartedNode> {
   }
 }
 
-async function isNodeReady(adminPort: number): Promise<boolean> {
-  try {
-    const response = await fetch(`http://127.0.0.1:${adminPort}/ready`, { signal: AbortSignal.timeout(1000) })
-    await response.arrayBuffer()
-    return response.status === 200
-  } catch {
-    return false
-  }
+/** Starts a node that stops when the scope ends. Nodes of one scope need different ids. */
+export async function ownNode(
+  scope: Scope,
+  configuration: object,
+  { on = 'broker', id = 'bench', ...options }: { on?: CoreRole } & Partial<NodeStart> = {},
+): Promise<StartedNode> {
+  return scope.own(await startNode({ ...placeOn(scope, on), id, configuration, ...options }))
 }
 
-/** Returns the directory with package.json. Sources and built files are at different depths below it. */
-function projectRoot(): string {
-  let directory = dirname(fileURLToPath(import.meta.url))
-  while (!existsSync(join(directory, 'package.json'))) {
-    const parent = dirname(directory)
-    if (parent === directory) throw new Error('package.json is missing above the bench')
-    directory = parent
-  }
-  return directory
+/** Starts a node that has `workers` workers, all on the broker core. */
+export function startWithWorkers(scope: Scope, workers: number): Promise<StartedNode> {
+  const id = `bench-${workers}`
+  const node = { id, cluster: 'bench', dataDir: join(scope.directory, id), workers }
+  return ownNode(scope, { node, sessions: { inflightMax: 1000 } }, { id })
 }

@@ -1,4 +1,5 @@
 import { connect } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { spawnPinned, stopChild } from '../pinned-process.ts'
 import { siblingScript } from '../sibling-script.ts'
 import { BrokerStartError, type RunningBroker } from './broker-peer.ts'
@@ -44,7 +45,7 @@ export async function launch(options: LaunchOptions): Promise<RunningBroker> {
   const deadline = performance.now() + startTimeoutMs
   while (!(await isReady())) {
     if (ended === undefined && performance.now() < deadline) {
-      await new Promise(resolve => setTimeout(resolve, pollMs))
+      await sleep(pollMs)
       continue
     }
     if (ended === undefined) await stopChild(child)
@@ -80,4 +81,14 @@ export async function accepts(port: number): Promise<boolean> {
       resolve(false)
     })
   })
+}
+
+export async function respondsOk(url: string, timeoutMs = 1000): Promise<boolean> {
+  try {
+    const response = await fetch(url, { signal: AbortSignal.timeout(timeoutMs) })
+    await response.arrayBuffer()
+    return response.ok
+  } catch {
+    return false
+  }
 }

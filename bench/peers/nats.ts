@@ -1,8 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { type Scope, type CoreRole, placeOn } from '../scope.ts'
 import type { BrokerPeer, RunningBroker, StartOptions } from './broker-peer.ts'
 import { acceptsClients } from './capabilities.ts'
 import { freePorts } from './free-ports.ts'
@@ -48,40 +47,15 @@ async function startServer(
   return await launch({ name, command: 'nats-server', args: ['-c', file], core, port, signal, isReady })
 }
 
-/** Runs `use` with a temporary cluster; see `startNatsCluster`. */
-export async function withNatsCluster<T>(
-  cores: readonly (number | null)[],
-  signal: AbortSignal,
-  use: (servers: readonly RunningBroker[]) => Promise<T>,
-): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-nats-'))
-  let servers: readonly RunningBroker[] = []
-  try {
-    servers = await startNatsCluster(cores, { directory, signal })
-    return await use(servers)
-  } finally {
-    await Promise.all(servers.map(server => server.stop()))
-    await rm(directory, { recursive: true, force: true })
-  }
-}
-
-/** Starts a cluster with one server per entry of `cores` and waits until all accept clients. Throws `BrokerStartError`. */
-async function startNatsCluster(
-  cores: readonly (number | null)[],
-  options: Omit<ServerOptions, 'core'>,
-): Promise<RunningBroker[]> {
-  const ports = await freePorts(cores.length)
+/** Starts a cluster with one server per role, and waits until all accept clients. Throws `BrokerStartError`. */
+export async function startNatsCluster(scope: Scope, roles: readonly CoreRole[]): Promise<RunningBroker[]> {
+  const ports = await freePorts(roles.length)
   const routes = ports.map(port => `nats://127.0.0.1:${port}`).join(', ')
-  const started = await Promise.allSettled(
-    cores.map((core, i) =>
-      startServer({ ...options, core }, `nats-${i}`, [
-        `cluster { name: bench, listen: "127.0.0.1:${ports[i]}", routes: [${routes}] }`,
-      ]),
-    ),
-  )
-  const servers = started.flatMap(result => (result.status === 'fulfilled' ? [result.value] : []))
-  const failed = started.find(result => result.status === 'rejected')
-  if (failed === undefined) return servers
-  await Promise.all(servers.map(server => server.stop()))
-  throw failed.reason
+  const starts = roles.map((role, i) => {
+    const cluster = `cluster { name: bench, listen: "127.0.0.1:${ports[i]}", routes: [${routes}] }`
+    return startServer(placeOn(scope, role), `nats-${i}`, [cluster]).then(scope.own)
+  })
+  // The scope must own every server that starts before a failure ends it.
+  await Promise.allSettled(starts)
+  return Promise.all(starts)
 }

@@ -1,68 +1,52 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { hashPassword } from '../../src/auth/password-hash.ts'
 import type { FlowSpec } from '../load/flow-spec.ts'
-import { LoadGenerator, RunFailure } from '../load-generator.ts'
+import { startLoad } from '../load-generator.ts'
 import { medians } from '../report/statistics.ts'
-import { startNode, type StartedNode } from '../peers/grapevine.ts'
+import { type StartedNode, ownNode } from '../peers/grapevine.ts'
+import { type Scope, scoped } from '../scope.ts'
 import { flowFault, pairs } from './flow-scenario.ts'
-import { runInterleaved, type Turn } from './interleaved.ts'
-import type { Measurement, RunContext, Scenario } from './scenario.ts'
+import { rounds, compareNodes } from './interleaved.ts'
+import type { RunContext, Scenario } from './scenario.ts'
 
 const users = 1000
 const rulesPerUser = 10
-/** Number of fresh pairs of nodes in the ACL comparison, because performance varies between processes. */
-const rounds = 2
 const logins = 2000
 /** The password hash iterations that `grapevine passwd` uses. */
 const iterations = 10_000
 const loginRate = 5000
 
-/** Runs `use` with a node on the broker core, with or without a password file and ACL. */
-async function withNode<T>(
-  { cores, signal }: RunContext,
-  hasAcl: boolean,
-  use: (node: StartedNode) => Promise<T>,
-): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-access-'))
-  try {
-    const auth = hasAcl ? await writeAccess(directory) : {}
-    const node = await startNode({
-      ...{ id: 'bench', directory, core: cores?.broker ?? null, signal },
-      configuration: { coordination: { store: 'embedded' }, auth: { anonymous: true, ...auth } },
-    })
-    try {
-      return await use(node)
-    } catch (error) {
-      const exitOutput = node.exitOutput()
-      if (!(error instanceof RunFailure) || exitOutput === '') throw error
-      throw new RunFailure(`${error.message}; node output: ${exitOutput}`)
-    } finally {
-      await node.stop()
-    }
-  } finally {
-    await rm(directory, { recursive: true, force: true })
-  }
+/** Writes the ACL, and a password file with the users that the load generator logs in as. */
+export async function writeAccess(
+  directory: string,
+  users: number,
+  iterations: number,
+  acl: readonly string[],
+) {
+  const files = { passwordFile: join(directory, 'users'), aclFile: join(directory, 'acl') }
+  const lines = Array.from(
+    { length: users },
+    async (_, index) => `bench-${index}:${await hashPassword(`bench-${index}`, iterations)}\n`,
+  )
+  await writeFile(files.passwordFile, (await Promise.all(lines)).join(''))
+  await writeFile(files.aclFile, `${acl.join('\n')}\n`)
+  return files
 }
 
-/** Writes a password file and an ACL that allows the flows' topics and has further rules for unused topics. */
-async function writeAccess(directory: string): Promise<{ passwordFile: string; aclFile: string }> {
-  const passwordFile = join(directory, 'users')
-  const aclFile = join(directory, 'rules')
-  const names = Array.from({ length: users }, (_, index) => `bench-${index}`)
-  const hashes = await Promise.all(names.map(name => hashPassword(name, iterations)))
-  await writeFile(passwordFile, names.map((name, index) => `${name}:${hashes[index] ?? ''}\n`).join(''))
-  const others = Array.from({ length: rulesPerUser - 2 }, (_, index) => index)
-  const rules = names.flatMap((name, index) => [
-    `user ${name}`,
-    ...others.map(other => `topic read site/${index}/${other}/#`),
+/** Starts a node whose ACL allows the flows' topics and has further rules for unused topics. */
+async function startSecuredNode(scope: Scope): Promise<StartedNode> {
+  const rules = Array.from({ length: users }, (_, index) => [
+    `user bench-${index}`,
+    ...Array.from({ length: rulesPerUser - 2 }, (_, other) => `topic read site/${index}/${other}/#`),
     'topic readwrite bench/topic',
     `topic readwrite bench/topic-${index}`,
   ])
-  // In the ACL file, rules before the first `user` line apply to anonymous clients.
-  await writeFile(aclFile, `topic readwrite bench/#\n${rules.join('\n')}\n`)
-  return { passwordFile, aclFile }
+  // Rules before the first `user` line apply to anonymous clients.
+  const acl = ['topic readwrite bench/#', ...rules.flat()]
+  const files = await writeAccess(scope.directory, users, iterations, acl)
+  return ownNode(scope, { auth: { anonymous: true, ...files } }, { id: 'secured' })
 }
 
 /** Builds a scenario that compares the same flow through a node without and with an ACL. */
@@ -79,19 +63,15 @@ function aclFlow(id: string, title: string, what: string, spec: FlowSpec): Scena
     ],
     budgets: [{ kind: 'at-least', value: 95 }],
     async measure(context) {
-      const turns: Turn[] = []
-      for (let round = 0; round < rounds; round++) {
-        await withNode(context, false, free =>
-          withNode(context, true, async ruled => {
-            turns.push(...(await runInterleaved(context, spec, [free, ruled], { users })))
-          }),
-        )
-      }
+      const turns = await compareNodes(context, spec, { users }, async scope => [
+        await ownNode(scope, {}),
+        await startSecuredNode(scope),
+      ])
       const fault = turns.find(turn => turn.fault !== undefined)?.fault
       const rates = turns.map(({ first, second }) => {
         return { share: (100 * first) / second, withRules: 1e9 / second, without: 1e9 / first }
       })
-      return { metrics: medians(rates), ...(fault === undefined ? {} : { fault }) }
+      return { metrics: medians(rates), fault }
     },
   }
 }
@@ -115,44 +95,39 @@ const loginStorm: Scenario = {
     { key: 'slowestLoginMs', title: 'slowest login', unit: 'ms' },
   ],
   openFiles: logins + 200,
-  measure: context =>
-    withNode(context, true, async ({ port, pid }): Promise<Measurement> => {
-      const target = { version: context.target.version, port, pid }
-      const anonymous = await stormDuringFlow(context, target)
-      const { flow, storm } = await stormDuringFlow(context, { ...target, users })
-      const fault = flowFault(pairs, anonymous.flow) ?? flowFault(pairs, flow)
-      return {
-        metrics: {
-          p99Ms: flow.latency.p99Ms,
-          maxMs: flow.latency.maxMs,
-          anonymousP99Ms: anonymous.flow.latency.p99Ms,
-          anonymousMaxMs: anonymous.flow.latency.maxMs,
-          loginsPerSecond: storm.connectsPerSecond,
-          slowestLoginMs: storm.latency.maxMs,
-        },
-        latencyCurve: flow.latency.curve,
-        ...(fault === undefined ? {} : { fault }),
-      }
-    }),
+  async measure(context) {
+    const { port, pid } = await startSecuredNode(context)
+    const target = { version: context.target.version, port, pid }
+    const anonymous = await scoped(context, scope => stormDuringFlow(scope, target))
+    const { flow, storm } = await scoped(context, scope => stormDuringFlow(scope, { ...target, users }))
+    const fault = flowFault(pairs, anonymous.flow) ?? flowFault(pairs, flow)
+    return {
+      metrics: {
+        p99Ms: flow.latency.p99Ms,
+        maxMs: flow.latency.maxMs,
+        anonymousP99Ms: anonymous.flow.latency.p99Ms,
+        anonymousMaxMs: anonymous.flow.latency.maxMs,
+        loginsPerSecond: storm.connectsPerSecond,
+        slowestLoginMs: storm.latency.maxMs,
+      },
+      latencyCurve: flow.latency.curve,
+      fault,
+    }
+  },
 }
 
 /** Runs a connect storm during a message flow whose clients have already connected. */
-async function stormDuringFlow({ load, timing, cores, signal }: RunContext, target: RunContext['target']) {
-  const other = new LoadGenerator(cores?.load ?? null, signal)
-  try {
-    const spec = { ...pairs, ratePerSecond: loginRate }
-    const flow = load.request({ kind: 'flow', spec, target, timing })
-    await new Promise(resolve => setTimeout(resolve, timing.warmupMs))
-    const storm = await other.request({
-      kind: 'connect-storm',
-      spec: { clients: logins, window: logins },
-      target,
-      timing: { warmupMs: 0, measureMs: 1 },
-    })
-    return { flow: await flow, storm }
-  } finally {
-    await other.stop()
-  }
+async function stormDuringFlow(context: RunContext, target: RunContext['target']) {
+  const { load, timing } = context
+  const other = startLoad(context)
+  const spec = { ...pairs, ratePerSecond: loginRate }
+  const flow = load.call('flow', spec, target, timing)
+  await sleep(timing.warmupMs)
+  const storm = await other.call('connect-storm', { clients: logins, window: logins }, target, {
+    warmupMs: 0,
+    measureMs: 1,
+  })
+  return { flow: await flow, storm }
 }
 
 export const accessScenarios: readonly Scenario[] = [

@@ -32,7 +32,7 @@ export const backlogScenarios: readonly Scenario[] = [
 
 function backlog(spec: BacklogSpec): Scenario['measure'] {
   return async ({ load, target }) => {
-    const result = await load.request({ kind: 'backlog', spec, target })
+    const result = await load.call('backlog', spec, target)
     const metrics = { ...result }
     return result.lost > 0
       ? { metrics, fault: `${result.lost} stored messages were not delivered` }

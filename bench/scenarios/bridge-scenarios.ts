@@ -1,12 +1,11 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { FlowResult, FlowSpec } from '../load/flow-spec.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
 import { DelayProxy } from '../peers/delay-proxy.ts'
-import { startNode, type StartedNode } from '../peers/grapevine.ts'
+import { startNode, type StartedNode, ownNode } from '../peers/grapevine.ts'
 import { mosquitto, startMosquitto } from '../peers/mosquitto.ts'
-import { acknowledgedWindow, flowFault, pairs } from './flow-scenario.ts'
+import { type CoreRole, scoped, placeOn } from '../scope.ts'
+import { acknowledgedWindow, flowFault, pairs, runFlow } from './flow-scenario.ts'
 import type { RunContext, Scenario } from './scenario.ts'
 
 const spec: FlowSpec = { ...pairs, qos: 1, window: acknowledgedWindow }
@@ -58,7 +57,7 @@ const bridgeScenario = (id: string, remoteName: string, remote: StartRemote): Sc
       mosquittoRemoteCores: (peer.subscriberBrokerCores ?? 0) + peer.loadCores,
       lost,
     }
-    return { metrics, ...(fault !== undefined && { fault }) }
+    return { metrics, fault }
   },
 })
 
@@ -81,45 +80,31 @@ const linkScenario: Scenario = {
     { key: 'lost', title: 'lost', unit: '' },
   ],
   budgets: [{ kind: 'at-least', value: 80 }],
-  measure: context =>
-    withCleanup(async (directory, defer) => {
-      const [east, west] = [await DelayProxy.start(ROUND_TRIP_MS), await DelayProxy.start(ROUND_TRIP_MS)]
-      defer(() => [east, west].forEach(proxy => proxy.close()))
-      const start = async (
-        id: string,
-        other: string,
-        via: DelayProxy,
-        core?: number,
-      ): Promise<StartedNode> => {
-        const urls = [`mqtt://127.0.0.1:${via.port}`]
-        // SUBACK does not wait for a subscription to cross the link, so `interest: false` is set to forward without a known subscriber.
-        const link = { name: other, type: 'link', urls, filters: ['bench/#'], interest: false }
-        const configuration = {
-          node: { id, cluster: id, dataDir: join(directory, id) },
-          sessions: { inflightMax: 1000 },
-          connectors: [{ ...link, username: id, acceptUser: other }],
-        }
-        const node = await startNode({
-          id,
-          directory,
-          core: core ?? null,
-          signal: context.signal,
-          configuration,
-        })
-        defer(() => node.stop())
-        return node
+  async measure(context) {
+    const [east, west] = [await DelayProxy.start(ROUND_TRIP_MS), await DelayProxy.start(ROUND_TRIP_MS)]
+    for (const proxy of [east, west]) context.own({ stop: () => proxy.close() })
+    const start = (id: string, other: string, via: DelayProxy, on: CoreRole): Promise<StartedNode> => {
+      const urls = [`mqtt://127.0.0.1:${via.port}`]
+      // SUBACK does not wait for a subscription to cross the link, so `interest: false` is set to forward without a known subscriber.
+      const link = { name: other, type: 'link', urls, filters: ['bench/#'], interest: false }
+      const configuration = {
+        node: { id, cluster: id, dataDir: join(context.directory, id) },
+        sessions: { inflightMax: 1000 },
+        connectors: [{ ...link, username: id, acceptUser: other }],
       }
-      const receiver = await start('west', 'east', east, context.cores?.load)
-      west.targetPort = receiver.port
-      const sender = await start('east', 'west', west, context.cores?.broker)
-      east.targetPort = sender.port
-      const result = await flowBetween(context, sender, receiver)
-      const { deliveredPerSecond, brokerCores, subscriberBrokerCores = 0, lost } = result
-      const share = (100 * deliveredPerSecond) / LINK_LIMIT
-      const fault = flowFault(spec, result)
-      const metrics = { share, deliveredPerSecond, brokerCores, subscriberBrokerCores, lost }
-      return { metrics, ...(fault !== undefined && { fault }) }
-    }),
+      return ownNode(context, configuration, { id, on })
+    }
+    const receiver = await start('west', 'east', east, 'load')
+    west.targetPort = receiver.port
+    const sender = await start('east', 'west', west, 'broker')
+    east.targetPort = sender.port
+    const result = await flowBetween(context, sender, receiver)
+    const { deliveredPerSecond, brokerCores, subscriberBrokerCores = 0, lost } = result
+    const share = (100 * deliveredPerSecond) / LINK_LIMIT
+    const fault = flowFault(spec, result)
+    const metrics = { share, deliveredPerSecond, brokerCores, subscriberBrokerCores, lost }
+    return { metrics, fault }
+  },
 }
 
 type Place = { directory: string; core: number | null; signal: AbortSignal }
@@ -131,37 +116,17 @@ function measureBridge(
   startRemote: StartRemote,
   startSource: (place: Place, remotePort: number) => Promise<RunningBroker>,
 ): Promise<FlowResult> {
-  const { cores, signal } = context
-  return withCleanup(async (directory, defer) => {
-    const remote = await startRemote({ directory, signal, core: cores?.load ?? null })
-    defer(() => remote.stop())
-    const source = await startSource({ directory, signal, core: cores?.broker ?? null }, remote.port)
-    defer(() => source.stop())
+  return scoped(context, async scope => {
+    const remote = scope.own(await startRemote(placeOn(scope, 'load')))
+    const source = scope.own(await startSource(placeOn(scope, 'broker'), remote.port))
     return await flowBetween(context, source, remote)
   })
 }
 
 /** Runs the flow twice and returns the second result. The first run warms up the brokers while the bridge or link connects. */
 async function flowBetween(context: RunContext, from: RunningBroker, to: RunningBroker): Promise<FlowResult> {
-  const { load, timing } = context
-  const subscribers = { port: to.port, pid: to.pid }
-  const target = { version: context.target.version, port: from.port, pid: from.pid, subscribers }
-  await load.request({ kind: 'flow', spec, target, timing })
-  return await load.request({ kind: 'flow', spec, target, timing })
-}
-
-/** Runs `task` with a temporary directory, then the deferred steps in reverse order. */
-async function withCleanup<T>(
-  task: (directory: string, defer: (step: () => unknown) => void) => Promise<T>,
-): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-bridges-'))
-  const steps: (() => unknown)[] = []
-  try {
-    return await task(directory, step => steps.unshift(step))
-  } finally {
-    for (const step of steps) await step()
-    await rm(directory, { recursive: true, force: true })
-  }
+  await runFlow(context, spec, from, to)
+  return runFlow(context, spec, from, to)
 }
 
 export const bridgeScenarios: readonly Scenario[] = [

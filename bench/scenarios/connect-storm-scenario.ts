@@ -31,12 +31,7 @@ export const connectStormScenario: Scenario = {
   async measure({ load, target, timing }) {
     const spec = { clients, window }
     const warm = { ...timing, warmupMs: Math.max(warmupMs, timing.warmupMs) }
-    const { latency, ...figures } = await load.request({
-      kind: 'connect-storm',
-      spec,
-      target,
-      timing: warm,
-    })
+    const { latency, ...figures } = await load.call('connect-storm', spec, target, warm)
     const { curve, count: _count, ...percentiles } = latency
     const connectsPerBrokerCoreSecond = figures.connectsPerSecond / figures.brokerCores
     return { metrics: { ...figures, connectsPerBrokerCoreSecond, ...percentiles }, latencyCurve: curve }

@@ -1,5 +1,6 @@
 import type { FlowResult, FlowSpec } from '../load/flow-spec.ts'
-import type { Metric, Scenario } from './scenario.ts'
+import type { RunningBroker } from '../peers/broker-peer.ts'
+import type { Metric, Scenario, RunContext } from './scenario.ts'
 
 const delivered: Metric = { key: 'deliveredPerSecond', title: 'delivered', unit: '/s', better: 'higher' }
 /** The metric to compare when brokers use more than one core or wait for the load generator. */
@@ -54,7 +55,7 @@ export function flowScenario({ spec, ...init }: FlowScenarioInit): Scenario {
     ...(spec.ratePerSecond === null ? {} : { tuneFor: 'latency' as const }),
     needs: { ...(spec.qos === 0 ? {} : { qos: spec.qos }), ...(shared ? { shared } : {}) },
     async measure({ load, target, timing }) {
-      const result = await load.request({ kind: 'flow', spec, target, timing })
+      const result = await load.call('flow', spec, target, timing)
       const { latency, ...figures } = result
       const { curve, count: _count, ...percentiles } = latency
       const fault = flowFault(spec, result)
@@ -65,7 +66,7 @@ export function flowScenario({ spec, ...init }: FlowScenarioInit): Scenario {
           perBrokerCore: figures.deliveredPerSecond / figures.brokerCores,
         },
         latencyCurve: curve,
-        ...(fault === undefined ? {} : { fault }),
+        fault,
       }
     },
   }
@@ -80,4 +81,20 @@ export function flowFault(
   if (spec.qos > 0 && lost > 0) return `${lost} deliveries at QoS ${spec.qos} were lost (${sent} published)`
   if (spec.qos === 2 && duplicated > 0) return `${duplicated} deliveries at QoS 2 were duplicated`
   return undefined
+}
+
+/** Runs a flow with its publishers at `from`, and its subscribers at `to` if that is given. */
+export function runFlow(
+  { load, timing, target: { version } }: RunContext,
+  spec: FlowSpec,
+  from: RunningBroker,
+  to?: Pick<RunningBroker, 'port' | 'pid'>,
+): Promise<FlowResult> {
+  const target = {
+    version,
+    port: from.port,
+    pid: from.pid,
+    ...(to && { subscribers: { port: to.port, pid: to.pid } }),
+  }
+  return load.call('flow', spec, target, timing)
 }

@@ -1,7 +1,8 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { rssKiB } from '../load/cpu-meter.ts'
 import type { RunningBroker } from '../peers/broker-peer.ts'
+import { startWithWorkers } from '../peers/grapevine.ts'
 import type { Scenario } from './scenario.ts'
-import { withWorkers } from './with-workers.ts'
 
 const clients = 15_000
 /** Warm-up clients connect and leave first, so that one-off code and pools are not charged to the measured clients. */
@@ -33,11 +34,11 @@ export const idleMemoryScenarios: readonly Scenario[] = [
     budgets: [{ kind: 'at-most', value: 100 }],
     against: 'own',
     contestant: 'a node',
-    measure: context =>
-      withWorkers(context, 1, async ({ pid }) => {
-        await new Promise(resolve => setTimeout(resolve, startupSettleMs))
-        return { metrics: { rssMib: rssKiB(pid) / 1024 } }
-      }),
+    async measure(context) {
+      const { pid } = await startWithWorkers(context, 1)
+      await sleep(startupSettleMs)
+      return { metrics: { rssMib: rssKiB(pid) / 1024 } }
+    },
   },
 ]
 
@@ -58,12 +59,12 @@ function idleMemory(
     openFiles: clients + 200,
     async measure({ broker, load, target }) {
       const warmup = { clients: warmupClients, crowd: 'warm-up', cleanSession }
-      await load.request({ kind: 'idle-open', spec: warmup, target })
-      await load.request({ kind: 'idle-close' })
+      await load.call('idle-open', warmup, target)
+      await load.call('idle-close')
       const before = await stableRss(broker)
-      await load.request({ kind: 'idle-open', spec: { clients, crowd: 'idle', cleanSession }, target })
+      await load.call('idle-open', { clients, crowd: 'idle', cleanSession }, target)
       const after = await stableRss(broker)
-      await load.request({ kind: 'idle-close' })
+      await load.call('idle-close')
       return {
         metrics: {
           kibPerClient: (after - before) / clients,
@@ -80,7 +81,7 @@ export async function stableRss(broker: Pick<RunningBroker, 'pid' | 'collectGarb
   let last = Number.POSITIVE_INFINITY
   for (let look = 0; look < samplesMax; look++) {
     broker.collectGarbage()
-    await new Promise(resolve => setTimeout(resolve, sampleIntervalMs))
+    await sleep(sampleIntervalMs)
     const now = rssKiB(broker.pid)
     if (look >= 3 && Math.abs(now - last) < stableDeltaKiB) return now
     last = now

@@ -1,6 +1,10 @@
 import type { FlowResult, FlowSpec, LoadTarget, LoadTiming } from '../load/flow-spec.ts'
+import { type Scope, scoped } from '../scope.ts'
 import { flowFault } from './flow-scenario.ts'
 import type { RunContext } from './scenario.ts'
+
+/** Number of fresh pairs of nodes compared, because performance varies between processes. */
+export const rounds = 2
 
 /** Warm-up flows per process. V8 needs a few seconds of load to reach full speed. */
 const warmUps = 3
@@ -19,8 +23,21 @@ type Node = Pick<LoadTarget, 'port' | 'pid'>
 /** Load options that apply only to the second node, and its number of `processes`, each of which needs a warm-up. */
 type Difference = Pick<LoadTarget, 'users' | 'workers'> & { readonly processes?: number }
 
+/** Returns the turns of `rounds` fresh pairs of nodes. */
+export async function compareNodes(
+  context: RunContext,
+  spec: FlowSpec,
+  difference: Difference,
+  start: (scope: Scope) => Promise<[Node, Node]>,
+): Promise<Turn[]> {
+  const measure = async (scope: RunContext) => runInterleaved(scope, spec, await start(scope), difference)
+  const all: Turn[] = []
+  for (let round = 0; round < rounds; round++) all.push(...(await scoped(context, measure)))
+  return all
+}
+
 /** Sends the same flow alternately through two nodes that run at the same time. */
-export async function runInterleaved(
+async function runInterleaved(
   { load, timing, target: { version } }: RunContext,
   spec: FlowSpec,
   nodes: readonly [Node, Node],
@@ -29,7 +46,7 @@ export async function runInterleaved(
   const short: LoadTiming = { warmupMs: timing.warmupMs / 2, measureMs: timing.measureMs / 4 }
   const [first, second] = nodes.map(({ port, pid }, i) => {
     const target = { version, port, pid, ...(i === 1 && difference) }
-    return (): Promise<FlowResult> => load.request({ kind: 'flow', spec, target, timing: short })
+    return (): Promise<FlowResult> => load.call('flow', spec, target, short)
   }) as [() => Promise<FlowResult>, () => Promise<FlowResult>]
   for (let i = 0; i < warmUps; i++) await first()
   for (let i = 0; i < warmUps * processes; i++) await second()

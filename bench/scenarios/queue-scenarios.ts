@@ -1,31 +1,29 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { startNode, type StartedNode } from '../peers/grapevine.ts'
+import { type StartedNode, ownNode, startWithWorkers } from '../peers/grapevine.ts'
 import type { StorageSync } from '../peers/broker-peer.ts'
 import type { WorkResult } from '../load/work.ts'
 import { median } from '../report/statistics.ts'
+import { type Scope, scoped } from '../scope.ts'
 import type { RunContext, Scenario } from './scenario.ts'
-import { withWorkers } from './with-workers.ts'
 
 export const workSpec = { queue: 'bench', publishers: 10, consumers: 10, payloadBytes: 256, window: 1000 }
 
+export const workQueues = { declared: [{ name: workSpec.queue, filters: ['bench/work'], inflightMax: 100 }] }
+
 /** Starts a node with the queue that `workSpec` names. */
-export async function startQueueNode(
-  directory: string,
-  sync: StorageSync,
-  core: number | null,
-  signal: AbortSignal,
-): Promise<StartedNode> {
-  return await startNode({
-    ...{ id: 'bench', directory, core, signal },
-    configuration: {
-      coordination: { store: 'embedded' },
-      storage: { sync },
-      sessions: { inflightMax: 1000 },
-      queues: { declared: [{ name: workSpec.queue, filters: ['bench/work'], inflightMax: 100 }] },
-    },
-  })
+export function startQueueNode(scope: Scope, sync: StorageSync): Promise<StartedNode> {
+  return ownNode(scope, { storage: { sync }, sessions: { inflightMax: 1000 }, queues: workQueues })
+}
+
+export function fillAndDrain(
+  { load, timing, target }: RunContext,
+  { port, pid }: StartedNode,
+  spec = workSpec,
+): Promise<WorkResult> {
+  return load.call('work', spec, { version: target.version, port, pid }, timing)
+}
+
+export function lossFault(lost: number): string | undefined {
+  return lost > 0 ? `${lost} messages were lost` : undefined
 }
 
 function queueScenario(sync: StorageSync, atLeast: number): Scenario {
@@ -51,21 +49,9 @@ function queueScenario(sync: StorageSync, atLeast: number): Scenario {
       { kind: 'at-least', value: atLeast },
       { kind: 'at-least', metric: 'deliveredPerSecond', value: atLeast },
     ],
-    async measure({ load, timing, target, cores, signal }) {
-      const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-queues-'))
-      try {
-        const node = await startQueueNode(directory, sync, cores?.broker ?? null, signal)
-        try {
-          const at = { version: target.version, port: node.port, pid: node.pid }
-          const result = await load.request({ kind: 'work', spec: workSpec, target: at, timing })
-          const fault = result.lost > 0 ? { fault: `${result.lost} messages were lost` } : {}
-          return { metrics: { ...result }, ...fault }
-        } finally {
-          await node.stop()
-        }
-      } finally {
-        await rm(directory, { recursive: true, force: true })
-      }
+    async measure(context) {
+      const result = await fillAndDrain(context, await startQueueNode(context, sync))
+      return { metrics: { ...result }, fault: lossFault(result.lost) }
     },
   }
 }
@@ -107,19 +93,16 @@ const partitionsScenario: Scenario = {
         lost += result.lost
       }
     const [oneUs, severalUs] = [costs.one, costs.several].map(values => median(values)) as [number, number]
-    const fault = lost > 0 ? { fault: `${lost} messages were lost` } : {}
-    return { metrics: { share: (100 * severalUs) / oneUs, severalUs, oneUs, lost }, ...fault }
+    return { metrics: { share: (100 * severalUs) / oneUs, severalUs, oneUs, lost }, fault: lossFault(lost) }
   },
 }
 
 function workOn(context: RunContext, count: number): Promise<WorkResult> {
-  const { load, timing, target } = context
-  return withWorkers(context, count, async ({ adminUrl, port, pid }) => {
-    await makeQueue(adminUrl, count)
-    const at = { version: target.version, port, pid }
-    const request = { kind: 'work' as const, spec: spread, target: at, timing }
-    for (let pass = 1; pass < passes; pass++) await load.request(request)
-    return load.request(request)
+  return scoped(context, async scope => {
+    const node = await startWithWorkers(scope, count)
+    await makeQueue(node.adminUrl, count)
+    for (let pass = 1; pass < passes; pass++) await fillAndDrain(scope, node, spread)
+    return fillAndDrain(scope, node, spread)
   })
 }
 

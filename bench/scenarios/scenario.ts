@@ -1,6 +1,7 @@
 import type { LoadTarget, LoadTiming } from '../load/flow-spec.ts'
 import type { LoadGenerator } from '../load-generator.ts'
 import type { BrokerPeer, RunningBroker, StorageSync } from '../peers/broker-peer.ts'
+import type { Scope } from '../scope.ts'
 
 /** A quantity that a scenario measures. `key` names it in the JSON result. */
 export interface Metric {
@@ -28,17 +29,14 @@ export interface Measurement {
   /** Latency in milliseconds by percentile, where it is measured. */
   latencyCurve?: [percentile: number, ms: number][]
   /** Why the result is invalid, such as a loss at QoS 1. The run then counts as failed. */
-  fault?: string
+  fault?: string | undefined
 }
 
-export interface RunContext {
+export interface RunContext extends Scope {
   broker: RunningBroker
   load: LoadGenerator
   target: LoadTarget
   timing: LoadTiming
-  /** The CPU cores to which the scenario pins its own processes; null if pinning is unavailable. */
-  cores: { broker: number; load: number } | null
-  signal: AbortSignal
 }
 
 export interface Scenario {

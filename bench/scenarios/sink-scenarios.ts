@@ -1,13 +1,10 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { RunFailure } from '../load-generator.ts'
 import { rssKiB, cpuSecondsOf } from '../load/cpu-meter.ts'
-import { startNode, type StartedNode } from '../peers/grapevine.ts'
+import { type StartedNode, ownNode } from '../peers/grapevine.ts'
 import { PostgresServer } from '../peers/postgres-server.ts'
+import { RunFailure, type Scope, scoped } from '../scope.ts'
 import { stableRss } from './idle-memory-scenario.ts'
-import { startQueueNode, workSpec } from './queue-scenarios.ts'
+import { startQueueNode, workSpec, lossFault, fillAndDrain } from './queue-scenarios.ts'
 import type { RunContext, Scenario } from './scenario.ts'
 import {
   httpDestination,
@@ -49,18 +46,17 @@ function sinkScenario(
     budgets: [{ kind: 'at-least', value: 50 }],
     ...(missing && { missing }),
     async measure(context) {
-      const { load, target, timing, cores, signal } = context
-      const { deliveredPerSecond: consumedPerSecond } = await withNode(
-        directory => startQueueNode(directory, 'batch', cores?.broker ?? null, signal),
-        ({ port, pid }) =>
-          load.request({ kind: 'work', spec: workSpec, target: { ...target, port, pid }, timing }),
+      const { deliveredPerSecond: consumedPerSecond } = await scoped(context, async scope =>
+        fillAndDrain(scope, await startQueueNode(scope, 'batch')),
       )
-      return withSink(context, start, async (node, destination) => {
-        const appended = await fill(context, node, workSpec.payloadBytes, timing.measureMs)
-        const { sentPerSecond, cpuUsPerSent, lost } = await drain(node, destination, appended)
-        const share = (100 * sentPerSecond) / consumedPerSecond
-        return { metrics: { share, sentPerSecond, consumedPerSecond, cpuUsPerSent, lost }, ...faultOf(lost) }
-      })
+      const { node, destination } = await startSink(context, start)
+      const appended = await fill(context, node, workSpec.payloadBytes, context.timing.measureMs)
+      const { sentPerSecond, cpuUsPerSent, lost } = await drain(node, destination, appended)
+      const share = (100 * sentPerSecond) / consumedPerSecond
+      return {
+        metrics: { share, sentPerSecond, consumedPerSecond, cpuUsPerSent, lost },
+        fault: lossFault(lost),
+      }
     },
   }
 }
@@ -83,41 +79,34 @@ const backlogScenario: Scenario = {
     { key: 'lost', title: 'lost', unit: '' },
   ],
   budgets: [{ kind: 'at-most', value: 50 }],
-  measure: context =>
-    withSink(context, httpDestination, async (node, destination) => {
-      let appended = 0
-      const mibAt = async (bytes: number): Promise<number> => {
-        while (appended * BACKLOG_PAYLOAD_BYTES < bytes)
-          appended += await fill(context, node, BACKLOG_PAYLOAD_BYTES, 250)
-        return (await stableRss(node)) / 1024
-      }
-      const quarterMib = await mibAt(BACKLOG_BYTES / 4)
-      const fullMib = await mibAt(BACKLOG_BYTES)
-      const { peakMib, sentPerSecond, lost } = await drain(node, destination, appended)
-      return {
-        metrics: { growthMib: fullMib - quarterMib, quarterMib, fullMib, peakMib, sentPerSecond, lost },
-        ...faultOf(lost),
-      }
-    }),
+  async measure(context) {
+    const { node, destination } = await startSink(context, httpDestination)
+    let appended = 0
+    const mibAt = async (bytes: number): Promise<number> => {
+      while (appended * BACKLOG_PAYLOAD_BYTES < bytes)
+        appended += await fill(context, node, BACKLOG_PAYLOAD_BYTES, 250)
+      return (await stableRss(node)) / 1024
+    }
+    const quarterMib = await mibAt(BACKLOG_BYTES / 4)
+    const fullMib = await mibAt(BACKLOG_BYTES)
+    const { peakMib, sentPerSecond, lost } = await drain(node, destination, appended)
+    return {
+      metrics: { growthMib: fullMib - quarterMib, quarterMib, fullMib, peakMib, sentPerSecond, lost },
+      fault: lossFault(lost),
+    }
+  },
 }
 
 /** Publishes for `measureMs` without consumers, and returns the number of messages published. */
 async function fill(
   context: RunContext,
-  { port, pid }: StartedNode,
+  node: StartedNode,
   payloadBytes: number,
   measureMs: number,
 ): Promise<number> {
-  const { load, target, timing } = context
+  const timing = { ...context.timing, measureMs }
   const spec = { ...workSpec, consumers: 0, payloadBytes }
-  return (
-    await load.request({
-      kind: 'work',
-      spec,
-      target: { ...target, port, pid },
-      timing: { ...timing, measureMs },
-    })
-  ).appended
+  return (await fillAndDrain({ ...context, timing }, node, spec)).appended
 }
 
 /** Opens the destination and waits for an empty backlog. Timing starts at the last poll that saw the full backlog. */
@@ -152,47 +141,13 @@ async function backlogOf({ adminUrl }: StartedNode): Promise<number | undefined>
   return queues[0]?.status?.messages
 }
 
-async function withSink<T>(
-  { cores, signal }: RunContext,
-  start: () => Promise<BenchDestination>,
-  use: (node: StartedNode, destination: BenchDestination) => Promise<T>,
-): Promise<T> {
+async function startSink(scope: Scope, start: () => Promise<BenchDestination>) {
   const destination = await start()
+  scope.own({ stop: () => destination.close() })
   const connector = { name: NAME, filters: ['bench/work'], maxBytes: 4 * BACKLOG_BYTES, ...destination.keys }
-  const configuration = {
-    coordination: { store: 'embedded' },
-    storage: { sync: 'batch' },
-    connectors: [connector],
-  }
-  try {
-    return await withNode(
-      directory => startNode({ id: 'bench', directory, core: cores?.broker ?? null, signal, configuration }),
-      async node => {
-        while ((await backlogOf(node)) === undefined) await pause(POLL_MS, undefined, { signal })
-        return use(node, destination)
-      },
-    )
-  } finally {
-    await destination.close()
-  }
-}
-
-async function withNode<T>(
-  start: (directory: string) => Promise<StartedNode>,
-  use: (node: StartedNode) => Promise<T>,
-): Promise<T> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-sinks-'))
-  let node: StartedNode | undefined
-  try {
-    return await use((node = await start(directory)))
-  } finally {
-    await node?.stop()
-    await rm(directory, { recursive: true, force: true })
-  }
-}
-
-function faultOf(lost: number): { fault?: string } {
-  return lost > 0 ? { fault: `${lost} messages were lost` } : {}
+  const node = await ownNode(scope, { storage: { sync: 'batch' }, connectors: [connector] })
+  while ((await backlogOf(node)) === undefined) await pause(POLL_MS, undefined, { signal: scope.signal })
+  return { node, destination }
 }
 
 export const sinkScenarios: readonly Scenario[] = [

@@ -1,12 +1,10 @@
 import type { FlowSpec } from '../load/flow-spec.ts'
+import { startWithWorkers } from '../peers/grapevine.ts'
 import { medians } from '../report/statistics.ts'
 import { acknowledgedWindow, pairs } from './flow-scenario.ts'
-import { runInterleaved, type Turn } from './interleaved.ts'
+import { rounds, compareNodes } from './interleaved.ts'
 import type { Scenario } from './scenario.ts'
-import { withWorkers } from './with-workers.ts'
 
-/** Number of fresh pairs of nodes compared, because performance varies between processes. */
-const rounds = 2
 const workers = 2
 
 interface WorkersFlow {
@@ -34,20 +32,16 @@ function workersFlow({ id, title, spec, isLocal, atMost }: WorkersFlow): Scenari
     ],
     budgets: [{ kind: 'at-most', value: atMost }],
     async measure(context) {
-      const turns: Turn[] = []
-      for (let round = 0; round < rounds; round++) {
-        await withWorkers(context, 1, single =>
-          withWorkers(context, workers, async node => {
-            const difference = { processes: workers, ...(isLocal && { workers }) }
-            turns.push(...(await runInterleaved(context, spec, [single, node], difference)))
-          }),
-        )
-      }
+      const difference = { processes: workers, ...(isLocal && { workers }) }
+      const turns = await compareNodes(context, spec, difference, async scope => [
+        await startWithWorkers(scope, 1),
+        await startWithWorkers(scope, workers),
+      ])
       const fault = turns.find(turn => turn.fault !== undefined)?.fault
       const costs = turns.map(({ first, second }) => {
         return { share: (100 * second) / first, several: second, one: first }
       })
-      return { metrics: medians(costs), ...(fault === undefined ? {} : { fault }) }
+      return { metrics: medians(costs), fault }
     },
   }
 }

@@ -1,10 +1,11 @@
+import { startClaimant } from '../../bench/coordination/coordination-scenarios.ts'
 import { median } from '../../bench/report/statistics.ts'
 import type { Constants } from '../constants/constants.ts'
 import { modelClaims, type ClaimFigures, type ClaimLoad } from './claim-model.ts'
 import type { Comparison, Tolerance } from './comparison.ts'
 import { repeated, type Lab } from './lab.ts'
 import { storeCosts } from './queued-store.ts'
-import { withClaimant, withEtcd } from './store-readings.ts'
+import { withEtcd } from './store-readings.ts'
 
 interface ClaimCase extends ClaimLoad {
   readonly compared: readonly (readonly [figure: keyof ClaimFigures, tolerance: Tolerance])[]
@@ -39,23 +40,23 @@ export async function compareClaims(lab: Lab, constants: Constants): Promise<Com
   const costs = storeCosts(constants)
   const rounds = await repeated(lab, async round => {
     lab.progress(`claims: comparing real etcd with the model, run ${round + 1} of ${lab.repetitions}`)
-    return await withEtcd(lab, etcd =>
-      withClaimant(lab, etcd, async claimant => {
-        const results: ClaimFigures[] = []
-        for (const [index, { how, load }] of CASES.entries()) {
-          const timing = { warmupMs: lab.windowMs / 2, measureMs: lab.windowMs }
-          const common = { prefix: `case-${index}`, how, ...timing }
-          results.push(
-            await claimant.request(
-              'underWay' in load
-                ? { ...common, kind: 'storm', underWay: load.underWay }
-                : { ...common, kind: 'paced', perSecond: load.perSecond },
-            ),
-          )
-        }
-        return results
-      }),
-    )
+    return await withEtcd(lab, async (etcd, scope) => {
+      const claimant = startClaimant(scope, etcd)
+      const results: ClaimFigures[] = []
+      for (const [index, { how, load }] of CASES.entries()) {
+        const timing = { warmupMs: lab.windowMs / 2, measureMs: lab.windowMs }
+        const common = { prefix: `case-${index}`, how, ...timing }
+        results.push(
+          await claimant.call(
+            'run',
+            'underWay' in load
+              ? { ...common, kind: 'storm', underWay: load.underWay }
+              : { ...common, kind: 'paced', perSecond: load.perSecond },
+          ),
+        )
+      }
+      return results
+    })
   })
   const comparisons: Comparison[] = []
   for (const [index, claimCase] of CASES.entries()) {

@@ -1,11 +1,10 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { startHelper } from '../../bench/helper-process.ts'
 import type { LatencySummary } from '../../bench/load/latency-recorder.ts'
-import { LoadGenerator } from '../../bench/load-generator.ts'
-import type { SpreadResponse, SpreadCounts, SpreadRequest } from '../../bench/mesh/spread-protocol.ts'
+import { startLoad } from '../../bench/load-generator.ts'
+import type { SpreadApi } from '../../bench/mesh/spread-process.ts'
 import { median } from '../../bench/report/statistics.ts'
-import { RequestWorker } from '../../bench/request-worker.ts'
+import { type Scope, scoped } from '../../bench/scope.ts'
+import { siblingScript } from '../../bench/sibling-script.ts'
 import type { Constants } from '../constants/constants.ts'
 import { costsOf, type PointResult, type PointSettings } from '../convergence/point.ts'
 import { parseScenario, pointsOf } from '../convergence/scenario.ts'
@@ -61,7 +60,7 @@ export async function realGossip(lab: Lab): Promise<RealGossip> {
     const figures: GossipFigures[] = []
     for (const nodes of SIZES) {
       lab.progress(`gossip: ${nodes} real nodes, run ${round + 1} of ${lab.repetitions}`)
-      figures.push(...(await realFigures(lab, nodes)))
+      figures.push(...(await scoped(lab, scope => realFigures(scope, nodes))))
     }
     return figures
   })
@@ -137,55 +136,40 @@ export async function compareGossip(lab: Lab, constants: Constants, real: RealGo
 }
 
 /** Measures a real cluster at each rate in `WINDOWS`. */
-async function realFigures(lab: Lab, nodes: number): Promise<GossipFigures[]> {
-  const { cores, signal } = lab
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-calibrate-'))
-  const cluster = new RequestWorker<SpreadRequest, SpreadResponse>({
-    ...{ importer: import.meta.url, script: '../../bench/mesh/spread-process' },
-    args: [directory, nodes, 0, nodes - 1].map(String),
-    // Not pinned: helper threads, such as the garbage collector's, would compete with the nodes' thread.
-    ...{ core: null, signal },
-  })
-  const load = new LoadGenerator(cores?.load ?? null, signal)
-  const counts = async (): Promise<SpreadCounts> => {
-    const answer = await cluster.request({ kind: 'counts' })
-    if (answer.counts === undefined) throw new Error('the nodes did not return their counters')
-    return answer.counts
+async function realFigures(lab: Lab & Scope, nodes: number): Promise<GossipFigures[]> {
+  const script = siblingScript(import.meta.url, '../../bench/mesh/spread-process')
+  // Not pinned: helper threads, such as the garbage collector's, would compete with the nodes' thread.
+  const cluster = startHelper<SpreadApi>(lab, 'unpinned', script, [lab.directory, nodes, 0, nodes - 1])
+  const load = startLoad(lab)
+  const ports = await cluster.call('ports')
+  await waitForCensus(lab, await cluster.call('adminUrls'))
+  const spread = (prefix: string, changesPerSecond: number, measureMs: number) =>
+    load.call(
+      'spread',
+      { prefix, barrier: 'all', changesPerSecond, probesAfterMs: [] },
+      { ports },
+      { warmupMs: 0, measureMs },
+    )
+  const closed = async (): Promise<void> => {
+    await load.call('spread-close')
+    // Disconnecting removes the clients' subscriptions; wait for those changes to propagate.
+    await pause(1000)
   }
-  try {
-    const { ports = [], adminUrls = [] } = await cluster.request({ kind: 'ports' })
-    await waitForCensus(lab, adminUrls)
-    const spread = async (prefix: string, changesPerSecond: number, measureMs: number) => {
-      const result = await load.request({
-        ...{ kind: 'spread', target: { ports }, timing: { warmupMs: 0, measureMs } },
-        spec: { prefix, barrier: 'all', changesPerSecond, probesAfterMs: [] },
-      })
-      return result
-    }
-    const closed = async (): Promise<void> => {
-      await load.request({ kind: 'spread-close' })
-      // Disconnecting removes the clients' subscriptions; wait for those changes to propagate.
-      await pause(1000)
-    }
-    // Warm up, so that cold code is not measured.
-    await spread('warm-up', 20, 2000)
+  // Warm up, so that cold code is not measured.
+  await spread('warm-up', 20, 2000)
+  await closed()
+  await pause(SETTLE_MS)
+  const figures: GossipFigures[] = []
+  for (const { changesPerSecond, forMs } of WINDOWS) {
+    const before = await cluster.call('counts')
+    const startMs = performance.now()
+    const { suback } = await spread(`rate-${changesPerSecond}`, changesPerSecond, lab.size * forMs)
+    const seconds = (performance.now() - startMs) / 1000
+    const cpuSeconds = (await cluster.call('counts')).cpuSeconds - before.cpuSeconds
     await closed()
-    await pause(SETTLE_MS)
-    const figures: GossipFigures[] = []
-    for (const { changesPerSecond, forMs } of WINDOWS) {
-      const before = await counts()
-      const startMs = performance.now()
-      const { suback } = await spread(`rate-${changesPerSecond}`, changesPerSecond, lab.size * forMs)
-      const seconds = (performance.now() - startMs) / 1000
-      const cpuSeconds = (await counts()).cpuSeconds - before.cpuSeconds
-      await closed()
-      figures.push({ p50: suback.p50Ms, p95: at95(suback), cores: cpuSeconds / seconds })
-    }
-    return figures
-  } finally {
-    await Promise.all([load.stop(), cluster.stop()])
-    await rm(directory, { recursive: true, force: true })
+    figures.push({ p50: suback.p50Ms, p95: at95(suback), cores: cpuSeconds / seconds })
   }
+  return figures
 }
 
 function at95({ curve }: LatencySummary): number {

@@ -3,8 +3,8 @@ import { connectMany } from '../../bench/load/connect-many.ts'
 import { cpuSecondsOf, nanosecondsOf } from '../../bench/load/cpu-meter.ts'
 import type { LoadConnection, LoadConnectionOptions } from '../../bench/load/load-connection.ts'
 import { disconnectPacket } from '../../bench/load/mqtt-packets.ts'
-import type { StartedNode } from '../../bench/peers/grapevine.ts'
-import { withWorkers } from '../../bench/scenarios/with-workers.ts'
+import { type StartedNode, startWithWorkers } from '../../bench/peers/grapevine.ts'
+import { scoped } from '../../bench/scope.ts'
 import { withDeviceCluster, type DeviceCluster } from './device-cluster.ts'
 import { repeated, sized, type Lab } from './lab.ts'
 import type { Reading } from './reading.ts'
@@ -19,7 +19,7 @@ export async function readConnections(lab: Lab): Promise<Reading[]> {
     lab.progress(`TLS connections and their handover to workers, run ${round + 1} of ${lab.repetitions}`)
     return {
       ...(await withDeviceCluster(lab, cluster => tlsCosts(cluster, count))),
-      handoverUs: await withWorkers(lab, 2, node => handoverCost(node, count)),
+      handoverUs: await scoped(lab, async scope => handoverCost(await startWithWorkers(scope, 2), count)),
     }
   })
   const how = `${count} clients after as many others`

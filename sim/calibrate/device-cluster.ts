@@ -1,10 +1,6 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { DevicePhase, DeviceSpec } from '../../bench/devices/device-spec.ts'
-import { LoadGenerator } from '../../bench/load-generator.ts'
-import { withTwoNodes } from '../../bench/mesh/linked-nodes.ts'
-import { untilInSync } from '../../bench/mesh/replication-scenarios.ts'
+import { startLoad } from '../../bench/load-generator.ts'
+import { untilInSync, startCluster } from '../../bench/mesh/linked-nodes.ts'
 import { createCertificate } from '../../bench/peers/certificate.ts'
 import type { StartedNode } from '../../bench/peers/grapevine.ts'
 import { sized, type Lab } from './lab.ts'
@@ -34,9 +30,7 @@ export async function withDeviceCluster<T>(
   lab: Lab,
   use: (cluster: DeviceCluster) => Promise<T>,
 ): Promise<T> {
-  const { signal, windowMs } = lab
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-calibrate-'))
-  const load = new LoadGenerator(null, signal)
+  const { windowMs } = lab
   const timing = { warmupMs: 2 * windowMs, measureMs: 3 * windowMs }
   const base = {
     shape: 'pairs',
@@ -45,48 +39,31 @@ export async function withDeviceCluster<T>(
     topicsPerDevice: 1,
     ratePerSecond: DEVICE_RATE,
   } as const
-  const costOn = async (
-    nodes: readonly StartedNode[],
-    spec: Partial<DeviceSpec>,
-    certFile: string | undefined,
-  ): Promise<MessageCost> => {
-    const ends = nodes.map(({ port, tlsPort = 0, pid }) => ({ port: certFile ? tlsPort : port, pid }))
-    const target = { version: 4, port: 0, pid: 0, nodes: ends, certFile } as const
-    const { fixed, saturated } = await load.request({
-      kind: 'devices',
-      spec: { ...base, ...spec },
-      target,
-      timing,
-    })
-    return { fixedRate: (perMessage(fixed[0]) + perMessage(fixed[1])) / 2, saturated: perMessage(saturated) }
-  }
-  try {
-    const certificate = createCertificate(directory)
+  return await withEtcd(lab, async (broker, pinned) => {
+    const scope = { ...pinned, broker, cores: null }
+    const load = startLoad(scope)
+    const certificate = createCertificate(scope.directory)
     const { certFile } = certificate
-    const options = {
-      configuration: { sessions: { drainTimeoutMs: 0 } },
+    const nodes = await startCluster(
+      scope,
+      ['unpinned', 'unpinned', 'unpinned'],
+      { sessions: { drainTimeoutMs: 0 } },
       certificate,
-      secondOn: 'broker',
-      hasThird: true,
-    } as const
-    return await withEtcd(lab, broker =>
-      withTwoNodes({ broker, cores: null, signal }, options, async (_pair, nodes) => {
-        for (const { adminUrl } of nodes) await untilInSync(adminUrl)
-        await waitForCensus(
-          lab,
-          nodes.map(({ adminUrl }) => adminUrl),
-        )
-        return use({
-          nodes,
-          certFile,
-          costOf: (spec, transport) => costOn(nodes, spec, transport && certFile),
-        })
-      }),
     )
-  } finally {
-    await load.stop()
-    await rm(directory, { recursive: true, force: true })
-  }
+    const adminUrls = nodes.map(({ adminUrl }) => adminUrl)
+    for (const adminUrl of adminUrls) await untilInSync(adminUrl)
+    await waitForCensus(lab, adminUrls)
+    const costOf: DeviceCluster['costOf'] = async (spec, tls) => {
+      const ends = nodes.map(({ port, tlsPort = 0, pid }) => ({ port: tls ? tlsPort : port, pid }))
+      const target = { version: 4, port: 0, pid: 0, nodes: ends, certFile: tls && certFile } as const
+      const { fixed, saturated } = await load.call('devices', { ...base, ...spec }, target, timing)
+      return {
+        fixedRate: (perMessage(fixed[0]) + perMessage(fixed[1])) / 2,
+        saturated: perMessage(saturated),
+      }
+    }
+    return use({ nodes, certFile, costOf })
+  })
 }
 
 function perMessage({ brokerCores, deliveredPerSecond }: DevicePhase): number {

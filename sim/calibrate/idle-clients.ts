@@ -1,6 +1,6 @@
 import { connectMany } from '../../bench/load/connect-many.ts'
 import { cpuSecondsOf } from '../../bench/load/cpu-meter.ts'
-import type { NodePair } from '../../bench/mesh/linked-nodes.ts'
+import type { LinkedNodes } from '../../bench/mesh/linked-nodes.ts'
 import { median } from '../../bench/report/statistics.ts'
 import type { Constants } from '../constants/constants.ts'
 import { clientsOf, subscribeOnce } from './session-readings.ts'
@@ -59,7 +59,7 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
 }
 
 /** Returns the CPU µs per second that one idle node uses. */
-async function idleCost(nodes: NodePair): Promise<number> {
+async function idleCost(nodes: LinkedNodes): Promise<number> {
   const cpuSeconds = (): number => nodes.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)
   const [startMs, before] = [performance.now(), cpuSeconds()]
   await pause(IDLE_MS)

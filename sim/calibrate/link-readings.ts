@@ -1,7 +1,8 @@
-import { RequestWorker } from '../../bench/request-worker.ts'
-import type { PeerAddress } from '../../core/ports/peer-transport.ts'
+import { type Helper, startHelper } from '../../bench/helper-process.ts'
+import { scoped } from '../../bench/scope.ts'
+import { siblingScript } from '../../bench/sibling-script.ts'
 import { pause, repeated, type Lab } from './lab.ts'
-import type { LinkResponse, LinkRequest, LinkMeasurements } from './processes/link-protocol.ts'
+import type { LinkRequest, LinkApi } from './processes/link-process.ts'
 import type { Reading } from './reading.ts'
 import { lineThrough, percentile } from './regression.ts'
 
@@ -12,7 +13,7 @@ const WARM_UP_RATE = 1500
 const SMALL_FRAME_BYTES = 300
 const LARGE_FRAME_BYTES = 64 * 1024
 
-type LinkWorker = RequestWorker<LinkRequest, LinkResponse>
+type LinkWorker = Helper<LinkApi>
 
 /** A star topology: one host in its own process, and neighbours in another process that are linked only to it. */
 interface Star {
@@ -22,38 +23,16 @@ interface Star {
 }
 
 async function withStar<T>(lab: Lab, count: number, use: (star: Star) => Promise<T>): Promise<T> {
-  const { cores, signal } = lab
-  const start = (hosts: number, name: string, core: number | undefined): LinkWorker =>
-    new RequestWorker({
-      ...{ importer: import.meta.url, script: './processes/link-process', args: [String(hosts), name] },
-      ...{ core: core ?? null, signal },
-    })
-  const centre = start(1, 'centre', cores?.broker)
-  const neighbours = start(count, 'neighbour', cores?.load)
-  try {
-    const [inside, outside] = [await addressesOf(centre), await addressesOf(neighbours)]
-    await Promise.all([
-      centre.request({ kind: 'link', peers: outside }),
-      neighbours.request({ kind: 'link', peers: inside }),
-    ])
+  const script = siblingScript(import.meta.url, './processes/link-process')
+  return scoped(lab, async scope => {
+    const centre = startHelper<LinkApi>(scope, 'broker', script, [1, 'centre'])
+    const neighbours = startHelper<LinkApi>(scope, 'load', script, [count, 'neighbour'])
+    const [inside, outside] = [await centre.call('addresses'), await neighbours.call('addresses')]
+    await Promise.all([centre.call('link', outside), neighbours.call('link', inside)])
     // Wait for two heartbeats, so that gossipsub forms the topic's mesh.
     await pause(6500)
     return await use({ centre, neighbours, neighbourIds: outside.map(({ nodeId }) => nodeId) })
-  } finally {
-    await Promise.all([centre.stop(), neighbours.stop()])
-  }
-}
-
-async function addressesOf(worker: LinkWorker): Promise<PeerAddress[]> {
-  const answer = await worker.request({ kind: 'addresses' })
-  if (!('addresses' in answer)) throw new Error('a link process did not return its addresses')
-  return answer.addresses
-}
-
-async function collectFrom(worker: LinkWorker): Promise<LinkMeasurements> {
-  const answer = await worker.request({ kind: 'take' })
-  if (!('taken' in answer)) throw new Error('a link process did not return its measurements')
-  return answer.taken
+  })
 }
 
 interface Load {
@@ -69,10 +48,10 @@ interface Load {
 
 /** Runs one request on the centre host, and measures both processes until 50 ms after it completes. */
 async function loadOf({ centre, neighbours }: Star, request: LinkRequest): Promise<Load> {
-  const before = [await collectFrom(centre), await collectFrom(neighbours)] as const
-  await centre.request(request)
+  const before = [await centre.call('take'), await neighbours.call('take')] as const
+  await centre.call('send', request)
   await pause(50)
-  const after = [await collectFrom(centre), await collectFrom(neighbours)] as const
+  const after = [await centre.call('take'), await neighbours.call('take')] as const
   const seconds = (after[0].atUs - before[0].atUs) / 1e6
   const sentAt = new Map(after[0].sent)
   return {

@@ -1,14 +1,14 @@
 import { spawnSync } from 'node:child_process'
-import { LoadGenerator } from '../../bench/load-generator.ts'
+import { startLoad } from '../../bench/load-generator.ts'
 import type { FlowResult, FlowSpec } from '../../bench/load/flow-spec.ts'
-import { withTwoNodes, type NodePair } from '../../bench/mesh/linked-nodes.ts'
+import { type LinkedNodes, startCluster } from '../../bench/mesh/linked-nodes.ts'
 import { waitForCensus } from './wait-for-census.ts'
 import type { Lab } from './lab.ts'
 import { withEtcd } from './store-readings.ts'
 
 /** Two nodes of one cluster. The clients of `flow` run in a separate load generator process. */
 export interface Pair {
-  readonly nodes: NodePair
+  readonly nodes: LinkedNodes
   /** Runs a flow with its publishers at the first node and its subscribers at the first or the second. */
   readonly flow: (spec: FlowSpec, subscribersAt: 'first' | 'second') => Promise<FlowResult>
   /**
@@ -30,45 +30,33 @@ export async function withPair<T>(
   use: (pair: Pair) => Promise<T>,
   { batchIntervalMs, copies = 2 }: { readonly batchIntervalMs?: number; readonly copies?: number } = {},
 ): Promise<T> {
-  const { cores, signal, windowMs } = lab
+  const { cores, windowMs } = lab
   const configuration = {
     sessions: { inflightMax: 1000, drainTimeoutMs: 0, copies },
     // On a noisy machine, delayed messages must queue instead of being dropped.
     queues: { sessionMessagesMax: 1_000_000, sessionBytesMax: 2 ** 30 },
     routing: { subackBarrier: barrier, ...(batchIntervalMs === undefined ? {} : { batchIntervalMs }) },
   }
-  return await withEtcd(lab, async etcd => {
-    const load = new LoadGenerator(cores?.load ?? null, signal)
+  return await withEtcd(lab, async (broker, scope) => {
+    const load = startLoad(scope)
     const timing = { warmupMs: windowMs / 3, measureMs: windowMs }
-    try {
-      const context = { broker: etcd, cores, signal }
-      return await withTwoNodes(context, { configuration, secondOn: 'load' }, async nodes => {
-        const [first, second] = nodes
-        await waitForCensus(
-          lab,
-          nodes.map(({ adminUrl }) => adminUrl),
-        )
-        const at = { version: 4, port: first.port, pid: first.pid } as const
-        const flow: Pair['flow'] = (spec, subscribersAt) => {
-          const subscribers = subscribersAt === 'second' ? { subscribers: second } : {}
-          return load.request({ kind: 'flow', spec, target: { ...at, ...portOf(subscribers) }, timing })
-        }
-        const leaveLoad = (): void => {
-          if (cores === null) return
-          const moved = spawnSync('taskset', ['-a', '-c', '-p', String(cores.broker), String(second.pid)])
-          if (moved.status !== 0) throw new Error(`taskset failed to move the node: ${String(moved.stderr)}`)
-        }
-        return await use({ nodes, flow, leaveLoad })
-      })
-    } finally {
-      await load.stop()
+    const nodes = await startCluster({ ...scope, broker }, ['broker', 'load'], configuration)
+    const [first, second] = nodes
+    await waitForCensus(
+      lab,
+      nodes.map(({ adminUrl }) => adminUrl),
+    )
+    const at = { version: 4, port: first.port, pid: first.pid } as const
+    const flow: Pair['flow'] = (spec, subscribersAt) => {
+      const subscribers =
+        subscribersAt === 'second' ? { subscribers: { port: second.port, pid: second.pid } } : {}
+      return load.call('flow', spec, { ...at, ...subscribers }, timing)
     }
+    const leaveLoad = (): void => {
+      if (cores === null) return
+      const moved = spawnSync('taskset', ['-a', '-c', '-p', String(cores.broker), String(second.pid)])
+      if (moved.status !== 0) throw new Error(`taskset failed to move the node: ${String(moved.stderr)}`)
+    }
+    return await use({ nodes, flow, leaveLoad })
   })
-}
-
-/** Copies only `port` and `pid`, because the result is sent to another process. */
-function portOf({ subscribers }: { subscribers?: { port: number; pid: number } }) {
-  if (subscribers === undefined) return {}
-  const { port, pid } = subscribers
-  return { subscribers: { port, pid } }
 }

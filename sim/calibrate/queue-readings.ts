@@ -1,9 +1,7 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { LoadGenerator } from '../../bench/load-generator.ts'
+import { startLoad } from '../../bench/load-generator.ts'
 import type { WorkResult } from '../../bench/load/work.ts'
 import { startQueueNode, workSpec } from '../../bench/scenarios/queue-scenarios.ts'
+import { type Scope, scoped } from '../../bench/scope.ts'
 import { repeated, type Lab } from './lab.ts'
 import type { Reading } from './reading.ts'
 
@@ -11,7 +9,7 @@ import type { Reading } from './reading.ts'
 export async function readQueues(lab: Lab): Promise<Reading[]> {
   const runs = await repeated(lab, async round => {
     lab.progress(`durable queues, run ${round + 1} of ${lab.repetitions}`)
-    return await fillAndEmpty(lab)
+    return await scoped(lab, fillAndEmpty)
   })
   const { publishers, consumers, payloadBytes } = workSpec
   return [
@@ -28,22 +26,12 @@ export async function readQueues(lab: Lab): Promise<Reading[]> {
   ]
 }
 
-async function fillAndEmpty({ cores, windowMs, signal }: Lab): Promise<WorkResult> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-calibrate-queues-'))
-  const load = new LoadGenerator(cores?.load ?? null, signal)
-  try {
-    const node = await startQueueNode(directory, 'batch', cores?.broker ?? null, signal)
-    try {
-      const target = { version: 5, port: node.port, pid: node.pid } as const
-      const timing = { warmupMs: 0, measureMs: windowMs }
-      // Warm up, so that cold code is not measured.
-      await load.request({ kind: 'work', spec: workSpec, target, timing })
-      return await load.request({ kind: 'work', spec: workSpec, target, timing })
-    } finally {
-      await node.stop()
-    }
-  } finally {
-    await load.stop()
-    await rm(directory, { recursive: true, force: true })
-  }
+async function fillAndEmpty(lab: Lab & Scope): Promise<WorkResult> {
+  const load = startLoad(lab)
+  const node = await startQueueNode(lab, 'batch')
+  const target = { version: 5, port: node.port, pid: node.pid } as const
+  const timing = { warmupMs: 0, measureMs: lab.windowMs }
+  // Warm up, so that cold code is not measured.
+  await load.call('work', workSpec, target, timing)
+  return await load.call('work', workSpec, target, timing)
 }

@@ -1,14 +1,16 @@
-import { ClaimWorker } from '../../bench/coordination/claim-worker.ts'
+import { startClaimant } from '../../bench/coordination/coordination-scenarios.ts'
+import { startHelper } from '../../bench/helper-process.ts'
 import { etcd } from '../../bench/peers/etcd.ts'
 import type { RunningBroker } from '../../bench/peers/broker-peer.ts'
-import { RequestWorker } from '../../bench/request-worker.ts'
+import { type Scope, scoped } from '../../bench/scope.ts'
+import { siblingScript } from '../../bench/sibling-script.ts'
 import { withBroker } from '../../bench/single-run.ts'
 import { pause, repeated, type Lab } from './lab.ts'
 import { residentBytes } from './process-memory.ts'
+import type { StoreApi } from './processes/store-process.ts'
 import { SINGLE_CLAIMS } from './queued-store.ts'
 import type { Reading } from './reading.ts'
 import { lineThrough } from './regression.ts'
-import type { StoreResponse, StoreRequest } from './processes/store-protocol.ts'
 
 /** Claims in flight on a node during a reconnect storm. */
 export const STORM_CLAIMS = 1000
@@ -18,40 +20,29 @@ const EVENTS_PER_TRANSACTION = 50
 /** Number of claim rounds; etcd's memory and database size are sampled after each. */
 const FILLS = 5
 
-type StoreWorker = RequestWorker<StoreRequest, StoreResponse>
-
-/** Runs `use` with a fresh instance of the etcd on PATH. */
-export async function withEtcd<T>(lab: Lab, use: (etcd: RunningBroker) => Promise<T>): Promise<T> {
-  const { cores, signal } = lab
-  return await withBroker(etcd, { core: cores?.broker ?? null, signal, tuneFor: 'throughput' }, use)
-}
-
-/** Runs `use` with a process that claims sessions in the given etcd, with the production code or an unbatched baseline. */
-export async function withClaimant<T>(
-  { cores, signal }: Lab,
-  { port }: RunningBroker,
-  use: (claimant: ClaimWorker) => Promise<T>,
+/** Runs `use` with a fresh instance of the etcd on PATH, in a scope that ends before etcd stops. */
+export async function withEtcd<T>(
+  lab: Lab,
+  use: (etcd: RunningBroker, scope: Lab & Scope) => Promise<T>,
 ): Promise<T> {
-  const worker = new ClaimWorker({ etcdPort: port, number: 0, core: cores?.load ?? null, signal })
-  try {
-    return await use(worker)
-  } finally {
-    await worker.stop()
-  }
+  const { cores, signal } = lab
+  return await withBroker(etcd, { core: cores?.broker ?? null, signal, tuneFor: 'throughput' }, running =>
+    scoped(lab, scope => use(running, scope)),
+  )
 }
 
 /** Measures etcd's throughput, latency and storage per record. */
 export async function readStore(lab: Lab): Promise<Reading[]> {
   const runs = await repeated(lab, async round => {
     lab.progress(`etcd: claims, puts and watches, run ${round + 1} of ${lab.repetitions}`)
-    return await withEtcd(lab, async running => ({
-      ...(await claimRates(lab, running)),
-      ...(await putsAndEvents(lab, running)),
+    return await withEtcd(lab, async (running, scope) => ({
+      ...(await claimRates(scope, running)),
+      ...(await putsAndEvents(scope, running)),
     }))
   })
   const records = await repeated(lab, async round => {
     lab.progress(`etcd: storage per record, run ${round + 1} of ${lab.repetitions}`)
-    return await withEtcd(lab, running => bytesPerRecord(lab, running))
+    return await withEtcd(lab, (running, scope) => bytesPerRecord(scope, running))
   })
   const paced = `${LOW_RATE} transactions/s that claim a session each`
   const claimed = `${FILLS} rounds of batched claims, by regression over the record count`
@@ -91,74 +82,62 @@ export async function readStore(lab: Lab): Promise<Reading[]> {
   ]
 }
 
-async function claimRates(lab: Lab, running: RunningBroker) {
-  return await withClaimant(lab, running, async claimant => {
-    const timing = { warmupMs: lab.windowMs / 2, measureMs: lab.windowMs }
-    // Warm up: the first claims hit a new database file and cold code.
-    await claimant.request({
-      ...{ prefix: 'warm-up', ...timing, kind: 'storm', how: 'single', underWay: SINGLE_CLAIMS },
-    })
-    const low = await claimant.request({
-      ...{ prefix: 'low', ...timing, kind: 'paced', how: 'single', perSecond: LOW_RATE },
-    })
-    const single = await claimant.request({
-      ...{ prefix: 'single', ...timing, kind: 'storm', how: 'single', underWay: SINGLE_CLAIMS },
-    })
-    const batched = await claimant.request({
-      ...{ prefix: 'batched', ...timing, kind: 'storm', how: 'batched', underWay: STORM_CLAIMS },
-    })
-    return { p50: low.p50, p99: low.p99, single: single.perSecond, batched: batched.perSecond }
+async function claimRates(lab: Lab & Scope, running: RunningBroker) {
+  const claimant = startClaimant(lab, running)
+  const timing = { warmupMs: lab.windowMs / 2, measureMs: lab.windowMs }
+  // Warm up: the first claims hit a new database file and cold code.
+  await claimant.call('run', {
+    ...{ prefix: 'warm-up', ...timing, kind: 'storm', how: 'single', underWay: SINGLE_CLAIMS },
   })
+  const low = await claimant.call('run', {
+    ...{ prefix: 'low', ...timing, kind: 'paced', how: 'single', perSecond: LOW_RATE },
+  })
+  const single = await claimant.call('run', {
+    ...{ prefix: 'single', ...timing, kind: 'storm', how: 'single', underWay: SINGLE_CLAIMS },
+  })
+  const batched = await claimant.call('run', {
+    ...{ prefix: 'batched', ...timing, kind: 'storm', how: 'batched', underWay: STORM_CLAIMS },
+  })
+  return { p50: low.p50, p99: low.p99, single: single.perSecond, batched: batched.perSecond }
 }
 
-async function putsAndEvents({ cores, signal, windowMs }: Lab, { port }: RunningBroker) {
-  const start = (): StoreWorker =>
-    new RequestWorker({
-      ...{
-        importer: import.meta.url,
-        script: './processes/store-process',
-        args: [`http://127.0.0.1:${port}`],
-      },
-      ...{ core: cores?.load ?? null, signal },
-    })
+async function putsAndEvents(lab: Lab & Scope, { port }: RunningBroker) {
+  const { windowMs } = lab
+  const script = siblingScript(import.meta.url, './processes/store-process')
+  const start = () => startHelper<StoreApi>(lab, 'load', script, [`http://127.0.0.1:${port}`])
   const writer = start()
   const watcher = start()
-  const put = { kind: 'puts', underWay: PUTS_IN_FLIGHT, perTransaction: 1 } as const
-  try {
-    await writer.request({ ...put, prefix: 'warm-up/', forMs: windowMs / 2 })
-    const { puts } = await writer.request({ ...put, prefix: 'puts/', forMs: windowMs })
-    await watcher.request({ kind: 'watch', prefix: 'watched/' })
-    const many = { ...put, underWay: 4, perTransaction: EVENTS_PER_TRANSACTION }
-    // Warm up: the first events run cold code.
-    await writer.request({ ...many, prefix: 'watched/a/', forMs: windowMs / 2 })
-    const before = await watcher.request({ kind: 'count' })
-    await writer.request({ ...many, prefix: 'watched/b/', forMs: windowMs })
-    const after = await watcher.request({ kind: 'count' })
-    return {
-      puts: (puts / windowMs) * 1000,
-      events: (1e6 * (after.events - before.events)) / (after.cpuUs - before.cpuUs),
-    }
-  } finally {
-    await Promise.all([writer.stop(), watcher.stop()])
+  const put = { underWay: PUTS_IN_FLIGHT, perTransaction: 1 }
+  await writer.call('puts', { ...put, prefix: 'warm-up/', forMs: windowMs / 2 })
+  const puts = await writer.call('puts', { ...put, prefix: 'puts/', forMs: windowMs })
+  await watcher.call('watch', 'watched/')
+  const many = { ...put, underWay: 4, perTransaction: EVENTS_PER_TRANSACTION }
+  // Warm up: the first events run cold code.
+  await writer.call('puts', { ...many, prefix: 'watched/a/', forMs: windowMs / 2 })
+  const before = await watcher.call('count')
+  await writer.call('puts', { ...many, prefix: 'watched/b/', forMs: windowMs })
+  const after = await watcher.call('count')
+  return {
+    puts: (puts / windowMs) * 1000,
+    events: (1e6 * (after.events - before.events)) / (after.cpuUs - before.cpuUs),
   }
 }
 
-async function bytesPerRecord(lab: Lab, running: RunningBroker) {
-  return await withClaimant(lab, running, async claimant => {
-    const memory: [records: number, bytes: number][] = []
-    const disk: [records: number, bytes: number][] = []
-    for (let fill = 0; fill < FILLS; fill++) {
-      await claimant.request({
-        ...{ kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, prefix: `fill-${fill}` },
-        ...{ warmupMs: 0, measureMs: lab.windowMs },
-      })
-      await pause(500)
-      const records = await recordCount(running)
-      memory.push([records, residentBytes(running.pid)])
-      disk.push([records, await databaseBytes(running)])
-    }
-    return { memory: lineThrough(memory).slope, disk: lineThrough(disk).slope }
-  })
+async function bytesPerRecord(lab: Lab & Scope, running: RunningBroker) {
+  const claimant = startClaimant(lab, running)
+  const memory: [records: number, bytes: number][] = []
+  const disk: [records: number, bytes: number][] = []
+  for (let fill = 0; fill < FILLS; fill++) {
+    await claimant.call('run', {
+      ...{ kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, prefix: `fill-${fill}` },
+      ...{ warmupMs: 0, measureMs: lab.windowMs },
+    })
+    await pause(500)
+    const records = await recordCount(running)
+    memory.push([records, residentBytes(running.pid)])
+    disk.push([records, await databaseBytes(running)])
+  }
+  return { memory: lineThrough(memory).slope, disk: lineThrough(disk).slope }
 }
 
 async function recordCount(running: RunningBroker): Promise<number> {

@@ -1,7 +1,9 @@
-import { RequestWorker } from '../../bench/request-worker.ts'
+import { startHelper } from '../../bench/helper-process.ts'
+import { scoped } from '../../bench/scope.ts'
+import { siblingScript } from '../../bench/sibling-script.ts'
 import { repeated, sized, type Lab } from './lab.ts'
+import type { StructureApi } from './processes/structure-process.ts'
 import type { Reading } from './reading.ts'
-import type { StructureResponse } from './processes/structure-protocol.ts'
 
 const FILTERS = 50_000
 
@@ -10,15 +12,8 @@ export async function readStructures(lab: Lab): Promise<Reading[]> {
   const filters = sized(lab, FILTERS)
   const runs = await repeated(lab, async round => {
     lab.progress(`routing structures, run ${round + 1} of ${lab.repetitions}`)
-    const worker = new RequestWorker<object, StructureResponse>({
-      ...{ importer: import.meta.url, script: './processes/structure-process', args: [String(filters)] },
-      ...{ core: lab.cores?.broker ?? null, signal: lab.signal },
-    })
-    try {
-      return await worker.request({})
-    } finally {
-      await worker.stop()
-    }
+    const script = siblingScript(import.meta.url, './processes/structure-process')
+    return scoped(lab, scope => startHelper<StructureApi>(scope, 'broker', script, [filters]).call('measure'))
   })
   return [
     {

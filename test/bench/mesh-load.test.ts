@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
-import { Spread } from '../../bench/load/spread.ts'
-import type { SpreadSpec } from '../../bench/load/spread-spec.ts'
+import { Spread, type SpreadSpec } from '../../bench/load/spread.ts'
 import { Takeover } from '../../bench/load/takeover.ts'
 import { startBroker, type TestBroker } from '../support/broker.ts'
 

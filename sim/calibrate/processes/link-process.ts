@@ -2,25 +2,36 @@
  * A process that runs libp2p hosts with mesh links and gossip, but no broker. link-readings.ts starts it with a host
  * count and a name prefix. The hosts have no peers until a `link` request.
  */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { helperLogger as logger, serve } from '../../../bench/helper-process.ts'
 import { encodeDeltas, ExactChanges, decodeDelta } from '../../../gossip/wire/delta-codec.ts'
 import { gossipsubService, GossipsubGossip } from '../../../gossip/gossipsub-adapter.ts'
-import type { Logger } from '../../../core/ports/logger.ts'
 import type { PeerAddress } from '../../../core/ports/peer-transport.ts'
 import { generateHostKey, openHostKey } from '../../../src/mesh/host-key.ts'
 import { Libp2pPeerTransport } from '../../../src/mesh/libp2p-peer-transport.ts'
 import { createMeshHost } from '../../../src/mesh/mesh-host.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
-import type { LinkResponse, LinkRequest, LinkMeasurements, Seen } from './link-protocol.ts'
 
 const [countText = '1', name = ''] = process.argv.slice(2)
 const cluster = 'calibrate'
-const logger: Logger = {
-  debug() {},
-  info() {},
-  warn: (message, fields) => console.error(message, fields),
-  error: (message, fields) => console.error(message, fields),
-  child: () => logger,
+
+export type LinkRequest =
+  /** The first host publishes gossip messages at a steady rate. */
+  | { kind: 'gossip'; perSecond: number; forMs: number }
+  /** The first host sends frames to each of `to` at a steady rate, or floods `to[0]` if `perSecond` is null. */
+  | { kind: 'frames'; to: string[]; bytes: number; perSecond: number | null; forMs: number }
+
+/** A message's number and timestamp, in µs of a clock shared by all processes on the machine. */
+export type Seen = [number: number, atUs: number]
+
+export interface LinkMeasurements {
+  readonly atUs: number
+  readonly cpuUs: number
+  readonly sent: Seen[]
+  /** Messages and frames received by all hosts of the process. */
+  readonly received: Seen[]
+  readonly receivedBytes: number
 }
 
 interface Host {
@@ -73,7 +84,7 @@ async function link(peers: readonly PeerAddress[]): Promise<void> {
   for (const { transport } of hosts) transport.setMembers(peers)
   const areUp = (): boolean =>
     hosts.every(({ transport }) => peers.every(({ nodeId }) => transport.isUp(nodeId)))
-  while (!areUp()) await new Promise(resolve => setTimeout(resolve, 10))
+  while (!areUp()) await sleep(10)
 }
 
 /** Calls `send` at a steady rate. Timers have millisecond resolution, so overdue calls are made without waiting. */
@@ -82,11 +93,11 @@ async function paced(perSecond: number, forMs: number, send: () => void): Promis
   const count = Math.floor((perSecond * forMs) / 1000)
   for (let i = 0; i < count; i++) {
     const waitMs = startMs + (i * 1000) / perSecond - performance.now()
-    if (waitMs > 0) await new Promise(resolve => setTimeout(resolve, waitMs))
+    if (waitMs > 0) await sleep(waitMs)
     send()
   }
   const restMs = startMs + forMs - performance.now()
-  if (restMs > 0) await new Promise(resolve => setTimeout(resolve, restMs))
+  if (restMs > 0) await sleep(restMs)
 }
 
 function publish({ nodeId, gossip }: Host): void {
@@ -120,6 +131,7 @@ async function flood({ transport }: Host, to: string, bytes: number, forMs: numb
   }
 }
 
+/** Returns what was sent (except by a flood) and received since the last call, and the total CPU time. */
 function take(): LinkMeasurements {
   const { user, system } = process.cpuUsage()
   const taken = { atUs: nowUs(), cpuUs: user + system, sent, received, receivedBytes }
@@ -129,37 +141,23 @@ function take(): LinkMeasurements {
   return taken
 }
 
-async function perform(request: LinkRequest): Promise<LinkResponse> {
-  const [first] = hosts
-  if (first === undefined) throw new Error('there is no host')
-  switch (request.kind) {
-    case 'addresses':
-      return {
-        addresses: hosts.map(({ nodeId, transport }) => ({ nodeId, incarnation: 1, ...transport.self })),
-      }
-    case 'link':
-      await link(request.peers)
-      return { done: true }
-    case 'gossip':
-      await paced(request.perSecond, request.forMs, () => publish(first))
-      return { done: true }
-    case 'frames': {
-      const { to, bytes, perSecond, forMs } = request
-      if (perSecond === null) await flood(first, to[0] ?? '', bytes, forMs)
-      else
-        await paced(perSecond, forMs, () => {
-          const frame = frameOf(bytes)
-          sent.push([frames, nowUs()])
-          for (const nodeId of to) first.transport.send(nodeId, 'forward', frame)
-        })
-      return { done: true }
-    }
-    case 'take':
-      return { taken: take() }
-  }
+function send(request: LinkRequest): Promise<void> {
+  const first = hosts[0]!
+  if (request.kind === 'gossip') return paced(request.perSecond, request.forMs, () => publish(first))
+  const { to, bytes, perSecond, forMs } = request
+  if (perSecond === null) return flood(first, to[0] ?? '', bytes, forMs)
+  return paced(perSecond, forMs, () => {
+    const frame = frameOf(bytes)
+    sent.push([frames, nowUs()])
+    for (const nodeId of to) first.transport.send(nodeId, 'forward', frame)
+  })
 }
 
-process.on('message', (request: LinkRequest) => {
-  void perform(request).then(answer => process.send?.(answer))
-})
-process.on('disconnect', () => process.exit(0))
+const api = {
+  addresses: () => hosts.map(({ nodeId, transport }) => ({ nodeId, incarnation: 1, ...transport.self })),
+  link,
+  send,
+  take,
+}
+export type LinkApi = typeof api
+serve(api)

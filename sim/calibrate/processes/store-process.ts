@@ -1,10 +1,11 @@
 /** A process with one production etcd client. store-readings.ts starts it with etcd's URL. */
+import { serve } from '../../../bench/helper-process.ts'
+import { ownCpuSeconds } from '../../../bench/load/cpu-meter.ts'
 import { EtcdCoordinationStore } from '../../../coordination/etcd/etcd-coordination-store.ts'
 import type { CoordinationOperation } from '../../../core/ports/coordination-store.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { SystemClock } from '../../../src/system/system-clock.ts'
 import { SystemRandom } from '../../../src/system/system-random.ts'
-import type { StoreResponse, StoreRequest } from './store-protocol.ts'
 
 const VALUE_BYTES = 32
 
@@ -19,7 +20,12 @@ const store = await EtcdCoordinationStore.connect({
 let events = 0
 
 /** Writes keys for the requested time and returns how many were written. */
-async function puts(request: Extract<StoreRequest, { kind: 'puts' }>): Promise<number> {
+async function puts(request: {
+  prefix: string
+  underWay: number
+  perTransaction: number
+  forMs: number
+}): Promise<number> {
   const { prefix, underWay, perTransaction, forMs } = request
   const value = new Uint8Array(VALUE_BYTES)
   const endMs = performance.now() + forMs
@@ -45,14 +51,6 @@ async function watch(prefix: string): Promise<void> {
   })
 }
 
-async function perform(request: StoreRequest): Promise<StoreResponse> {
-  const count = request.kind === 'puts' ? await puts(request) : 0
-  if (request.kind === 'watch') await watch(request.prefix)
-  const { user, system } = process.cpuUsage()
-  return { puts: count, events, cpuUs: user + system }
-}
-
-process.on('message', (request: StoreRequest) => {
-  void perform(request).then(answer => process.send?.(answer))
-})
-process.on('disconnect', () => process.exit(0))
+const api = { puts, watch, count: () => ({ events, cpuUs: ownCpuSeconds() * 1e6 }) }
+export type StoreApi = typeof api
+serve(api)

@@ -5,13 +5,13 @@
 import { heapGrowth } from '../../../bench/calls/heap-growth.ts'
 import { measureChanges, fillIndex } from '../../../bench/calls/remote-changes.ts'
 import { bytesPerSubscription } from '../../../bench/calls/subscription-bytes.ts'
+import { serve } from '../../../bench/helper-process.ts'
 import { HashedRemoteIndex } from '../../../routing/index/remote-index.ts'
 import { TopicTreeRetainedIndex } from '../../../routing/retained/retained-index.ts'
 import { limits } from '../../../core/limits.ts'
 import { inJournal } from '../../../core/retained-entry.ts'
 import { RecentIds } from '../../../src/mqtt/queues/recent-ids.ts'
 import { RetainedChecksums } from '../../../src/mqtt/retained/retained-checksums.ts'
-import type { StructureResponse } from './structure-protocol.ts'
 
 const NODES = 20
 const RETAINED_BYTES = 500
@@ -62,6 +62,19 @@ function bytesPerDeduplicationId(): number {
 /** Yields to the event loop, so that no stack frame keeps the previous structure alive. */
 const turn = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
 
+/**
+ * In field order: bytes of heap and external memory per remote pattern, per further node that announces it, per retained message, per
+ * deduplication id of a durable queue and per local subscription; then CPU µs per applied subscription change.
+ */
+export interface StructureResponse {
+  readonly perPattern: number
+  readonly perFurtherNode: number
+  readonly perRetained: number
+  readonly perHadId: number
+  readonly perSubscription: number
+  readonly usPerChange: number
+}
+
 async function measure(): Promise<StructureResponse> {
   const { perPattern, perFurtherNode } = patterns()
   await turn()
@@ -75,5 +88,6 @@ async function measure(): Promise<StructureResponse> {
   return { perPattern, perFurtherNode, perRetained, perHadId, perSubscription, usPerChange }
 }
 
-process.on('message', () => void measure().then(answer => process.send?.(answer)))
-process.on('disconnect', () => process.exit(0))
+const api = { measure }
+export type StructureApi = typeof api
+serve(api)
