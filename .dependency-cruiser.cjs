@@ -42,7 +42,7 @@ module.exports = {
       severity: 'error',
       comment: 'Merge modules that import each other, or move the shared part into a third module.',
       from: {},
-      to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
+      to: { circular: true },
     },
     {
       name: 'resolvable',
@@ -103,13 +103,6 @@ module.exports = {
         'src/mqtt reaches durable queues through queue-port.ts, and the node through broker-queues.ts.',
       from: { path: '^src/', pathNot: '^src/(mqtt|node)/(queues|connectors)/' },
       to: { path: '^src/(mqtt|node)/queues/', pathNot: '^src/node/queues/broker-queues\\.ts$' },
-    },
-    {
-      name: 'mqtt-services-without-cycles',
-      severity: 'error',
-      comment: 'Most of src/mqtt imports these types, so they must not lead back to it, even through types.',
-      from: { path: '^src/mqtt/mqtt-services\\.ts$' },
-      to: { circular: true },
     },
     {
       name: 'auth-stands-alone',

@@ -63,6 +63,11 @@ export default tseslint.config(
     },
   },
   {
+    files: ['**/*.{ts,js}'],
+    ignores: ['test/**'],
+    rules: { 'max-lines': ['error', 500] },
+  },
+  {
     files: ownersOfAmbient,
     rules: { 'no-restricted-globals': 'off', 'no-restricted-properties': 'off' },
   },

@@ -11,8 +11,8 @@ import {
   type IConnectPacket,
   type ISubscription,
   type Packet,
+  generate,
 } from 'mqtt-packet'
-import generate from 'mqtt-packet/generate.js'
 import { printable } from '../../../core/logging/printable.ts'
 import type { ByteStream } from '../../../core/ports/byte-stream.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'

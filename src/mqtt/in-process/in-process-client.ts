@@ -5,8 +5,7 @@
  * apply. The broker trusts it: authentication, ACLs, the ban check at CONNECT and the rate and connection limits in `ClientLimits` do not
  * apply. One instance is one connection with a clean session; it never reconnects or retransmits.
  */
-import { parser, type IPublishPacket, type Packet } from 'mqtt-packet'
-import generate from 'mqtt-packet/generate.js'
+import { parser, type IPublishPacket, type Packet, generate } from 'mqtt-packet'
 import type { GrapevineError } from '../../../core/errors.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import { inProcessId } from '../../../core/in-process.ts'

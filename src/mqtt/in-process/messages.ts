@@ -1,6 +1,5 @@
 /** The messages of the embedding API, and their conversion to and from the broker’s types. */
-import type { IPublishPacket } from 'mqtt-packet'
-import generate from 'mqtt-packet/generate.js'
+import { type IPublishPacket, generate } from 'mqtt-packet'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { QoS } from '../../../core/qos.ts'
 import type { Publication } from '../../../core/publication.ts'
