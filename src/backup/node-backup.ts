@@ -9,6 +9,7 @@ import { createGzip } from 'node:zlib'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { packageVersion } from '../config/package-version.ts'
 import type { NodeConfig } from '../config/schema.ts'
+import { pause } from '../../core/backoff.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -63,7 +64,7 @@ export class NodeBackup {
   }
 
   /** Implements `Recovery.backup`. Only the first worker may call it. */
-  async take(): Promise<Readable> {
+  async take(pauseMs: number): Promise<{ bytes: Readable; snapshotAgeMs: number }> {
     if (this.#isRunning)
       throw new GrapevineError(
         'BACKUP_FAILED',
@@ -78,12 +79,15 @@ export class NodeBackup {
     }
     try {
       await this.#takeSnapshots(snapshots)
+      const takenMs = clock.now()
+      if (pauseMs > 0) await pause(clock, pauseMs)
+      for (const snapshot of snapshots) snapshot.resumeWrites()
       const settings = await readSettings(coordinationStore, new CoordinationKeys(config.node.cluster))
       const startedMs = clock.now()
-      const bytes = Readable.from(this.#encode(settings, snapshots), { objectMode: false })
+      const plain = Readable.from(this.#encode(settings, snapshots), { objectMode: false })
       // The fastest level, because compression competes with the clients for CPU.
       const gzip = createGzip({ level: 1, chunkSize: 64 * 1024 })
-      return pipeline(bytes, gzip, error => {
+      const bytes = pipeline(plain, gzip, error => {
         void release()
         if (error) logger.warn('backup aborted', { event: 'backup.aborted', reason: errorMessage(error) })
         else
@@ -92,6 +96,7 @@ export class NodeBackup {
             durationMs: Math.round(clock.now() - startedMs),
           })
       })
+      return { bytes, snapshotAgeMs: Math.floor(startedMs - takenMs) }
     } catch (error) {
       await release()
       throw error
@@ -119,7 +124,6 @@ export class NodeBackup {
     )
     snapshots.push(...outcomes.flatMap(outcome => (outcome.status === 'fulfilled' ? [outcome.value] : [])))
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
-    for (const snapshot of snapshots) snapshot.resumeWrites()
   }
 
   async *#encode(settings: StorePage, snapshots: readonly WorkerSnapshot[]): AsyncGenerator<Buffer> {

@@ -7,13 +7,14 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { pipeline } from 'node:stream/promises'
+import { BACKUP_PAUSE_MS_MAX } from '../../core/backup-pause.ts'
 import { errorMessage, GrapevineError } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { SocketDirectory } from '../mesh/socket-directory.ts'
 import type { StoreSnapshot } from '../storage/level-store.ts'
 import { encodeFrame, encodeSection, FrameReader } from './backup-file.ts'
 
-/** Timeout for a worker's snapshot, and for the signal to resume. Writes are paused meanwhile, which delays acknowledgements. */
+/** Timeout for a worker's snapshot. Writes are paused meanwhile, which delays acknowledgements. */
 const PAUSE_MS_MAX = 500
 const SIGNAL = Buffer.of(1)
 
@@ -35,7 +36,7 @@ export async function serveSnapshots(
     const snapshot = await takeSnapshot()
     try {
       socket.write(encodeFrame(snapshot.member))
-      await once(socket, 'data', { signal: AbortSignal.timeout(PAUSE_MS_MAX) })
+      await once(socket, 'data', { signal: AbortSignal.timeout(PAUSE_MS_MAX + BACKUP_PAUSE_MS_MAX) })
       snapshot.resumeWrites()
       await pipeline(encodeSection(snapshot.pages()), socket)
     } finally {

@@ -25,7 +25,7 @@ import { openBackup, type BackupHeader, type BackupReader } from '../backup/back
 import { importIntoCluster, planImport, type ImportReport, type Progress } from './cluster-import.ts'
 import { readQueues } from '../backup/cluster-settings.ts'
 import { readMember, type MemberState } from './member-records.ts'
-import { RETRY_MS } from './session-records.ts'
+import { RETRY_MS, type ClusterContext } from './session-records.ts'
 import { checkTrial } from './trial-import.ts'
 import { openWorkerStore, type WorkerStore } from './worker-stores.ts'
 
@@ -38,6 +38,8 @@ export interface RestoreOptions {
   readonly isNodeIdConfigured: boolean
   readonly logger: Logger
   readonly progress: Progress
+  /** Runs when the node's records are in the coordination store. If it rejects, the restore fails. */
+  readonly afterImport?: (context: ClusterContext) => Promise<void>
 }
 
 export interface RestoreReport extends ImportReport {
@@ -103,6 +105,7 @@ async function restoreFrom(
     const report = await importIntoCluster(importing, await planImport(importing))
     const queues = await withRetries(context, RETRY_MS, () => readQueues(context.store, context.keys))
     const connectors = [...queues.values(), ...config.connectors.filter(({ name }) => !queues.has(name))]
+    await options.afterImport?.(context)
     await writeMarker(dataDir, { ...(await readMarker(dataDir)), coordination, ...trial })
     await close()
     return { ...report, connectors: connectors.filter(connector => connector !== undefined) }

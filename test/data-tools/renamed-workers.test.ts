@@ -39,7 +39,7 @@ describe('the backup of workers that joined under new member ids', () => {
         await backup.joinWorkers(workers, id, path('sockets'))
       }
       // Retry, because a backup fails if a busy machine makes a worker's snapshot time out.
-      await until(async () => writeFile(path('backup'), await backups[0]!.take()))
+      await until(async () => writeFile(path('backup'), (await backups[0]!.take(0)).bytes))
     } finally {
       for (const open of [...backups, ...disks, coordination]) await open.close()
     }

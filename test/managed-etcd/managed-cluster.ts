@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict'
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
-import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -17,7 +16,7 @@ import { readEtcdStatus, submitRequest } from '../../src/managed-etcd/operator-c
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { cleanEnvironment, grapevine, runCli } from '../cli/run-cli.ts'
 import type { NodeAddress } from '../data-tools/sample-data.ts'
-import { isFree } from '../support/private-etcd.ts'
+import { freePortRange } from '../support/free-port-range.ts'
 
 export const VOTERS = ['a', 'b', 'c'] as const
 const NODES = [...VOTERS, 'd', 'e']
@@ -39,7 +38,10 @@ export function eachWithCluster(use: (cluster: ManagedCluster) => void): void {
   let cluster: ManagedCluster
   before(() => assert.ifError(spawnSync('etcd', ['--version']).error))
   beforeEach(async () => {
-    cluster = new ManagedCluster(await mkdtemp(join(tmpdir(), 'grapevine-managed-')), await freePortRange())
+    cluster = new ManagedCluster(
+      await mkdtemp(join(tmpdir(), 'grapevine-managed-')),
+      await freePortRange(2 * NODES.length),
+    )
     const hosts = NODES.map(nodeId => ({ nodeId, host: '127.0.0.1' }))
     await createCertificates(cluster.path('certs'), hosts, Date.now())
     use(cluster)
@@ -47,17 +49,6 @@ export function eachWithCluster(use: (cluster: ManagedCluster) => void): void {
   afterEach(function () {
     return cluster.close(this.currentTest?.state === 'failed')
   })
-}
-
-/** Returns the first of two ports per node. They lie below the ephemeral range, so they stay free while a node is down. */
-async function freePortRange(): Promise<number> {
-  for (;;) {
-    const first = randomInt(2000, 10_000)
-    const free = await Promise.all(
-      Array.from({ length: 2 * NODES.length }, (_, index) => isFree(first + index)),
-    )
-    if (free.every(Boolean)) return first
-  }
 }
 
 /** Nodes with a managed etcd and mTLS on loopback. A node runs as a `grapevine` process, or as only a supervisor in this process. */

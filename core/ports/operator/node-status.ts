@@ -56,6 +56,8 @@ export interface MemberStatus {
   readonly version: string
   readonly mqttAddress: string
   readonly adminUrl: string
+  /** Set if `adminUrl` has a wildcard address: the URLs that other machines can try. */
+  readonly adminUrls?: readonly string[]
   readonly startedAtMs: number
   /** Null until the member has reported its load. */
   readonly load: LoadStatus | null

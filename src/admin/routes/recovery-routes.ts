@@ -1,14 +1,18 @@
 import type { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
+import { BACKUP_PAUSE_MS_MAX, SNAPSHOT_AGE_HEADER } from '../../../core/backup-pause.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
 import { responderSchema } from './common-schemas.ts'
 
 /** Operator actions for disaster recovery. Both can reject with COORDINATION_UNAVAILABLE. */
 export interface Recovery {
-  /** Streams a backup, holding a snapshot until the stream ends or is destroyed. Can reject with BACKUP_FAILED. */
-  backup(): Promise<Readable>
+  /**
+   * Streams a backup, holding a snapshot until the stream ends or is destroyed. Writes pause for `pauseMs` after the snapshot.
+   * Can reject with BACKUP_FAILED.
+   */
+  backup(pauseMs: number): Promise<{ bytes: Readable; snapshotAgeMs: number }>
   /**
    * Declares that the members' earlier incarnations have ended, so their sessions can be claimed (PROTOCOL 3.6).
    * Returns the incarnations that this call has fenced.
@@ -24,6 +28,15 @@ const backupSchema = z.string().meta({
   description: 'The backup file. It is incomplete unless the response ends normally.',
 })
 
+const backupQuery = z.object({
+  pauseMs: z
+    .int()
+    .min(0)
+    .max(BACKUP_PAUSE_MS_MAX)
+    .optional()
+    .describe('How long writes pause after the snapshot, so that other nodes can take theirs.'),
+})
+
 const fencedSchema = z
   .object({
     nodeId: responderSchema,
@@ -35,9 +48,13 @@ export type FencedView = z.output<typeof fencedSchema>
 
 /** Adds the routes for backups and fencing. Both use POST, which restricts them to operators and audits them. */
 export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, recovery: Recovery): void {
-  app.post(
+  app.post<{ Querystring: z.output<typeof backupQuery> }>(
     '/api/v1/backup',
-    routeSpec('Download a consistent backup of this node and its workers', { 200: backupSchema }),
+    routeSpec(
+      'Download a consistent backup of this node and its workers; the input is in the query string',
+      { 200: backupSchema },
+      { querystring: backupQuery },
+    ),
     async (request, reply) => {
       // The member proxy buffers a whole response in memory, which a backup may not fit in.
       if (request.caller?.through !== undefined)
@@ -46,15 +63,18 @@ export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, re
           'BAD_REQUEST',
           'a backup cannot be forwarded; use the admin address of that node',
         )
-      let bytes: Readable
+      let backup: Awaited<ReturnType<Recovery['backup']>>
       try {
-        bytes = await recovery.backup()
+        backup = await recovery.backup(request.query.pauseMs ?? 0)
       } catch (error) {
         if (!(error instanceof GrapevineError) || error.code !== 'BACKUP_FAILED') throw error
         return reply.code(409).send(errorBody(error.code, error.message))
       }
+      const { bytes, snapshotAgeMs } = backup
+      // A caller that has left during the pause would otherwise block further backups.
+      if (reply.raw.destroyed) bytes.destroy()
       reply.raw.setTimeout(DOWNLOAD_IDLE_TIMEOUT_MS, () => reply.raw.destroy())
-      return reply.type('application/gzip').send(bytes)
+      return reply.type('application/gzip').header(SNAPSHOT_AGE_HEADER, snapshotAgeMs).send(bytes)
     },
   )
   app.post(

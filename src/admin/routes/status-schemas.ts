@@ -72,6 +72,11 @@ export const memberSchema = z.object({
   version: z.string(),
   mqttAddress: z.string().describe('host:port for clients.'),
   adminUrl: z.string(),
+  adminUrls: z
+    .array(z.string())
+    .readonly()
+    .optional()
+    .describe('Set if adminUrl has a wildcard address: the same port at the host of each mesh address.'),
   startedAtMs: timeSchema,
   load: z
     .object({ connections: z.number(), sessions: z.number() })

@@ -64,14 +64,18 @@ export class AdminClient {
     return this.#fail(response, answer)
   }
 
-  /** Sends a POST and returns the response body, whose content type must be `type`. Throws like `ask`. */
-  async download(path: string, type: string): Promise<AsyncIterable<Uint8Array>> {
-    const request = { method: 'POST', headers: this.#authorization() }
+  /** Sends a POST and returns the response, whose content type must be `type`. Throws like `ask`. */
+  async download(
+    path: string,
+    type: string,
+    signal: AbortSignal | null = null,
+  ): Promise<{ body: AsyncIterable<Uint8Array>; headers: Headers }> {
+    const request = { method: 'POST', headers: this.#authorization(), signal }
     const response = await fetch(new URL(this.#prefix + path, this.url), request).catch((error: unknown) => {
       throw unreachable(this.url, error)
     })
     if (response.ok && response.body !== null && response.headers.get('content-type') === type)
-      return response.body
+      return { body: response.body, headers: response.headers }
     return this.#fail(response, await response.json().catch(() => undefined))
   }
 

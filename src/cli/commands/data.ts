@@ -1,7 +1,10 @@
 /** The commands that work on the data directory of a stopped node. They load their code on demand, since it includes the stores. */
+import { stat } from 'node:fs/promises'
 import type { Argv, CommandModule } from 'yargs'
 import { loadConfig } from '../../config/load-config.ts'
 import type { ImportReport, Progress } from '../../data-tools/cluster-import.ts'
+import type { ClusterRestoreReport } from '../../data-tools/cluster-restore.ts'
+import type { RestoreReport } from '../../data-tools/restore.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { counted } from '../../../core/plural.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
@@ -58,7 +61,7 @@ export const restoreCommand: CommandModule<
       .positional('file', {
         type: 'string',
         demandOption: true,
-        describe: 'a file written by grapevine backup',
+        describe: 'a file written by grapevine backup, or a directory written by grapevine backup --all',
       })
       .option('discard-replica', {
         type: 'boolean',
@@ -73,14 +76,17 @@ export const restoreCommand: CommandModule<
       }),
   handler: async argv => {
     const { config, origins } = await loadConfig(configSources(argv.config, argv))
-    const { restore } = await import('../../data-tools/restore.ts')
+    const isDirectory = (await stat(argv.file).catch(() => undefined))?.isDirectory() === true
+    const restore = isDirectory
+      ? (await import('../../data-tools/cluster-restore.ts')).restoreFromDirectory
+      : (await import('../../data-tools/restore.ts')).restore
     const options = {
       discardReplica: argv['discard-replica'],
       isTrial: argv.trial,
       isNodeIdConfigured: origins.get('node.id') !== 'default',
     }
     const logger = createLogger(config.log)
-    const report = await showingProgress('restore', progress =>
+    const report = await showingProgress<RestoreReport | ClusterRestoreReport>('restore', progress =>
       restore(argv.file, config, { ...options, logger, progress }),
     )
     const { node, takenAtMs } = report.header
@@ -98,7 +104,16 @@ export const restoreCommand: CommandModule<
           ...senders,
         ].join('\n'),
       )
+    if ('remaining' in report) console.log(nextStep(report, argv.file))
   },
+}
+
+function nextStep({ remaining }: ClusterRestoreReport, dir: string): string {
+  if (remaining.length === 0) return 'all nodes of this backup are restored; start them now'
+  const names = remaining.map(({ nodeId, hasFile }) =>
+    hasFile ? nodeId : `${nodeId} (its file is missing from ${dir})`,
+  )
+  return `still to restore, before any node of a restored cluster starts: ${names.join(', ')}`
 }
 
 function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {

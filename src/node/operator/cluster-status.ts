@@ -11,6 +11,7 @@ import type { MqttParts } from '../assembly/mqtt-parts.ts'
 import type { RoutingParts } from '../assembly/routing-parts.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
 import type { ClusterEventLog } from '../events/cluster-event-log.ts'
+import { adminUrlsOf } from './admin-urls.ts'
 import { nodeOfMember, offlineNodeStatus, withoutFailoverSuffix } from './offline-node-status.ts'
 
 interface ClusterView {
@@ -53,6 +54,7 @@ export function describeCluster({ broker, transport, events, options }: ClusterV
       version: member.version,
       mqttAddress: member.mqttAddress,
       adminUrl: member.adminUrl,
+      ...adminUrlsOf(member),
       startedAtMs: member.startedAtMs,
       load: self ? { connections, sessions } : loadOf(member),
       suspended: self && !coordinator.mayAcknowledge(),

@@ -113,7 +113,7 @@ async function openAdmin(
     ...config.admin,
     reload: () => files.run(),
     recovery: {
-      backup: () => backup.take(),
+      backup: pauseMs => backup.take(pauseMs),
       fence: () => fenceEarlierIncarnations(coordinationStore, new CoordinationKeys(config.node.cluster)),
     },
     etcdStatus: () => managedEtcdStatus(config, ports),

@@ -1,65 +1,76 @@
-import { createWriteStream, existsSync } from 'node:fs'
-import { rename, rm } from 'node:fs/promises'
-import { pipeline } from 'node:stream/promises'
+import { existsSync } from 'node:fs'
 import type { CommandModule } from 'yargs'
-import { errorMessage, GrapevineError } from '../../../../core/errors.ts'
-import { verifyBackup } from '../../../backup/backup-file.ts'
+import { GrapevineError } from '../../../../core/errors.ts'
+import { counted } from '../../../../core/plural.ts'
+import { toHttpUrl } from '../../../config/host-port.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { backUpCluster } from '../../backup/cluster-backup.ts'
+import { saveBackup } from '../../backup/save-backup.ts'
+import { TEXT } from '../../common-options.ts'
+import { say, UsageError } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
 import { printResult } from '../../print-result.ts'
 import { mebibytes } from '../../views/table.ts'
 
 interface BackupArguments extends AdminArguments {
   readonly file: string
+  readonly all: boolean
+  readonly 'admin-urls'?: string | undefined
 }
 
 export const backupCommand: CommandModule<object, BackupArguments> = {
   command: 'backup <file>',
-  describe: 'Save a consistent backup of the running node at --admin, with all its workers',
+  describe: 'Save a consistent backup of the running node at --admin, or with --all of its whole cluster',
   builder: yargs =>
-    addAdminOptions(yargs).positional('file', {
-      type: 'string',
-      demandOption: true,
-      describe: 'the file to create',
-    }),
+    addAdminOptions(yargs)
+      .positional('file', {
+        type: 'string',
+        demandOption: true,
+        describe: 'the file to create; with --all, the directory',
+      })
+      .option('all', { type: 'boolean', default: false, describe: 'back up every node of the cluster' })
+      .option('admin-urls', {
+        ...TEXT,
+        describe:
+          'with --all: comma-separated admin URLs of nodes whose own address is not reachable from here',
+      }),
   handler: async argv => {
-    const { file } = argv
-    const client = adminClient(argv)
-    if (existsSync(file))
-      throw new GrapevineError('BACKUP_FAILED', `${file} already exists; choose another name`)
-    const body = await client.download('/api/v1/backup', 'application/gzip')
-    const partial = `${file}.partial`
-    const bar = progressBar('backup')
-    let bytes = 0
-    async function* counted(): AsyncGenerator<Uint8Array> {
-      for await (const chunk of body) {
-        bytes += chunk.length
-        bar.showText(mebibytes(bytes))
-        yield chunk
-      }
-    }
-    try {
-      await rm(partial, { force: true })
-      await pipeline(counted(), createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }))
-      bar.showText(`verifying ${mebibytes(bytes)}`)
-      const { header, rows } = await verifyBackup(partial)
-      await rename(partial, file)
-      bar.close()
-      const { node: nodeId, members, takenAtMs } = header
-      const saved = { nodeId, file, workers: members.length, takenAtMs, rows, bytes }
-      printResult(
-        argv,
-        saved,
-        () =>
-          `saved a backup of ${nodeId}${members.length > 1 ? ` (${members.length} workers)` : ''} to ${file}: ${mebibytes(bytes)}`,
-      )
-    } catch (error) {
-      bar.close()
-      await rm(partial, { force: true }).catch(() => undefined)
-      throw new GrapevineError(
-        'BACKUP_FAILED',
-        `${file} was not saved (${errorMessage(error)}); check its directory, the free disk space and the log of the node, then retry`,
-      )
-    }
+    if (!argv.all && argv['admin-urls'] !== undefined) throw new UsageError('--admin-urls requires --all')
+    if (existsSync(argv.file))
+      throw new GrapevineError('BACKUP_FAILED', `${argv.file} already exists; choose another name`)
+    await (argv.all ? saveCluster(argv) : saveNode(argv))
   },
+}
+
+async function saveNode(argv: BackupArguments): Promise<void> {
+  const { body } = await adminClient(argv).download('/api/v1/backup', 'application/gzip')
+  printResult(
+    argv,
+    await showingBytes(onReceived => saveBackup(body, argv.file, onReceived)),
+    ({ nodeId, workers, file, bytes }) =>
+      `saved a backup of ${nodeId}${workers > 1 ? ` (${workers} workers)` : ''} to ${file}: ${mebibytes(bytes)}`,
+  )
+}
+
+async function saveCluster(argv: BackupArguments): Promise<void> {
+  const urls = argv['admin-urls']?.split(',').map(toHttpUrl) ?? []
+  const manifest = await showingBytes(onReceived =>
+    backUpCluster(adminClient(argv), argv.file, urls, onReceived),
+  )
+  if (!manifest.isConsistent)
+    say(
+      'warning: the snapshots were not taken together, because a node responds slowly or runs version 0.2; a session that changed nodes at that moment may be missing',
+    )
+  printResult(argv, { directory: argv.file, ...manifest }, ({ cluster, nodes }) =>
+    [
+      `saved a backup of cluster ${cluster} (${counted(nodes.length, 'node')}) to ${argv.file}`,
+      ...nodes.map(({ nodeId, bytes }) => `  ${nodeId}: ${mebibytes(bytes)}`),
+    ].join('\n'),
+  )
+}
+
+function showingBytes<T>(download: (onReceived: (bytes: number) => void) => Promise<T>): Promise<T> {
+  const bar = progressBar('backup')
+  let total = 0
+  return download(bytes => bar.showText(mebibytes((total += bytes)))).finally(() => bar.close())
 }

@@ -1,0 +1,53 @@
+/** A cluster backup is a directory with one backup file per node and this manifest, which is written last. */
+import { readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { isNodeId } from '../../core/ids.ts'
+
+export interface Manifest {
+  readonly cluster: string
+  /** True if every node took its snapshot before any resumed its writes. Otherwise a migrating session can be in no file. */
+  readonly isConsistent: boolean
+  /** `takenAtMs` is that of the file's header, and tells the file from other backups of the node. */
+  readonly nodes: readonly { readonly nodeId: string; readonly takenAtMs: number; readonly bytes: number }[]
+}
+
+const MANIFEST_FILE = 'manifest.json'
+const FORMAT = 1
+
+export function nodeFile(dir: string, nodeId: string): string {
+  return join(dir, `${nodeId}.backup`)
+}
+
+export function writeManifest(dir: string, manifest: Manifest): Promise<void> {
+  const text = `${JSON.stringify({ format: FORMAT, ...manifest }, null, 2)}\n`
+  return writeFile(join(dir, MANIFEST_FILE), text, { flush: true })
+}
+
+/** Throws BACKUP_INVALID. */
+export async function readManifest(dir: string): Promise<Manifest> {
+  try {
+    const manifest = JSON.parse(await readFile(join(dir, MANIFEST_FILE), 'utf8')) as Record<
+      string,
+      unknown
+    > | null
+    if (manifest?.['format'] !== FORMAT) throw new Error('unknown format')
+    if (!Array.isArray(manifest['nodes']) || !manifest['nodes'].every(isNodeEntry))
+      throw new Error('malformed list of nodes')
+    return manifest as unknown as Manifest
+  } catch (error) {
+    throw new GrapevineError(
+      'BACKUP_INVALID',
+      `${dir} is not a complete cluster backup: cannot read its ${MANIFEST_FILE} (${systemErrorCode(error) ?? errorMessage(error)}); ` +
+        'use a directory written by grapevine backup --all, or name the file of one node',
+    )
+  }
+}
+
+function isNodeEntry(entry: Record<string, unknown> | null): boolean {
+  return (
+    typeof entry?.['nodeId'] === 'string' &&
+    isNodeId(entry['nodeId']) &&
+    Number.isSafeInteger(entry['takenAtMs'])
+  )
+}

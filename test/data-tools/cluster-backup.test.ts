@@ -1,0 +1,117 @@
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { cp, rename, rm, writeFile } from 'node:fs/promises'
+import { setTimeout as delay } from 'node:timers/promises'
+import { SNAPSHOT_AGE_HEADER } from '../../core/backup-pause.ts'
+import { AdminClient } from '../../src/cli/admin/admin-client.ts'
+import { backUpCluster } from '../../src/cli/backup/cluster-backup.ts'
+import { restoreFromDirectory } from '../../src/data-tools/cluster-restore.ts'
+import { adminUrlsOf } from '../../src/node/operator/admin-urls.ts'
+import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
+import { inProcessNodes, quiet } from './in-process-nodes.ts'
+import { adminRequest, assertSample, resume, until, writeSample, type NodeAddress } from './sample-data.ts'
+
+describe('a cluster backup', function () {
+  this.timeout(180_000)
+  const { path, configOf, start, backUp } = inProcessNodes()
+  let original: PrivateEtcd
+  let replacement: PrivateEtcd
+
+  before(async () => {
+    ;[original, replacement] = await Promise.all([startPrivateEtcd(), startPrivateEtcd()])
+  })
+  after(() => Promise.all([original.close(), replacement.close()]))
+
+  const clientOf = ({ adminUrl }: NodeAddress) => new AdminClient(adminUrl, undefined)
+  const save = (client: AdminClient, name = 'backup', urls: string[] = []) =>
+    backUpCluster(client, path(name), urls, () => undefined)
+  const startOriginal = (id: string) => start(configOf(id, { etcd: original.url }))
+  const newConfig = (id: string) => configOf(id, { etcd: replacement.url, dir: `new-${id}` })
+  const restore = (id: string) =>
+    restoreFromDirectory(path('backup'), newConfig(id), {
+      ...quiet,
+      discardReplica: false,
+      isNodeIdConfigured: true,
+    })
+
+  it('restores into a new etcd, names the remaining nodes, and refuses a directory with missing or foreign files', async () => {
+    const [a, b] = [await startOriginal('a'), await startOriginal('b')]
+    await writeSample(a, 'first')
+    await writeSample(b, 'second')
+    const earlier = await backUp(a)
+    await save(clientOf(a))
+    await assert.rejects(save(clientOf(a)), /cannot create/)
+    await Promise.all([a.stop(), b.stop()])
+
+    await assert.rejects(restore('c'), /has no backup of c; set node.id to one of a, b/)
+    await rename(path('backup/a.backup'), path('kept'))
+    await assert.rejects(restore('a'), { code: 'BACKUP_INVALID', message: /a\.backup \(ENOENT\)/ })
+    assert.deepEqual((await restore('b')).remaining, [{ nodeId: 'a', hasFile: false }])
+    await cp(earlier, path('backup/a.backup'))
+    await assert.rejects(restore('a'), /not the file that the manifest lists/)
+    await rename(path('kept'), path('backup/a.backup'))
+    assert.deepEqual((await restore('a')).remaining, [])
+    const [newA, newB] = await Promise.all([start(newConfig('a')), start(newConfig('b'))])
+    await assertSample(newB, 'first')
+    await assertSample(newA, 'second')
+
+    for (const text of [
+      '',
+      'null',
+      '{"format":2}',
+      '{"format":1,"nodes":[{"nodeId":"../a","takenAtMs":1}]}',
+      undefined,
+    ]) {
+      await (text === undefined
+        ? rm(path('backup/manifest.json'))
+        : writeFile(path('backup/manifest.json'), text))
+      await assert.rejects(restore('a'), /is not a complete cluster backup/)
+    }
+  })
+
+  it('leaves nothing behind if a node is unreachable, fails, drains or is down', async () => {
+    const [a, b] = [await startOriginal('a'), await startOriginal('b')]
+    const client = clientOf(a)
+    // As if both nodes had the same loopback address on their own machines.
+    client.at = url => clientOf(url === 'tunnel' ? b : a)
+    await until(() => assert.rejects(save(client), /cannot reach the admin API of b[^]*is a different node/))
+    client.download = () => Promise.reject(new Error('connection lost'))
+    await assert.rejects(save(client, 'backup', ['tunnel']), /connection lost/)
+
+    await adminRequest(b, 'POST', 'drain', {})
+    await until(() => assert.rejects(save(client), /b is draining/))
+    await adminRequest(b, 'DELETE', 'drain')
+    await (await resume(b, 'without-subscriptions')).client.disconnect()
+    await b.stop()
+    await until(() => assert.rejects(save(client), /b is down/))
+    assert(!existsSync(path('backup')))
+  })
+
+  it('retries with a longer pause if a snapshot is late, and reports a node that cannot pause', async () => {
+    const [a, b] = [await startOriginal('a'), await startOriginal('b')]
+    const client = clientOf(b)
+    const paths: string[] = []
+    client.download = async (...request) => {
+      if (paths.push(request[0]) > 1)
+        return { ...(await clientOf(b).download(...request)), headers: new Headers() }
+      await delay(300)
+      return clientOf(b).download(...request)
+    }
+    assert.equal((await until(() => save(client))).isConsistent, false)
+    assert.deepEqual(paths, ['/api/v1/backup?pauseMs=250', '/api/v1/backup?pauseMs=500'])
+
+    const download = (pauseMs: number, signal?: AbortSignal) =>
+      clientOf(a).download(`/api/v1/backup?pauseMs=${pauseMs}`, 'application/gzip', signal)
+    await assert.rejects(download(1001), /pauseMs/)
+    await download(300, AbortSignal.timeout(100)).catch(() => undefined)
+    assert(Number((await until(() => download(100))).headers.get(SNAPSHOT_AGE_HEADER)) >= 90)
+  })
+
+  it('looks for an admin API that listens on all interfaces at the mesh addresses', () => {
+    const addresses = ['/ip4/10.0.0.2/tcp/7883', '/ip6/fd00::2/tcp/7883', '/dns/b/tcp/7883', '/unix/socket']
+    assert.deepEqual(adminUrlsOf({ adminUrl: 'http://0.0.0.0:8080', addresses }), {
+      adminUrls: ['http://10.0.0.2:8080', 'http://[fd00::2]:8080', 'http://b:8080'],
+    })
+    assert.deepEqual(adminUrlsOf({ adminUrl: 'http://127.0.0.1:8080', addresses }), {})
+  })
+})
