@@ -351,6 +351,10 @@ export class Coordinator implements SessionOwnership {
     return this.ownership.claimAtOnce(request)
   }
 
+  boundUser(clientId: ClientId): string | undefined {
+    return this.ownership.claims.boundUser(clientId)
+  }
+
   release(clientId: ClientId, token: FencingToken): void {
     this.ownership.claims.release(clientId, token)
   }

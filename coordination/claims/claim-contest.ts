@@ -9,7 +9,7 @@
 import type { ClientId, FencingToken, Incarnation, NodeId } from '../../core/ids.ts'
 import type { CoordinationTransaction } from '../../core/ports/coordination-store.ts'
 import type { ClaimAnswer, ClaimRefusal, ClaimRequest } from '../../core/ports/session-ownership.ts'
-import { Backoff } from '../../core/backoff.ts'
+import { Backoff, pause } from '../../core/backoff.ts'
 import type { BatchedOutcome, ClaimBatcher } from './claim-batcher.ts'
 import type { ClaimPolicy } from './claim-policy.ts'
 import { observationReads, toObservation, UNSEEN, type RecordObservation } from './record-observation.ts'
@@ -50,6 +50,8 @@ export interface ContestContext extends Pick<CoordinationContext, 'clock' | 'ran
   awaitLink(nodeId: NodeId, withinMs: number): Promise<void> | undefined
   /** True if the session is stored here but not claimed. False for one that is migrating away, since its new owner may have changed it. */
   isHeld(clientId: ClientId): boolean
+  /** True if this node has the session in any form: stored, staged or migrating away. */
+  hasState(clientId: ClientId): boolean
   /** True if the coordination store is too full for new persistent sessions. */
   isNearlyFull(): boolean
   /** True if the session's complete state has arrived from its owner and is stored here, but not yet activated. */
@@ -82,6 +84,8 @@ const CONSENT_MS = 4000
 /** Interval for rereading the record while its owner has no link. Polling faster would slow the owner's restart or failover. */
 const UNLINKED_REREAD_MS = 1000
 const RACES_LOST_MAX = 8
+/** Records are released lazily, so one that names another user is read again after this time, in case its session has just ended. */
+const RELEASE_WAIT_MS = 200
 
 export class ClaimContest {
   readonly #context: ContestContext
@@ -97,6 +101,7 @@ export class ClaimContest {
   /** When a remote owner was first asked, by `Clock.now`. */
   #askedAtMs: number | undefined
   #awaited: NodeId | undefined
+  #hasAwaitedRelease = false
 
   /** `will` is the encoded will to store. `unsettled` comes from earlier contests for this client id. */
   constructor(
@@ -117,6 +122,11 @@ export class ClaimContest {
     return this.#unsettled
   }
 
+  /** The tag of the user that a successful claim binds the session to. */
+  get user(): string | undefined {
+    return this.#request.keepsUser === true ? this.#observation.owner?.user : this.#request.user
+  }
+
   /** The owner whose failover or restart caused the claim to be refused, if any. */
   get awaited(): NodeId | undefined {
     return this.#awaited
@@ -132,7 +142,11 @@ export class ClaimContest {
         return step
       }
       const isFinal =
-        step === 'suspended' || step === 'owner-lost' || step === 'quota' || this.#awaited !== undefined
+        step === 'suspended' ||
+        step === 'owner-lost' ||
+        step === 'quota' ||
+        step === 'bound' ||
+        this.#awaited !== undefined
       const isOver = this.#context.clock.now() >= this.#endMs
       if (isFinal || isOver || this.#racesLost > RACES_LOST_MAX) return { status: 'refused', reason: step }
       if (!this.#skipsBackoff) await this.#pause()
@@ -166,9 +180,31 @@ export class ClaimContest {
     if (!this.#isOfThisEpoch()) return 'unavailable'
     const { owner } = this.#observation
     if (owner === undefined) return this.#takeUnowned()
+    if (this.#belongsToAnotherUser(owner)) return this.#hasAwaitedRelease ? 'bound' : this.#awaitRelease()
     if (owner.node === this.#context.nodeId) return this.#takeOwn(owner)
     const holder = this.#holderOf(owner)
     return holder === undefined ? this.#takeFromDead(owner) : this.#takeFromLiveOwner(holder, owner)
+  }
+
+  /** A record can outlive its session, and then binds nobody. */
+  #belongsToAnotherUser(owner: StoredOwnership): boolean {
+    const { clientId, user } = this.#request
+    if (user === undefined || owner.user === undefined || owner.user === user) return false
+    if (owner.node === this.#context.nodeId) return this.#context.hasState(clientId)
+    const holder = this.#holderOf(owner)
+    if (owner.expiry === 0) return holder?.incarnation === owner.incarnation
+    if (holder !== undefined || !this.#observation.isOwnerKnown) return true
+    const fate = this.#context.fateOf(owner.node)
+    if (fate === 'over') return false
+    return (
+      this.#context.policy.judge(owner, this.#observation.deathRecord, fate === 'goes-on') !== 'nothing-held'
+    )
+  }
+
+  async #awaitRelease(): Promise<ClaimRefusal> {
+    this.#hasAwaitedRelease = true
+    await pause(this.#context.clock, RELEASE_WAIT_MS)
+    return this.#rereadAndRefuse('contended', true)
   }
 
   /** Returns the live incarnation to ask, if any: the owner, or a later incarnation of its node, which may have the session on disk. */
@@ -288,6 +324,7 @@ export class ClaimContest {
       isSettling,
       nonce,
       sinceMs,
+      user: this.user,
     }
     const outcome = await this.#submit(() =>
       this.#maySwap(kind, owner) ? swapTransaction(keys, swap) : undefined,

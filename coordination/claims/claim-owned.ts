@@ -14,4 +14,6 @@ export interface OwnedRecord {
   hasWill: boolean
   /** Bytes that the stored or in-flight will counts against the will budget. */
   willBytes: number
+  /** The tag of the user that the session is bound to, if any. */
+  user?: string | undefined
 }

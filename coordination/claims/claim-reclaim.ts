@@ -86,6 +86,7 @@ async function reclaimOne(context: ReclaimContext, clientId: ClientId, owned: Ow
       expiry: owned.expirySeconds,
       how: 'reclaimed' as const,
       sinceMs: clock.wallNow(),
+      user: owned.user,
     }
     const success = isOwn ? [] : [putOwnership(key, record, owned.hasWill)]
     if (will !== undefined) success.push({ type: 'put', key: willKey, value: will })

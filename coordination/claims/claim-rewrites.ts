@@ -91,6 +91,15 @@ export class ClaimRewrites {
     return new Promise(resolve => change.waiting.push(resolve))
   }
 
+  /** Binds the session to a user. Resolves like `putExpiry`. */
+  putUser(clientId: ClientId, owned: OwnedRecord, user: string): Promise<boolean> {
+    const change = this.#changeOf(clientId, owned)
+    if (change === undefined) return Promise.resolve(false)
+    owned.user = user
+    change.isRewriteDue = true
+    return new Promise(resolve => change.waiting.push(resolve))
+  }
+
   close(): void {
     this.#isClosed = true
   }
@@ -116,9 +125,11 @@ export class ClaimRewrites {
     await Promise.resolve()
     while (!this.#isClosed && this.#isOwned(clientId, change)) {
       const { will, expiry } = change
+      const { user } = change.owned
       const attempt = await this.#attempt(clientId, change)
       if (attempt === 'not-owned') break
-      if (attempt === 'kept') {
+      if (change.owned.user !== user) change.isRewriteDue = true
+      else if (attempt === 'kept') {
         if (change.will === will) delete change.will
         if (change.expiry === expiry) delete change.expiry
         if (change.will === undefined && change.expiry === undefined) return this.#end(clientId, change, true)
@@ -185,7 +196,7 @@ export class ClaimRewrites {
     }
     if (rewrite !== undefined) {
       const { record, expiry } = rewrite
-      const rewritten = { ...record, tokenRevision: owned.token.revision, expiry }
+      const rewritten = { ...record, tokenRevision: owned.token.revision, expiry, user: owned.user }
       success.push(putOwnership(recordKey, rewritten, owned.hasWill))
     }
     return { compare: [isAtRevision(recordKey, owned.modRevision)], success, failure: [] }

@@ -22,6 +22,7 @@ export function newClaimStats() {
       contended: 0,
       suspended: 0,
       quota: 0,
+      bound: 0,
     } satisfies Record<ClaimRefusal, number>,
     /** Swaps that failed because the record had changed since the claim read it. */
     racesLost: 0,

@@ -46,6 +46,8 @@ export interface Swap {
   readonly nonce: string
   /** Time of this claim, in wall clock ms. */
   readonly sinceMs: number
+  /** The tag of the user to bind the session to. */
+  readonly user?: string | undefined
 }
 
 /**
@@ -85,12 +87,22 @@ export function swapTransaction(keys: CoordinationKeys, swap: Swap): Coordinatio
 /** Builds an unbatched claim of an unowned client id. It does nothing if a record exists or this node is not a member. */
 export function firstClaim(
   keys: CoordinationKeys,
-  { self, request, nonce, sinceMs }: Pick<Swap, 'self' | 'request' | 'nonce' | 'sinceMs'>,
+  { self, request, nonce, sinceMs, user }: Pick<Swap, 'self' | 'request' | 'nonce' | 'sinceMs' | 'user'>,
 ): CoordinationTransaction {
   const { nodeId: node, incarnation, epoch } = self
   const { clientId, expiryIntervalSeconds: expiry } = request
   const key = keys.session(clientId)
-  const record = { node, incarnation, epoch, tokenRevision: 0, nonce, expiry, how: 'new', sinceMs } as const
+  const record = {
+    node,
+    incarnation,
+    epoch,
+    tokenRevision: 0,
+    nonce,
+    expiry,
+    how: 'new',
+    sinceMs,
+    user,
+  } as const
   return {
     compare: [isPresent(keys.member(node, incarnation)), isAtRevision(key, 0)],
     success: [putOwnership(key, record, false)],
@@ -98,7 +110,7 @@ export function firstClaim(
   }
 }
 
-function newRecord({ self, request, owner, kind, isSettling, nonce, sinceMs }: Swap): OwnershipRecord {
+function newRecord({ self, request, owner, kind, isSettling, nonce, sinceMs, user }: Swap): OwnershipRecord {
   const isOwn = owner?.node === self.nodeId
   const previous = isOwn ? (request.cleanStart ? undefined : cameFrom(owner)) : owner?.node
   return {
@@ -114,6 +126,7 @@ function newRecord({ self, request, owner, kind, isSettling, nonce, sinceMs }: S
         : originOf(kind, request.cleanStart),
     from: isSettling ? owner?.from : previous,
     sinceMs,
+    user,
   }
 }
 

@@ -110,6 +110,7 @@ export class SessionClaims {
       },
       awaitLink: (node, withinMs) => unlinked(node) && this.#linkWaits.of(node, withinMs),
       isHeld: clientId => this.#held.isUnclaimed(clientId),
+      hasState: clientId => this.#held.expiryOf(clientId) !== undefined || context.isStaged(clientId),
       isActive: () => presence.isActive(),
       generation: () => presence.generation,
       isLive: (node, incarnation) => membership.isLive(node, incarnation),
@@ -172,7 +173,7 @@ export class SessionClaims {
       const contest = new ClaimContest(this.#contest, request, will, this.#unsettled.get(clientId))
       const answer = await contest.run()
       if (answer.status === 'claimed') {
-        this.#own(request, will, answer.token, released)
+        this.#own(request, will, answer.token, released, contest.user)
         return answer
       }
       this.#abandon(clientId, will, contest.unsettled, released)
@@ -203,7 +204,7 @@ export class SessionClaims {
     if (this.#owned.get(clientId) !== undefined || this.#owned.claiming.has(clientId)) return undefined
     if (this.#unsettled.has(clientId) || this.#releases.isPending(clientId)) return undefined
     const self = { nodeId, ...this.#self }
-    const origin = { self, request, nonce: newNonce(random), sinceMs: clock.wallNow() }
+    const origin = { self, request, nonce: newNonce(random), sinceMs: clock.wallNow(), user: request.user }
     const transaction = firstClaim(keys, origin)
     const result = store.transactAtOnce(transaction)
     if (result?.succeeded !== true) return undefined
@@ -211,8 +212,13 @@ export class SessionClaims {
     this.stats.claims++
     this.stats.claimed++
     countWrites(this.stats, transaction.success)
-    this.#own(request, undefined, token, undefined)
+    this.#own(request, undefined, token, undefined, request.user)
     return token
+  }
+
+  /** Implements `SessionOwnership.boundUser`. */
+  boundUser(clientId: ClientId): string | undefined {
+    return this.#owned.get(clientId)?.user
   }
 
   /** Implements `SessionOwnership.setWill`. */
@@ -330,7 +336,8 @@ export class SessionClaims {
   *#unowned(sessions: Iterable<OwnedSession>): Iterable<readonly [ClientId, OwnedRecord]> {
     for (const { clientId, token } of sessions) {
       const expirySeconds = this.#held.expiryOf(clientId) ?? 0
-      const record = { token, modRevision: token.revision, expirySeconds, hasWill: false, willBytes: 0 }
+      const user = this.#held.userOf?.(clientId)
+      const record = { token, modRevision: token.revision, expirySeconds, hasWill: false, willBytes: 0, user }
       if (this.#owned.get(clientId) === undefined) yield [clientId, record]
     }
   }
@@ -367,13 +374,17 @@ export class SessionClaims {
     )
   }
 
-  /** Claims a session this node already owns: only its will and expiry interval may need writing. */
+  /** Claims a session this node already owns: only its user, will and expiry interval may need writing. */
   async #claimOwned(
-    { clientId, will, expiryIntervalSeconds }: ClaimRequest,
+    { clientId, will, expiryIntervalSeconds, user }: ClaimRequest,
     owned: OwnedRecord,
   ): Promise<ClaimAnswer> {
     const { token } = owned
     const { generation } = this.#context.presence
+    if (user !== undefined && user !== owned.user) {
+      if (owned.user !== undefined) return this.#refused('bound')
+      if (!(await this.#rewrites.putUser(clientId, owned, user))) return this.#refused('unavailable')
+    }
     const isExpiryKept = this.#changeExpiry(clientId, owned, expiryIntervalSeconds)
     const isWillKept = await this.setWill(clientId, token, will)
     const isKept = (await isExpiryKept) && isWillKept
@@ -400,12 +411,20 @@ export class SessionClaims {
     will: Uint8Array | undefined,
     token: FencingToken,
     released: Release | undefined,
+    user: string | undefined,
   ): void {
     const hasOldWill = will === undefined && released?.willKey !== undefined
     const hasWill = will !== undefined || hasOldWill
     const modRevision = token.revision
     const willBytes = will?.length ?? 0
-    const owned = { token, modRevision, expirySeconds: expiryIntervalSeconds, hasWill, willBytes }
+    const owned: OwnedRecord = {
+      token,
+      modRevision,
+      expirySeconds: expiryIntervalSeconds,
+      hasWill,
+      willBytes,
+    }
+    if (user !== undefined) owned.user = user
     this.#owned.add(clientId, owned)
     this.#unsettled.delete(clientId)
     if (hasOldWill) this.#rewrites.deleteWill(clientId, owned)

@@ -37,6 +37,8 @@ export interface OwnershipRecord {
   readonly from?: NodeId | undefined
   /** Wall clock ms at which the token was issued or the record was reclaimed, even if the owner did not change. */
   readonly sinceMs: number
+  /** The tag of the user that the session is bound to (`auth.bindClientIds`). If absent, any user may claim the session. */
+  readonly user?: string | undefined
 }
 
 export interface StoredOwnership extends OwnershipRecord {
@@ -45,8 +47,8 @@ export interface StoredOwnership extends OwnershipRecord {
 }
 
 export function encodeOwnership(record: OwnershipRecord): Uint8Array {
-  const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs } = record
-  const fields = { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs }
+  const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs, user } = record
+  const fields = { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs, user }
   // Uses Node's buffer pool, since most encoded records are short-lived.
   return Buffer.from(JSON.stringify(fields))
 }
@@ -63,14 +65,14 @@ export function putOwnership(key: string, record: OwnershipRecord, hasWill: bool
 /** Returns undefined if the value is malformed. Such a record confers no ownership and may be overwritten. */
 export function decodeOwnership({ value, modRevision }: CoordinationEntry): StoredOwnership | undefined {
   const fields = parseRecord(value) ?? {}
-  const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs } = fields
+  const { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs, user } = fields
   if (typeof node !== 'string' || typeof nonce !== 'string' || !isOrigin(how)) return undefined
   if (!isCount(incarnation) || !isCount(epoch) || !isCount(tokenRevision)) return undefined
   if (!isCount(expiry) || !isCount(sinceMs)) return undefined
   if (from !== undefined && typeof from !== 'string') return undefined
   const token = { epoch, revision: tokenRevision === 0 ? modRevision : tokenRevision }
   const record = { node, incarnation, epoch, tokenRevision, nonce, expiry, how, from, sinceMs }
-  return { ...record, modRevision, token }
+  return { ...record, modRevision, token, ...(typeof user === 'string' && { user }) }
 }
 
 /** Decodes the record that a `get` found; undefined if it is absent or malformed. */

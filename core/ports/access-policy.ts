@@ -85,6 +85,8 @@ export interface CredentialSource extends ProofValidator {
 
 /** The permissions of one client, replaced on reload and by `reauthorize`. Recent topic checks are cached. */
 export interface ClientRights {
+  /** True while the user's ACL is still being read. Nothing is denied meanwhile, so messages must be checked again before delivery. */
+  readonly isUnverified?: boolean
   mayWrite(topic: string, qos: QoS, isRetained: boolean): boolean
   mayRead(topic: string): boolean
   /** False if a subscription to this filter, given without `$share/…`, may read no topic. For a wildcard filter, true is no guarantee. */
@@ -106,6 +108,8 @@ export interface UsersChange {
 export interface UserListener {
   /** Resolves when the change is in effect for all sessions and connections. */
   onUsersChanged(change: UsersChange): Promise<void>
+  /** Yields the users that have a session here or are logging in, possibly more than once. */
+  usernames(): Iterable<string>
 }
 
 /** User records that change while the node runs. A record applies to its name, whichever source authenticated the client. */
@@ -145,4 +149,6 @@ export interface AccessPolicy {
   readonly entries?: ReadonlyMap<string, ListenerAuth>
   /** If absent, accepted clients are unrestricted. */
   readonly rules?: AccessRules
+  /** Present with `auth.bindClientIds`. Returns the `ClaimRequest.user` for a user name, which is empty if anonymous. */
+  readonly userTag?: (username: string) => string
 }

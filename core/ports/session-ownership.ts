@@ -19,6 +19,10 @@ export interface ClaimRequest {
   readonly will: WillRecord | undefined
   /** The node that offered the session. The claim is refused if a live third node has taken the session since. */
   readonly offeredBy?: NodeId | undefined
+  /** Binds the session to the user with this tag. The claim is refused if the session is bound to another. */
+  readonly user?: string | undefined
+  /** True for a claim without a client, which keeps the binding. Any other claim without `user` may remove it. */
+  readonly keepsUser?: boolean
 }
 
 export type ClaimAnswer =
@@ -40,13 +44,14 @@ export type ClaimAnswer =
        * the owner may be alive but is unreachable. `owner-lost`: the owner is dead, holds state that the client needs, and its failover,
        * its grace period or `sessions.onOwnerLost` requires a wait; or the store was replaced and an owner has yet to reclaim its sessions.
        * `contended`: another node won the claim, or the owner kept asking for a retry. `suspended`: this node may not act (see
-       * `mayAcknowledge`). `quota`: the coordination store is nearly full and accepts no new persistent sessions.
+       * `mayAcknowledge`). `quota`: the coordination store is nearly full and accepts no new persistent sessions. `bound`: the session
+       * belongs to another user.
        */
       readonly reason: ClaimRefusal
     }
 
 export type ClaimRefusal =
-  'unavailable' | 'owner-unreachable' | 'owner-lost' | 'contended' | 'suspended' | 'quota'
+  'unavailable' | 'owner-unreachable' | 'owner-lost' | 'contended' | 'suspended' | 'quota' | 'bound'
 
 /** The state of a frozen, migrating session (PROTOCOL 5.2), except the messages that follow as its migration tail. */
 export interface SessionSnapshot {
@@ -119,6 +124,8 @@ export interface SessionHolder {
   renew(clientId: ClientId, token: FencingToken): void
   /** Returns a local session's expiry interval in seconds, or undefined if there is no such session. */
   expiryOf(clientId: ClientId): number | undefined
+  /** Returns the `ClaimRequest.user` for a local session's last login; undefined if that is unknown or client ids are not bound. */
+  userOf?(clientId: ClientId): string | undefined
   willOf(clientId: ClientId): StoredWill | undefined
   /**
    * Called when the leader declared this node dead and published the session's will. Subscribers now consider the
@@ -235,6 +242,8 @@ export interface SessionOwnership {
    * the claim cannot be decided synchronously.
    */
   claimAtOnce?(request: ClaimRequest): FencingToken | undefined
+  /** Returns the `ClaimRequest.user` of a session that this node owns; undefined if it is not owned here or not bound. */
+  boundUser?(clientId: ClientId): string | undefined
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void
   /**

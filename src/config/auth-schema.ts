@@ -2,6 +2,7 @@ import { z } from 'zod'
 import { isPlaceholder } from '../../core/placeholder.ts'
 import { credentialSources, path } from './listener-schema.ts'
 import { entryAndValue, integer, milliseconds, notExpanded } from '../schemas/schema-values.ts'
+import { POSTGRES_URL_FORMAT } from '../postgres/postgres-url.ts'
 
 /** Allowed in `auth.http.url`, `headers` and `body`. */
 const PLACEHOLDERS = ['${clientid}', '${username}', '${password}', '${peerhost}']
@@ -48,6 +49,12 @@ export const authSchema = z.strictObject({
     .default(false)
     .describe(
       'use the cluster-wide users and roles of grapevine users and grapevine roles; whatever no ACL allows is then denied',
+    ),
+  bindClientIds: z
+    .boolean()
+    .optional()
+    .describe(
+      "refuse a client id that has another user's session, with 0x85 Client Identifier not valid; by default the value of auth.directory",
     ),
   passwordFile: path
     .optional()
@@ -96,6 +103,38 @@ export const authSchema = z.strictObject({
       clockToleranceMs: integer(0, 600_000)
         .default(5000)
         .describe('how far the nbf time of a token may lie in the future, to allow for clock skew'),
+    })
+    .prefault({}),
+  postgres: z
+    .strictObject({
+      url: z.string().optional().describe(`database with users: ${POSTGRES_URL_FORMAT}`),
+      query: z
+        .string()
+        .regex(/\$1\b/, 'expected a query with a condition like username = ANY($1)')
+        .optional()
+        .describe(
+          'query for the user names in the array $1; returns username, password_hash, and optionally roles, client_ids, acl, superuser and disabled',
+        ),
+      passwordFile: path
+        .optional()
+        .describe(
+          'file with the database password; like the TLS files, relative to node.secretsDir if that is set',
+        ),
+      tls: z
+        .strictObject({
+          caFile: path.optional().describe('CA certificates to trust (default: those of Node.js)'),
+          certFile: path.optional().describe('client certificate, for mTLS'),
+          keyFile: path.optional().describe('private key of the client certificate'),
+        })
+        .optional(),
+      timeoutMs: milliseconds
+        .max(9000)
+        .default(2000)
+        .describe('how long a login waits for its row before it is refused with 0x89 Server busy'),
+      cacheMs: integer(0, 86_400_000).default(60_000).describe('how long a row serves logins'),
+      refreshMs: integer(100, 86_400_000)
+        .default(300_000)
+        .describe('interval at which the users of all sessions are reread; revocation can take this long'),
     })
     .prefault({}),
   http: z

@@ -49,7 +49,7 @@ export function acceptedKeys(): ConfigKey[] {
 export function valueAt(config: NodeConfig, path: string): unknown {
   return path
     .split('.')
-    .reduce<unknown>((section, name) => (section as Record<string, unknown>)[name], config)
+    .reduce<unknown>((section, name) => (section as Record<string, unknown> | undefined)?.[name], config)
 }
 
 /** Returns the key or section that `path` is probably a misspelling of. */

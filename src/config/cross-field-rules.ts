@@ -4,6 +4,7 @@ import { LINK_TO_ITSELF } from '../../core/ports/bridges.ts'
 import { votersOf } from './etcd-voters.ts'
 import { entryFaults, givenSources, listenerFaults, type ConfigFault } from './listener-rules.ts'
 import type { NodeConfig } from './schema.ts'
+import { postgresUrlFault } from '../postgres/postgres-url.ts'
 
 const WORKERS_NODE_ID_LENGTH_MAX = 60
 
@@ -23,6 +24,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...webhookFaults(config),
     ...drainFaults(config),
     ...orderFaults(config),
+    ...postgresFaults(config),
     ...queueFaults(config),
     ...connectorFaults(config),
     ...tokenFaults(config),
@@ -87,13 +89,26 @@ function connectorFaults({ connectors, node, queues }: NodeConfig): ConfigFault[
   })
 }
 
+function postgresFaults({ auth: { directory, postgres } }: NodeConfig): ConfigFault[] {
+  const { url, query, tls } = postgres
+  const path = 'auth.postgres.url'
+  if ((url === undefined) !== (query === undefined)) return [{ path, message: 'url and query go together' }]
+  if (url === undefined) return []
+  if (!directory)
+    return [{ path, message: 'needs auth.directory: true, because the directory holds the roles' }]
+  if ((tls?.certFile === undefined) !== (tls?.keyFile === undefined))
+    return [{ path: 'auth.postgres.tls.keyFile', message: 'certFile and keyFile go together' }]
+  const message = postgresUrlFault(url, tls !== undefined)
+  return message === undefined ? [] : [{ path, message }]
+}
+
 function orderFaults(config: NodeConfig): ConfigFault[] {
   const { auth, mqtt } = config
   const path = 'auth.order'
   if (new Set(auth.order).size < auth.order.length) return [{ path, message: 'lists a source twice' }]
   const given = givenSources(config)
   const asked = [auth.order, ...mqtt.listeners.map(listener => listener.auth.order ?? [])].flat()
-  return (['jwt', 'directory', 'passwordFile', 'http'] as const)
+  return (['jwt', 'directory', 'postgres', 'passwordFile', 'http'] as const)
     .filter(name => given[name] !== undefined && !asked.includes(name))
     .map(name => ({
       path,

@@ -58,6 +58,7 @@ export function givenSources({
   return {
     jwt: jwt.secretFile ?? jwt.publicKeyFile ?? jwt.jwks,
     directory: auth.directory || undefined,
+    postgres: auth.postgres.url,
     passwordFile,
     http: http.url,
   }

@@ -10,7 +10,14 @@ export const webSocketPath = z
   .default('/mqtt')
 
 /** The authentication sources, in their default order. */
-export const credentialSources = ['certificate', 'jwt', 'directory', 'passwordFile', 'http'] as const
+export const credentialSources = [
+  'certificate',
+  'jwt',
+  'directory',
+  'postgres',
+  'passwordFile',
+  'http',
+] as const
 export type CredentialSourceName = (typeof credentialSources)[number]
 
 export const proxies = z.array(

@@ -7,7 +7,7 @@ type TlsFiles = Readonly<Partial<Record<'caFile' | 'certFile' | 'keyFile', strin
 /** Reads and validates a connector's TLS files, because client libraries report invalid ones late or not at all. */
 export async function readTls(
   files: TlsFiles,
-  context: DriverContext,
+  context: Pick<DriverContext, 'readSecret'>,
 ): Promise<Record<'ca' | 'cert' | 'key', string | undefined>> {
   const read = async (file: string | undefined) => (file === undefined ? undefined : context.readSecret(file))
   const [ca, cert, key] = await Promise.all([files.caFile, files.certFile, files.keyFile].map(read))

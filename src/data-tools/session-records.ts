@@ -9,6 +9,7 @@ import type { CoordinationContext } from '../../coordination/coordination-contex
 import { GrapevineError } from '../../core/errors.ts'
 import { compareTokens, type Incarnation, type NodeId } from '../../core/ids.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
+import { userTag } from '../auth/user-tag.ts'
 import type { SessionRow } from './stored-sessions.ts'
 
 export type ClusterContext = Omit<CoordinationContext, 'logger' | 'nodeId'>
@@ -88,8 +89,11 @@ function swap(
     staged === undefined
       ? ({ how: 'reclaimed', epoch: session.token.epoch, tokenRevision: session.token.revision } as const)
       : ({ how: 'moved', from: staged.nodeId, epoch, tokenRevision: 0 } as const)
+  const { username } = session.grant ?? session
   const record = {
     ...origin,
+    // Nodes without `auth.bindClientIds` ignore the tag.
+    user: username ? userTag(username) : undefined,
     node: member,
     incarnation: incarnations.get(member) ?? 0,
     nonce: newNonce(random),

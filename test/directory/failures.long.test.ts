@@ -28,7 +28,7 @@ describe('the directory during failures', function () {
 
   it('serves logins while etcd is down, and restores the users when etcd returns empty', async () => {
     const [a, b] = await Promise.all([join('a'), join('b')])
-    for (const name of ['ann', 'deleted']) await addUser(a, name)
+    for (const name of ['ann', 'bob', 'deleted']) await addUser(a, name)
     await change(a, 'DELETE', 'users/deleted')
     await leaveSession(b, 'ann', '#')
     await etcd.kill()
@@ -38,6 +38,7 @@ describe('the directory during failures', function () {
     await eventually(async () => (await api(a, 'PUT', 'users/new', {})).status === 200)
     const c = await join('c')
     assert.equal(await loginCode(c, 'deleted'), 0x87)
+    assert.equal(await loginCode(c, 'bob', { clientId: 'ann' }), 0x85)
     assert.equal((await attempt(c, 'ann', PERSISTENT)).sessionPresent, true)
   })
 
@@ -53,7 +54,7 @@ describe('the directory during failures', function () {
     assert.partialDeepStrictEqual(await localCounts(returned), { sessions: 2, queued: 0 })
   })
 
-  it('applies roles to a session after a failover', async () => {
+  it('applies roles and the client id binding to a session after a failover', async () => {
     const [a, b] = await Promise.all([join('a', { sessions: {} }), join('b', { sessions: {} })])
     await change(a, 'PUT', 'roles/reader', { acl: [allow('#')] })
     await addUser(a, 'ann', { roles: ['reader'] })
@@ -64,6 +65,7 @@ describe('the directory during failures', function () {
     await leaveSession(a, 'ann', '#')
     await a.stop()
     await eventually(async () => (await localCounts(b)).sessions === 1)
+    assert.equal(await loginCode(b, 'root', { clientId: 'ann' }), 0x85)
     const root = await login(b, 'root')
     await mayPublish(root, 'before')
     await eventually(async () => (await localCounts(b)).queued === 1)

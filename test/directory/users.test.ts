@@ -194,6 +194,7 @@ describe('the directory of a standalone node', () => {
       const root = await login(again, 'root')
       for (const topic of ['allowed', 'denied']) await mayPublish(root, topic)
       assert.equal((await localCounts(again)).queued, 1)
+      assert.equal(await loginCode(again, 'root', { clientId: 'ann' }), 0x85)
     }
   })
 

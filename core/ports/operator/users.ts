@@ -37,6 +37,8 @@ export interface UserControl {
     putAll(users: readonly NamedUser[], overwrite: boolean): Promise<Written & { readonly written: number }>
   }
   readonly roles: RecordEditor<RoleRecord>
+  /** Present with `auth.postgres`. Rereads the user's row on this member, and resolves when it is in effect. */
+  readonly refresh: ((name: string) => Promise<void>) | undefined
   /** Returns the members that serve clients, with each worker separately. */
   memberIds(): readonly string[]
 }

@@ -9,7 +9,9 @@ import { routeSpec, sendError } from '../route-schemas.ts'
 import {
   batchSchema,
   batchWrittenSchema,
+  confirmationSchema,
   exportSchema,
+  nameSchema,
   pageQuerySchema,
   roleInputSchema,
   roleSchema,
@@ -23,6 +25,8 @@ import { addRecordRoutes, pageOf, writeOptions, type DirectoryApi } from './reco
 /** A message from the member that handles an admin request to all members. */
 interface Notice {
   readonly head?: DirectoryHead | undefined
+  /** A user to reread from PostgreSQL. */
+  readonly refresh?: string
 }
 
 const NOTICE_URL = '/api/v1/directory/notice'
@@ -53,6 +57,7 @@ export function addDirectoryRoutes(
     async ({ caller, body }, reply) => {
       if (caller?.isWorker !== true) return sendError(reply, 'FORBIDDEN', 'only members may use this route')
       if (body.head !== undefined) await control.directory.receive(body.head)
+      if (body.refresh !== undefined) await control.refresh?.(body.refresh)
       return {}
     },
   )
@@ -71,6 +76,22 @@ export function addDirectoryRoutes(
     }),
   })
   addBulkRoutes(app, api)
+  app.post<{ Params: { name: string } }>(
+    '/api/v1/users/:name/refresh',
+    routeSpec(
+      'Make all members reread a user from PostgreSQL',
+      { 200: confirmationSchema },
+      { params: nameSchema },
+    ),
+    async ({ params }, reply) =>
+      control.refresh === undefined
+        ? sendError(
+            reply,
+            'BAD_REQUEST',
+            'this node has no auth.postgres; users in the directory need no refresh',
+          )
+        : notify({ refresh: params.name }),
+  )
   addRecordRoutes(app, api, {
     kind: 'roles',
     unknownCode: 'ROLE_UNKNOWN',

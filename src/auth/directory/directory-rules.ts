@@ -9,8 +9,8 @@ import type {
 } from '../../../core/ports/access-policy.ts'
 import { ClientAcl } from '../client-acl.ts'
 import { CachedRights } from '../client-rules.ts'
-import { userFault, type DirectoryUsers } from './directory-users.ts'
-import { ListedUser } from './listed-user.ts'
+import { UNREAD, userFault, type DirectoryUsers } from './directory-users.ts'
+import { grantedBySource, restoreGrant } from './listed-user.ts'
 import { SharedAcl } from './shared-acl.ts'
 
 const NO_RIGHTS: ClientRights = {
@@ -18,6 +18,15 @@ const NO_RIGHTS: ClientRights = {
   mayRead: () => false,
   mayReadSome: () => false,
   // The session keeps its subscriptions, in case the user is enabled again.
+  maySubscribe: () => true,
+}
+
+/** For an offline session whose row has not arrived. Its will was authorized when it was stored, and its client cannot connect without the row. */
+const UNVERIFIED: ClientRights = {
+  isUnverified: true,
+  mayWrite: () => true,
+  mayRead: () => true,
+  mayReadSome: () => true,
   maySubscribe: () => true,
 }
 
@@ -34,7 +43,8 @@ export class DirectoryRules implements AccessRules {
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined {
     const records = this.users.recordsOf(client, own)
     if (userFault(records, client) !== undefined) return NO_RIGHTS
-    const granted = own instanceof ListedUser ? own.granted : own
+    if (records.includes(UNREAD)) return UNVERIFIED
+    const granted = grantedBySource(own)
     if (granted === 'any' || records.some(({ superuser }) => superuser)) return undefined
     const roles = records.flatMap(record => record.roles ?? []).map(name => this.users.role(name))
     // A missing role may have had denials.
@@ -50,6 +60,6 @@ export class DirectoryRules implements AccessRules {
   }
 
   restoreAcl(text: string): PerClientAcl | undefined {
-    return ListedUser.restore(text) ?? ClientAcl.restore(text)
+    return restoreGrant(text)
   }
 }

@@ -6,23 +6,29 @@ import type {
   UserFault,
   UserListener,
   UserRegistry,
-  UsersChange,
 } from '../../../core/ports/access-policy.ts'
 import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/ports/directory.ts'
-import { LISTED, ListedUser } from './listed-user.ts'
+import { DatabaseUser, grantedBySource, LISTED, ListedUser } from './listed-user.ts'
 import { SharedAcl } from './shared-acl.ts'
+import type { UserListeners } from './user-listeners.ts'
+import type { RowCache } from '../postgres/row-cache.ts'
 
 /** Takes the place of a record that existed at login and is now missing. */
 const MISSING: UserRecord = { disabled: true }
+/** Takes the place of a row in PostgreSQL that this member has not read yet. */
+export const UNREAD: UserRecord = {}
 /** The form of the client ids that the broker assigns. A client may reconnect with such an id to resume its session. */
 const ASSIGNED_ID = /^auto-[0-9a-f]{24}$/
 
 export class DirectoryUsers implements UserRegistry {
   readonly #directory: DirectoryReader
   readonly #roles = new Map<string, SharedAcl>()
-  readonly #listeners = new Set<UserListener>()
+  readonly #listeners: UserListeners
+  readonly #rows: RowCache | undefined
 
-  constructor(directory: DirectoryReader) {
+  constructor(directory: DirectoryReader, listeners: UserListeners, rows: RowCache | undefined) {
+    this.#listeners = listeners
+    this.#rows = rows
     this.#directory = directory
     directory.watch(events => this.#onEvents(events))
   }
@@ -37,16 +43,15 @@ export class DirectoryUsers implements UserRegistry {
   }
 
   watch(listener: UserListener): () => void {
-    this.#listeners.add(listener)
-    return () => this.#listeners.delete(listener)
+    return this.#listeners.add(listener)
   }
 
   /** Returns the records that apply to the client. */
   recordsOf({ username }: AccessClient, own: Grant['rules']): readonly UserRecord[] {
     if (username === undefined) return []
-    const record = this.#directory.get('users', username)
-    if (record !== undefined) return [record]
-    return own instanceof ListedUser ? [MISSING] : []
+    const record = this.#directory.get('users', username) ?? (own instanceof ListedUser ? MISSING : undefined)
+    const row = grantedBySource(own) instanceof DatabaseUser ? this.#rowOf(username) : undefined
+    return [record, row].filter(found => found !== undefined)
   }
 
   /** Returns undefined if the role is not defined. */
@@ -58,17 +63,20 @@ export class DirectoryUsers implements UserRegistry {
     return this.#roles.get(name)
   }
 
+  #rowOf(username: string): UserRecord {
+    const row = this.#rows?.get(username)
+    if (row !== undefined) return typeof row.user === 'object' ? row.user : MISSING
+    this.#rows?.request(username)
+    return UNREAD
+  }
+
   #onEvents(events: readonly DirectoryEvent[]): Promise<void> {
     for (const { kind, name } of events) if (kind === 'roles') this.#roles.delete(name)
     const users = events.filter(({ kind }) => kind === 'users')
-    return this.#announce({
+    return this.#listeners.announce({
       changed: users.length < events.length ? 'all' : users.map(({ name }) => name),
       deleted: users.filter(({ isDeleted }) => isDeleted).map(({ name }) => name),
     })
-  }
-
-  async #announce(change: UsersChange): Promise<void> {
-    await Promise.all(Array.from(this.#listeners, listener => listener.onUsersChanged(change)))
   }
 }
 

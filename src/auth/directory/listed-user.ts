@@ -1,4 +1,5 @@
 import type { Grant, PerClientAcl } from '../../../core/ports/access-policy.ts'
+import type { UserRecord } from '../../../core/ports/directory.ts'
 import { ClientAcl } from '../client-acl.ts'
 
 /**
@@ -13,26 +14,54 @@ export class ListedUser implements PerClientAcl {
     this.granted = granted
   }
 
-  /** Reads the result of `serialize`. Returns undefined for any other text. */
-  static restore(text: string): ListedUser | undefined {
-    if (!text.startsWith(PREFIX)) return undefined
-    const granted = text.slice(PREFIX.length)
-    if (granted === '') return LISTED
-    const rules = granted === 'any' ? granted : ClientAcl.restore(granted)
-    return rules && new ListedUser(rules)
-  }
-
   serialize(): string {
     const { granted = '' } = this
     return PREFIX + (typeof granted === 'string' ? granted : granted.serialize())
   }
 
   equals(other: PerClientAcl): boolean {
-    return other.serialize() === this.serialize()
+    if (!(other instanceof ListedUser)) return false
+    const [own, theirs] = [this.granted, other.granted]
+    return own === theirs || (typeof own === 'object' && typeof theirs === 'object' && own.equals(theirs))
+  }
+}
+
+/** Marks a grant from `auth.postgres`. The session's rights follow the user's current row. */
+export class DatabaseUser implements PerClientAcl {
+  /** The row at login; undefined for a restored session. Comparing it makes a login with a newer row recompute the session's rights. */
+  readonly row: UserRecord | undefined
+
+  constructor(row?: UserRecord) {
+    this.row = row
+  }
+
+  serialize(): string {
+    return DATABASE
+  }
+
+  equals(other: PerClientAcl): boolean {
+    return other instanceof DatabaseUser && other.row === this.row
   }
 }
 
 const PREFIX = 'directory:'
+const DATABASE = 'postgres'
+const RESTORED_DATABASE_USER = new DatabaseUser()
 
 /** Shared by the users whose source granted no rules. */
 export const LISTED = new ListedUser(undefined)
+
+/** Reads the result of any `PerClientAcl.serialize`. Returns undefined if the text is invalid. */
+export function restoreGrant(text: string): PerClientAcl | undefined {
+  if (text === DATABASE) return RESTORED_DATABASE_USER
+  if (!text.startsWith(PREFIX)) return ClientAcl.restore(text)
+  const granted = text.slice(PREFIX.length)
+  if (granted === '') return LISTED
+  const rules = granted === 'any' ? granted : restoreGrant(granted)
+  return rules && new ListedUser(rules)
+}
+
+/** Returns the rules that the authenticating source granted, without the directory's mark. */
+export function grantedBySource(rules: Grant['rules']): Grant['rules'] {
+  return rules instanceof ListedUser ? rules.granted : rules
+}

@@ -119,6 +119,7 @@ const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
   'owner-lost': 'the node that owns the session is down; waiting for it to return',
   contended: 'other connections are competing for the session',
   quota: 'the cluster is not accepting new persistent sessions',
+  bound: 'the client id belongs to the session of another user',
   full: 'this node lacks the disk space or memory for new sessions',
 }
 
@@ -128,7 +129,8 @@ export function refusalOf(
   refusal: ConnectRefusal,
 ): { readonly connack: Uint8Array; readonly code: number; readonly detail: string } {
   const isQuota = (refusal === 'quota' || refusal === 'full') && request.version === 5
-  const code = isQuota ? reason.quotaExceeded : reason.serverUnavailable
+  const retryCode = isQuota ? reason.quotaExceeded : reason.serverUnavailable
+  const code = refusal === 'bound' ? reason.clientIdentifierNotValid : retryCode
   const detail = EXPLANATIONS[refusal]
   return { connack: encodeRefusal(request, code, detail), code, detail }
 }

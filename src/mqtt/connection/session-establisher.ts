@@ -43,6 +43,8 @@ export class SessionEstablisher {
   readonly #claims: ConnectClaims
   readonly #held: HeldSessions
   readonly #connacks: ConnackEncoder
+  /** CONNECTs that wait for a claim that is not their user's, because its outcome decides whom the session is bound to. */
+  readonly #deferred = new Map<ClientId, ConnectRequest[]>()
 
   constructor(services: ConnectionServices, components: EstablisherComponents) {
     this.#services = services
@@ -67,6 +69,8 @@ export class SessionEstablisher {
       this.#refuse(request, 'suspended')
       return
     }
+    const user = this.#services.access.policy.userTag?.(connection.username ?? '')
+    if (user !== undefined && !this.#checkBinding(request, user)) return
     this.#held.cancelConnect(clientId)
     if (this.#claims.has(clientId)) {
       const rival = this.#claims.get(clientId)
@@ -81,9 +85,10 @@ export class SessionEstablisher {
     }
     const hasWill = request.will !== undefined || session?.will !== undefined
     const isChanged = request.expiryIntervalSeconds !== session?.expiryIntervalSeconds
+    const isUnbound = user !== undefined && ownership.boundUser?.(clientId) === undefined
     // In case this node fails, a claim writes the will (space permitting) to the coordination store before CONNACK. It also writes the
     // expiry, but may do that later.
-    if (session?.isClaimed !== true || hasWill || isChanged) this.#claim(request)
+    if (session?.isClaimed !== true || hasWill || isChanged || isUnbound) this.#claim(request, user)
     else this.#establish(request, session.token, true)
   }
 
@@ -97,9 +102,17 @@ export class SessionEstablisher {
     if (this.#services.queues?.isDisowned(clientId) === true) return false
     if (this.#claims.has(clientId) || !this.#services.ownership.mayAcknowledge()) return false
     this.#claims.set(clientId, undefined)
-    const claim = { clientId, cleanStart: false, expiryIntervalSeconds, will: undefined, offeredBy }
+    const claim = {
+      clientId,
+      cleanStart: false,
+      expiryIntervalSeconds,
+      will: undefined,
+      offeredBy,
+      keepsUser: true,
+    }
     const answer = await this.#verifyAndClaim(claim)
     this.#onClaimed(clientId, undefined, answer)
+    this.#resumeDeferred(clientId)
     return answer.status === 'claimed'
   }
 
@@ -113,17 +126,43 @@ export class SessionEstablisher {
     return expiryIntervalSeconds > 0 ? room.isFull : room.isExhausted
   }
 
-  #claim(request: ConnectRequest): void {
+  /** Returns false if the CONNECT was refused or deferred. For a session that this node does not own, the claim checks the binding. */
+  #checkBinding(request: ConnectRequest, user: string): boolean {
+    const { clientId, connection } = request
+    if ((this.#services.ownership.boundUser?.(clientId) ?? user) !== user) {
+      this.#refuse(request, 'bound')
+      return false
+    }
+    if (!this.#claims.has(clientId)) return true
+    const rival = this.#claims.get(clientId)
+    if (rival !== undefined && rival.connection.username === connection.username) return true
+    const deferred = this.#deferred.get(clientId)
+    if (deferred === undefined) this.#deferred.set(clientId, [request])
+    else deferred.push(request)
+    return false
+  }
+
+  #resumeDeferred(clientId: ClientId): void {
+    const deferred = this.#deferred.get(clientId)
+    if (deferred === undefined) return
+    this.#deferred.delete(clientId)
+    for (const request of deferred) if (request.connection.state !== 'closed') this.connect(request)
+  }
+
+  #claim(request: ConnectRequest, user: string | undefined): void {
     const { clientId, cleanStart, expiryIntervalSeconds } = request
     const { ownership } = this.#services
-    const claim = { clientId, cleanStart, expiryIntervalSeconds, will: this.#willRecordOf(request) }
+    const claim = { clientId, cleanStart, expiryIntervalSeconds, will: this.#willRecordOf(request), user }
     const token = ownership.claimAtOnce?.(claim)
     if (token !== undefined) {
       this.#establish(request, token, false)
       return
     }
     this.#claims.set(clientId, request)
-    void this.#verifyAndClaim(claim).then(answer => this.#onClaimed(clientId, request, answer))
+    void this.#verifyAndClaim(claim).then(answer => {
+      this.#onClaimed(clientId, request, answer)
+      this.#resumeDeferred(clientId)
+    })
   }
 
   #willRecordOf({ will, clientId, connection }: ConnectRequest): ClaimRequest['will'] {

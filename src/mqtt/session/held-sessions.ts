@@ -17,7 +17,10 @@ import type { Will } from './will.ts'
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
 
-type HeldServices = Pick<MqttServices, 'ownership' | 'clock' | 'timeline' | 'events' | 'stats' | 'queues'>
+type HeldServices = Pick<
+  MqttServices,
+  'ownership' | 'clock' | 'timeline' | 'events' | 'stats' | 'queues' | 'access'
+>
 
 export class HeldSessions implements SessionHolder {
   readonly #services: HeldServices
@@ -178,6 +181,11 @@ export class HeldSessions implements SessionHolder {
 
   expiryOf(clientId: ClientId): number | undefined {
     return this.#byId.get(clientId)?.expiryIntervalSeconds
+  }
+
+  userOf(clientId: ClientId): string | undefined {
+    const username = this.#byId.get(clientId)?.rights.username
+    return username === undefined ? undefined : this.#services.access.policy.userTag?.(username)
   }
 
   willOf(clientId: ClientId): StoredWill | undefined {

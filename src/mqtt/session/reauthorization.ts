@@ -61,6 +61,13 @@ export class Reauthorization implements UserListener {
     return this.#lastScan
   }
 
+  *usernames(): Iterable<string> {
+    const { held, connections } = this.#components
+    for (const { rights } of held.byId.values()) if (rights.username) yield rights.username
+    for (const { session, claimedUsername } of connections)
+      if (session === undefined && claimedUsername) yield claimedUsername
+  }
+
   stop(): void {
     this.#isStopped = true
     this.#unwatch?.()

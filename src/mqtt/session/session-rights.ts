@@ -92,6 +92,7 @@ export class SessionRights {
   /** True if an ACL may deny the client what `mayRead` allows, but cannot be applied until the client reconnects. */
   get isUnverified(): boolean {
     const own = this.#ownRules
+    if (this.#rights?.isUnverified === true) return true
     return this === SessionRights.#unverified || (typeof own === 'string' && own !== 'any')
   }
 

@@ -25,7 +25,8 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
       Object.entries(tls).map(([key, value]) => [`mqtt.listeners: ${name}: tls.${key}`, value] as const),
     ),
   ]
-  const files = values.filter(([path]) => /[.a-z][fF]ile$/.test(path))
+  // The files of `auth.postgres` may be in `node.secretsDir`; `loadAccess` checks them.
+  const files = values.filter(([path]) => /[.a-z][fF]ile$/.test(path) && !path.startsWith('auth.postgres.'))
   const unreadable = await Promise.all(files.map(([path, file]) => readingFault(path, file)))
   const faults = unreadable.filter(fault => fault !== undefined)
   if (faults.length > 0) return faults

@@ -10,6 +10,7 @@ import { PasswordUsers } from '../../auth/password-users.ts'
 import { deriveProbeSecret } from '../../auth/scram/derived-secret.ts'
 import { ScramSha256 } from '../../auth/scram/scram-sha-256.ts'
 import { loadScramVerifiers } from '../../auth/scram/scram-verifier-file.ts'
+import { userTag } from '../../auth/user-tag.ts'
 import { entryFaults } from '../../config/listener-rules.ts'
 import type { CredentialSourceName, ListenerConfig } from '../../config/listener-schema.ts'
 import type { NodeConfig } from '../../config/schema.ts'
@@ -22,6 +23,7 @@ import type {
 } from '../../../core/ports/access-policy.ts'
 import type { AuthenticationMethod } from '../../../core/ports/enhanced-authentication.ts'
 import type { BasePorts } from '../broker-ports.ts'
+import { readPostgresSecrets } from './open-postgres-users.ts'
 import { UserStores } from './user-stores.ts'
 
 /**
@@ -48,8 +50,10 @@ export async function loadAccess(
   const sources: Partial<Record<CredentialSourceName, CredentialSource | undefined>> = {
     jwt: await loadTokens(auth, ports),
     directory: auth.directory ? new DirectoryCredentials(stores.cache, stores.verifier) : undefined,
+    postgres: stores.postgres,
     http: await loadHttpCredentials(auth, ports),
   }
+  await readPostgresSecrets(config) // reports an unreadable file now, instead of at the first login
   if (hooks.authorize !== undefined) rules.push(new HookRules(hooks.authorize, logger))
   if (auth.scram.file !== undefined) methods.push(await loadScram(auth.scram.file, digest, ports))
   if (auth.passwordFile !== undefined)
@@ -86,13 +90,16 @@ export async function loadAccess(
     ...(credentials && { credentials }),
     entries,
     rules: stores.rulesWith(rules),
+    ...((auth.bindClientIds ?? auth.directory) && { userTag }),
   }
 }
 
 /** Returns the settings on which nodes must agree. Those that release 0.2.0 lacks count only if set, so that its digest stays comparable. */
-function comparedSettings({ anonymous, order, refuseUnreadable, directory }: NodeConfig['auth']): unknown[] {
-  if (directory) return [anonymous, order, refuseUnreadable, { directory }]
-  return [anonymous, order.filter(name => name !== 'directory'), refuseUnreadable]
+function comparedSettings(auth: NodeConfig['auth']): unknown[] {
+  const { anonymous, order, refuseUnreadable, directory, postgres, bindClientIds = directory } = auth
+  if (directory || bindClientIds)
+    return [anonymous, order, refuseUnreadable, { directory, bindClientIds, query: postgres.query }]
+  return [anonymous, order.filter(name => name !== 'directory' && name !== 'postgres'), refuseUnreadable]
 }
 
 async function loadScram(file: string, digest: Hash, { random, logger }: BasePorts): Promise<ScramSha256> {

@@ -30,11 +30,15 @@ export async function openDirectory(
   )
   closers.add(() => directory.follower.close())
   await directory.follower.start()
+  const { rows } = stores
+  rows?.start()
+  closers.add(() => rows?.close())
   return {
     directory,
     isEnabled: config.auth.directory,
     users: new UserEditor(directory),
     roles: new RoleEditor(directory),
+    refresh: rows && (name => rows.refresh(name)),
     memberIds: () =>
       coordinator.members.filter(({ standIn }) => standIn === undefined).map(({ nodeId }) => nodeId),
   }

@@ -71,6 +71,7 @@ async function run(
   const offsetMs = clockOriginMs - (clock.wallNow() - clock.now())
   const line = replica.line && { ...replica.line, heardMs: replica.line.heardMs + offsetMs }
   const stores = new UserStores(config, ports)
+  closers.add(() => stores.rows?.close())
   if (config.auth.directory) {
     const context = {
       ...ports,

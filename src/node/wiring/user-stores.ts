@@ -4,26 +4,42 @@ import { ClientRules } from '../../auth/client-rules.ts'
 import { DirectoryRules } from '../../auth/directory/directory-rules.ts'
 import { DirectoryUsers } from '../../auth/directory/directory-users.ts'
 import { PasswordVerifier } from '../../auth/password-verifier.ts'
+import { UserListeners } from '../../auth/directory/user-listeners.ts'
+import { PostgresCredentials } from '../../auth/postgres/postgres-credentials.ts'
+import { RowCache } from '../../auth/postgres/row-cache.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { BasePorts } from '../broker-ports.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { metricBuilders } from '../metrics/metric-builders.ts'
+import { openUserLookup } from './open-postgres-users.ts'
 
 /** The parts of access control that outlive a reload. Creating them does no I/O. */
 export class UserStores {
   /** Kept current even without `auth.directory`, so that users can be imported before the key is set. */
   readonly cache = new DirectoryCache()
   readonly verifier: PasswordVerifier
+  /** Present with `auth.postgres`. */
+  readonly rows: RowCache | undefined
+  readonly postgres: PostgresCredentials | undefined
   readonly #users: DirectoryUsers | undefined
 
-  constructor({ auth }: NodeConfig, ports: BasePorts) {
+  constructor(config: NodeConfig, ports: BasePorts) {
+    const { directory, postgres } = config.auth
+    const listeners = new UserListeners()
     this.verifier = new PasswordVerifier(ports.random)
-    this.#users = auth.directory ? new DirectoryUsers(this.cache) : undefined
+    if (postgres.url !== undefined) {
+      const openLookup = () => openUserLookup(config)
+      this.rows = new RowCache({ ...ports, openLookup }, listeners, postgres.refreshMs)
+      const parts = { ...ports, rows: this.rows, directory: this.cache, verifier: this.verifier }
+      this.postgres = new PostgresCredentials(parts, postgres)
+    }
+    this.#users = directory ? new DirectoryUsers(this.cache, listeners, this.rows) : undefined
   }
 
   get metrics(): Metric[] {
     const { gauge } = metricBuilders('directory_')
-    const { cache } = this
+    const { counter } = metricBuilders('auth_postgres_')
+    const { cache, rows } = this
     return [
       gauge(
         'sequence',
@@ -32,6 +48,8 @@ export class UserStores {
       ),
       gauge('users', 'Users in the directory.', () => cache.count('users')),
       gauge('bytes', 'Size of all records in the directory.', () => cache.bytes),
+      counter('queries', 'User queries sent to PostgreSQL.', () => rows?.reader.stats.queries ?? 0),
+      counter('failures', 'User queries that failed or timed out.', () => rows?.reader.stats.failures ?? 0),
     ]
   }
 

@@ -1,4 +1,5 @@
 import type { Argv, CommandModule } from 'yargs'
+import type { Confirmation } from '../../../admin/directory/directory-schemas.ts'
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { addImportOptions, exportUsers, importUsers } from '../../directory/import-export.ts'
 import { LIST, withLists } from '../../directory/list-options.ts'
@@ -23,7 +24,7 @@ interface UserArguments extends AdminArguments {
 
 export const usersCommand: CommandModule<object, AdminArguments> = {
   command: 'users',
-  describe: "The cluster's users: list, show, add, update, delete, import or export",
+  describe: "The cluster's users: list, show, add, update, delete, import, export or refresh",
   builder: yargs =>
     addRecordCommands(addAdminOptions(yargs), 'users', renderUsers, renderUser)
       .command(
@@ -44,6 +45,7 @@ export const usersCommand: CommandModule<object, AdminArguments> = {
           }),
         argv => writeUser(argv, false),
       )
+      .command('refresh <name>', 'Make all nodes reread a user from PostgreSQL', withName, refreshUser)
       .command(
         'import <file>',
         'Import users with their password hashes, and roles',
@@ -99,4 +101,15 @@ async function writeUser(argv: UserArguments, isNew: boolean): Promise<void> {
   // A secret is the only text on stdout, so that a script can capture it.
   if (written.secret !== undefined && !argv.json) say(`${outcome}; its secret is not shown again`)
   printResult(argv, written, () => written.secret ?? outcome)
+}
+
+async function refreshUser(argv: AdminArguments & { readonly name: string }): Promise<void> {
+  const path = `${recordPath('users', argv.name)}/refresh`
+  const confirmation = await adminClient(argv).ask<Confirmation>({ method: 'POST', path, mark: 'pending' })
+  if (confirmation.pending.length > 0) process.exitCode = 1
+  printResult(argv, confirmation, ({ pending }) =>
+    pending.length === 0
+      ? `refreshed user ${printableName(argv.name)}`
+      : `the refresh is pending on ${pending.join(', ')}; check PostgreSQL and grapevine nodes, then repeat it`,
+  )
 }

@@ -1,0 +1,113 @@
+/** The rows of the users with a session on this member, which are reread periodically, and of other recent logins. */
+import { isDeepStrictEqual } from 'node:util'
+import type { Timer } from '../../../core/ports/clock.ts'
+import type { UserRecord } from '../../../core/ports/directory.ts'
+import { userRecordFault } from '../directory/record-faults.ts'
+import type { UserListeners } from '../directory/user-listeners.ts'
+import { NAMES_PER_QUERY, RowReader, type ReaderPorts, type Row } from './row-reader.ts'
+
+export interface CachedRow {
+  /** Undefined if there is no row with a password, and a string if the row is invalid. The object is replaced only when the row changes. */
+  readonly user: UserRecord | string | undefined
+  readAtMs: number
+  /** When a wrong password last caused a read. */
+  retriedAtMs: number
+}
+
+const UNUSED_ROWS_KEPT = 10_000
+
+export class RowCache {
+  readonly reader: RowReader
+  readonly #ports: ReaderPorts
+  readonly #listeners: UserListeners
+  readonly #refreshMs: number
+  /** In the order in which they were read. */
+  readonly #rows = new Map<string, CachedRow>()
+  /** The users whose restored or migrated sessions wait for a first read. */
+  readonly #awaited = new Set<string>()
+  #evictAbove = 2 * UNUSED_ROWS_KEPT
+  #timer: Timer | undefined
+  #isRefreshing = false
+
+  constructor(ports: ReaderPorts, listeners: UserListeners, refreshMs: number) {
+    this.#ports = ports
+    this.#listeners = listeners
+    this.#refreshMs = refreshMs
+    this.reader = new RowReader(ports, (name, rows) => this.#store(name, userOf(rows)))
+  }
+
+  start(): void {
+    this.#timer = this.#ports.clock.repeat(this.#refreshMs, () => void this.#refreshAll())
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.reader.close()
+  }
+
+  get(name: string): CachedRow | undefined {
+    return this.#rows.get(name)
+  }
+
+  /** Reads a row that is not cached, and then notifies the listeners. */
+  request(name: string): void {
+    if (this.#awaited.has(name)) return
+    this.#awaited.add(name)
+    void this.reader.readEventually(name)
+  }
+
+  /** Resolves when the user's current row is in effect. Until then, the cached row serves no login. */
+  async refresh(name: string): Promise<void> {
+    const cached = this.#rows.get(name)
+    if (cached !== undefined) cached.readAtMs = -Infinity
+    if (!(await this.reader.readNow(name))) await this.reader.readEventually(name)
+    await this.#listeners.announce({ changed: [name], deleted: [] })
+  }
+
+  async #refreshAll(): Promise<void> {
+    if (this.#isRefreshing) return
+    this.#isRefreshing = true
+    const names = [...this.#listeners.usernames()].filter(name => this.#rows.has(name))
+    while (names.length > 0)
+      await Promise.all(names.splice(-NAMES_PER_QUERY).map(name => this.reader.readEventually(name)))
+    this.#isRefreshing = false
+  }
+
+  #store(name: string, user: CachedRow['user']): void {
+    const before = this.#rows.get(name)
+    const isSame = before !== undefined && isDeepStrictEqual(before.user, user)
+    this.#rows.delete(name)
+    this.#rows.set(name, {
+      user: isSame ? before.user : user,
+      readAtMs: this.#ports.clock.now(),
+      retriedAtMs: before?.retriedAtMs ?? -Infinity,
+    })
+    if (this.#awaited.delete(name) || (before !== undefined && !isSame))
+      void this.#listeners.announce({ changed: [name], deleted: [] })
+    if (this.#rows.size > this.#evictAbove) this.#evict()
+  }
+
+  #evict(): void {
+    const used = this.#listeners.usernames()
+    const unused = [...this.#rows.keys()].filter(name => !used.has(name))
+    for (const name of unused.slice(0, -UNUSED_ROWS_KEPT)) this.#rows.delete(name)
+    this.#evictAbove = this.#rows.size + UNUSED_ROWS_KEPT
+  }
+}
+
+function userOf(rows: readonly Row[] | string): CachedRow['user'] {
+  if (typeof rows === 'string') return rows
+  if (rows.length > 1) return 'the query returns several rows for this name'
+  const column = (name: string): unknown => rows[0]?.[name] ?? undefined
+  if (column('password_hash') === undefined) return undefined
+  const user = {
+    passwordHash: column('password_hash'),
+    roles: column('roles'),
+    acl: column('acl'),
+    clientIds: column('client_ids'),
+    superuser: column('superuser'),
+    disabled: column('disabled'),
+  }
+  // Roles are checked at each login, because they change independently of the row.
+  return userRecordFault(user, () => true) ?? (user as UserRecord)
+}
