@@ -31,7 +31,10 @@ export function networkOf({ by, value }: BanTarget): Network | undefined {
 }
 
 /** Returns the keys of the networks that contain the client's address. */
-export function networksWith<T>({ remote }: BanCandidate, networks: ReadonlyMap<T, Network>): readonly T[] {
+export function networksWith<T>(
+  { remote }: Pick<BanCandidate, 'remote'>,
+  networks: ReadonlyMap<T, Network>,
+): readonly T[] {
   const text = addressOf(remote)
   if (networks.size === 0 || !ipaddr.isValid(text)) return []
   const address = ipaddr.parse(text)

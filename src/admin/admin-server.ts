@@ -18,7 +18,9 @@ import type { TraceControl } from '../../core/ports/tracing.ts'
 import { errorMessage, GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { createMetricsRegistry, type MetricsRegistry } from '../observability/metrics-registry.ts'
 import { StatsHistory } from '../observability/stats-history.ts'
-import { addAccessRoutes } from './routes/access-routes.ts'
+import { addClientRoutes } from './routes/client-routes.ts'
+import { addLogLevelRoutes } from './routes/log-level-routes.ts'
+import { addAccessRoutes, type ReloadResult } from './routes/access-routes.ts'
 import { Callers, type AdminTokens } from './callers.ts'
 import { addControlRoutes } from './routes/control-routes.ts'
 import { addDashboard, openPaths } from './dashboard-files.ts'
@@ -73,8 +75,8 @@ export interface AdminServerOptions extends AdminTokens {
   readonly messages: MessageControl
   readonly stories: ClientHistorySource
   readonly others: MemberRequests
-  /** Reloads users, ACLs and certificates. Resolves with the number of clients disconnected for credentials that are now invalid. */
-  readonly reload: () => Promise<number>
+  /** Reloads the configuration, users, ACLs and certificates. */
+  readonly reload: () => Promise<ReloadResult>
   readonly recovery: Recovery
   readonly etcdStatus?: () => Promise<ManagedEtcdStatus>
   readonly users?: UserControl
@@ -158,7 +160,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     })
     const nodeId = (): string => source.clusterStatus().nodeId
     addRoutes(app, options, metrics, openApi)
-    addControlRoutes(app, source, options.control)
+    addLogLevelRoutes(app, nodeId, options.logger)
     addRebalanceRoutes(app, nodeId, options.rebalancing)
     addAccessRoutes(app, nodeId, options)
     addRecoveryRoutes(app, nodeId, options.recovery)
@@ -168,6 +170,8 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addTraceRoutes(app, nodeId, options.routing, options.tracing)
     addMessageRoutes(app, nodeId, options.routing, options.messages)
     const askMember = addMemberProxy(app, nodeId, options.others, callers, options.memberIdOf)
+    addControlRoutes(app, source, options.control, askMember)
+    addClientRoutes(app, options, askMember)
     addHistoryRoutes(app, source, options.stories, askMember)
     addStatsRoutes(app, source, stats, askMember)
     addTopicRoutes(app, source, options.routing, options.topics, askMember)

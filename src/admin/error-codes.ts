@@ -52,6 +52,11 @@ export const adminErrorCodes = {
     'Use an operator token, and the address of the node itself.',
   ],
   INTERNAL: [500, 'The node failed to handle the request.', 'Look for `admin.request-failed` in its log.'],
+  LOG_LEVEL_FIXED: [
+    409,
+    'An embedded node uses the logger of its program.',
+    'Change the level in that program.',
+  ],
   MEMBER_SILENT: [
     502,
     'The addressed member did not respond over the mesh.',
@@ -121,6 +126,17 @@ export const adminErrorCodes = {
     'Check the topic; the message may have expired.',
   ],
   ROLE_UNKNOWN: [404, 'There is no such role.', 'Check `grapevine roles`.'],
+  SESSION_UNAVAILABLE: [
+    503,
+    'The session is migrating, or its owner is not ready or too old.',
+    'Retry, or upgrade the owner.',
+  ],
+  SESSION_UNKNOWN: [404, 'No session has that client id.', 'Check `grapevine sessions --all`.'],
+  SUBSCRIPTION_UNKNOWN: [
+    404,
+    'The session has no subscription with that filter.',
+    'Copy the filter from `grapevine sessions ID`.',
+  ],
   TOO_LARGE: [413, 'The message exceeds `mqtt.packetBytesMax`.', 'Send a smaller one, or raise the limit.'],
   TOPIC_INVALID: [
     400,

@@ -3,12 +3,7 @@
  * responses. Cluster-wide routes need no merging. Some routes, such as `/api/v1/explain` and `/api/v1/routes`, cover the first worker only.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import type {
-  DrainStatusView,
-  SessionDetailsView,
-  SessionPageView,
-  SessionsQuery,
-} from './routes/control-schemas.ts'
+import type { DrainStatusView, SessionDetailsView, SessionsQuery } from './routes/control-schemas.ts'
 import type { ReloadedView } from './routes/access-routes.ts'
 import type { ConnectorsHereView } from './routes/connector-views.ts'
 import type { QueuesHereView } from './routes/queue-schemas.ts'
@@ -22,7 +17,7 @@ import { mergedMetrics } from './merged-metrics.ts'
 /** Merges the workers' successful responses, in worker order. `silent` names the workers that failed or timed out. */
 type Merge = (answers: readonly never[], silent: readonly string[]) => object
 
-/** Merge functions by method and route. `mergeWorkerResponses` itself merges `/metrics` and the session listing. */
+/** Merge functions by method and route. `mergeWorkerResponses` itself merges `/metrics` and the `listings`. */
 const merges: Readonly<Record<string, Merge>> = {
   'GET /cluster/status': mergeCluster,
   'GET /api/v1/status': mergeStatus,
@@ -31,6 +26,8 @@ const merges: Readonly<Record<string, Merge>> = {
   'GET /api/v1/drain': mergeDrain,
   'POST /api/v1/drain': mergeDrain,
   'DELETE /api/v1/drain': mergeDrain,
+  'GET /api/v1/log-level': firstOf,
+  'POST /api/v1/log-level': firstOf,
   'POST /api/v1/reload': mergeReload,
   'GET /api/v1/history/here': mergeClientHistory,
   'GET /api/v1/story/here': mergeClientHistory,
@@ -40,13 +37,22 @@ const merges: Readonly<Record<string, Merge>> = {
   'GET /api/v1/topics/here': mergeTopics,
 }
 
+type ListingField = 'sessions' | 'subscribers'
+type ListingPage = Record<ListingField, object[]> & { readonly next: string | null }
+
+/** The paginated routes, each with the field that has its items. */
+const listings: Readonly<Record<string, ListingField>> = {
+  'GET /api/v1/sessions': 'sessions',
+  'GET /api/v1/subscribers/here': 'subscribers',
+}
+
 /** Separates the workers' cursors in the `next` cursor of a listing. */
 const CURSOR_SEPARATOR = '~'
 /** Replaces the cursor of a worker that did not respond: a cursor cannot be retried, so all later pages report the worker as missing. */
 const SILENT_CURSOR = '-'
 
 /**
- * Adds a hook that answers `/metrics`, the session listing and the routes in `merges` with the merged responses of all `workers`. This
+ * Adds a hook that answers `/metrics`, the `listings` and the routes in `merges` with the merged responses of all `workers`. This
  * worker must be first in that list.
  */
 export function mergeWorkerResponses(app: FastifyInstance, workers: readonly string[], ask: AskMember): void {
@@ -64,6 +70,7 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
     if (request.caller === undefined || request.caller.isWorker === true) return
     const name = `${request.method} ${url}`
     const merge = merges[name]
+    const field = listings[name]
     if (merge !== undefined) {
       const workerUrl = merge === mergeTopics ? topicsUrl(request.query, workers.length) : request.url
       const answers = await askAll(request, () => workerUrl)
@@ -78,16 +85,18 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
       const answers = await askAll(request, () => request.url)
       const texts = answers.map(answer => (isSuccess(answer) ? answer.body : undefined))
       await reply.type(answers.find(isSuccess)?.type ?? 'text/plain').send(mergedMetrics(texts))
-    } else if (name === 'GET /api/v1/sessions') {
+    } else if (field !== undefined && (request.query as SessionsQuery).all !== true) {
       const cursors = (request.query as SessionsQuery).next?.split(CURSOR_SEPARATOR)
       // A cursor with the wrong number of parts falls through to this worker's route handler, which rejects any that it did not issue.
       if (cursors !== undefined && cursors.length !== workers.length) return
-      const urls = sessionUrls(request.url, cursors, workers.length)
+      const urls = pageUrls(request.url, cursors, workers.length)
       const answers = await askAll(request, index => urls[index])
+      // This worker's route handler repeats the refusal of an invalid query.
+      if (answers[0]?.status === 400) return
       const unknown = answers.find(answer => answer?.status === 404)
       if (unknown !== undefined) return await reply.code(404).type(unknown.type).send(unknown.body)
       const pages = answers.map(answer =>
-        isSuccess(answer) ? (JSON.parse(answer.body) as SessionPageView) : undefined,
+        isSuccess(answer) ? (JSON.parse(answer.body) as ListingPage) : undefined,
       )
       const next = pages.map((page, index) => {
         if (page !== undefined) return page.next ?? ''
@@ -96,7 +105,7 @@ export function mergeWorkerResponses(app: FastifyInstance, workers: readonly str
       const silent = workers.filter((_, index) => next[index] === SILENT_CURSOR)
       await reply.send({
         nodeId: workers[0],
-        sessions: pages.flatMap(page => page?.sessions ?? []),
+        [field]: pages.flatMap(page => page?.[field] ?? []),
         next: next.every(isFinished) ? null : next.join(CURSOR_SEPARATOR),
         ...(silent.length > 0 && { silent }),
       })
@@ -113,12 +122,8 @@ function isFinished(cursor: string | undefined): boolean {
 }
 
 /** Returns each worker's URL for its share of the page, or undefined for a worker that has no more pages or failed on an earlier one. */
-function sessionUrls(
-  url: string,
-  nexts: readonly string[] | undefined,
-  count: number,
-): (string | undefined)[] {
-  const [path = '', query = ''] = url.split('?')
+function pageUrls(url: string, nexts: readonly string[] | undefined, count: number): (string | undefined)[] {
+  const [path = '', query = ''] = url.split(/\?(.*)/s)
   const parameters = new URLSearchParams(query)
   const limit = Number(parameters.get('limit') ?? 100)
   parameters.set('limit', String(Math.max(1, Math.floor(limit / count))))
@@ -127,6 +132,10 @@ function sessionUrls(
     if (nexts !== undefined) parameters.set('next', nexts[index] ?? '')
     return `${path}?${parameters}`
   })
+}
+
+function firstOf([own = {}]: readonly object[]): object {
+  return own
 }
 
 function mergeCluster(answers: readonly ClusterStatusView[], silent: readonly string[]): ClusterStatusView {
@@ -170,11 +179,11 @@ function mergeStatus(answers: readonly NodeStatusView[], silent: readonly string
   }
 }
 
-/** Takes `local` and `contents` from the worker that holds the session, and the other fields from the first worker. */
+/** Takes the details from the worker that holds the session, and the other fields from the first worker. */
 function mergeSession(answers: readonly SessionDetailsView[]): SessionDetailsView {
   const [own] = answers as [SessionDetailsView]
-  const { local, contents } = answers.find(answer => answer.local !== null) ?? own
-  return { ...own, local, contents }
+  const { local, contents, connection, will } = answers.find(answer => answer.local !== null) ?? own
+  return { ...own, local, contents, connection, will }
 }
 
 /** Reports `drained` only if every worker responded and is drained: an unresponsive worker may still hold sessions. */

@@ -1,6 +1,12 @@
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { errorMessage } from '../../core/errors.ts'
+import type { ConfigChanges, ConfigReload } from '../config/config-reload.ts'
+
+interface Reloaded extends Partial<ConfigChanges> {
+  /** Clients whose credentials are no longer valid. */
+  readonly disconnected: number
+}
 
 interface Reloadable {
   /** Reads the certificates, and returns a function that puts them into effect. */
@@ -8,6 +14,7 @@ interface Reloadable {
 }
 
 export interface FileReloadParts {
+  readonly configFile?: ConfigReload | undefined
   readonly loadAccess: () => Promise<AccessPolicy>
   readonly listeners: readonly Reloadable[]
   readonly webhooks: Reloadable
@@ -16,7 +23,7 @@ export interface FileReloadParts {
 }
 
 /**
- * Reloads users, ACLs and certificates on a running node. They take effect together, or not at all if any file is
+ * Reloads the configuration, users, ACLs and certificates on a running node. They take effect together, or not at all if any file is
  * invalid.
  */
 export class FileReload {
@@ -27,30 +34,28 @@ export class FileReload {
     this.#parts = parts
   }
 
-  /**
-   * Returns the number of clients disconnected because their credentials are no longer valid. If a file is invalid,
-   * rejects and changes nothing. Concurrent calls run in sequence.
-   */
-  run(): Promise<number> {
+  /** If a file is invalid, rejects and changes nothing. Concurrent calls run in sequence. */
+  run(): Promise<Reloaded> {
     const run = this.#last.then(() => this.#run())
     this.#last = run.catch(() => undefined)
     return run
   }
 
-  async #run(): Promise<number> {
-    const { loadAccess, listeners, webhooks, broker, logger } = this.#parts
+  async #run(): Promise<Reloaded> {
+    const { configFile, loadAccess, listeners, webhooks, broker, logger } = this.#parts
     try {
-      const [policy, ...certificates] = await Promise.all([
+      const [policy, applyConfig, ...certificates] = await Promise.all([
         loadAccess(),
+        configFile?.reload(),
         webhooks.reload(),
         ...listeners.map(listener => listener.reload()),
       ])
       for (const apply of certificates) apply()
-      const disconnected = broker.setAccess(policy)
-      logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', disconnected })
-      return disconnected
+      const reloaded = { ...applyConfig?.(), disconnected: broker.setAccess(policy) }
+      logger.info('reloaded users, ACLs and certificates', { event: 'reload.complete', ...reloaded })
+      return reloaded
     } catch (error) {
-      logger.error('reload failed; the previous users, ACLs and certificates stay in effect', {
+      logger.error('reload failed; the previous limits, users, ACLs and certificates stay in effect', {
         event: 'reload.failed',
         error: errorMessage(error),
       })

@@ -97,8 +97,8 @@ export class RunningNode implements GrapevineNode {
     return this.#broker.control.drainStatus()
   }
 
-  reload(): Promise<number> {
-    return this.#files.run()
+  async reload(): Promise<number> {
+    return (await this.#files.run()).disconnected
   }
 
   reauthorize(): void {

@@ -6,9 +6,10 @@ import {
   type Logger as PinoLogger,
 } from 'pino'
 import type { LogFields, Logger } from '../../core/ports/logger.ts'
+import { LogLevel, type LogLevelName } from './log-level.ts'
 
 export interface LoggerOptions {
-  readonly level: 'debug' | 'info' | 'warn' | 'error'
+  readonly level: LogLevelName
   /** `auto`: pretty when stderr is a terminal, JSON lines elsewhere. */
   readonly format: 'auto' | 'json' | 'pretty'
   readonly fields?: LogFields
@@ -24,12 +25,18 @@ export function createLogger({ level, format, fields = {}, destination }: Logger
   const isColoured = destination === undefined && process.stderr.isTTY
   const stream = pretty ? { write: (line: string) => sink.write(prettyLine(line, isColoured)) } : sink
   const options = {
-    level,
+    // The adapter applies the level, so that a change reaches all child loggers.
+    level: 'debug',
     base: null,
     timestamp: stdTimeFunctions.isoTime,
     formatters: { level: (label: string) => ({ level: label }) },
   }
-  return new PinoAdapter(pino(options, stream).child(fields))
+  return new PinoAdapter(pino(options, stream).child(fields), new LogLevel(level))
+}
+
+/** Returns undefined for a logger that `createLogger` did not make. */
+export function logLevelOf(logger: Logger): LogLevel | undefined {
+  return logger instanceof PinoAdapter ? logger.level : undefined
 }
 
 /** Returns a stream that never throws: it drops lines while stderr cannot be written, as on a full disk. */
@@ -66,23 +73,26 @@ function prettyLine(line: string, isColoured: boolean): string {
 }
 
 class PinoAdapter implements Logger {
+  readonly level: LogLevel
   readonly #pino: PinoLogger
 
-  constructor(pino: PinoLogger) {
+  constructor(pino: PinoLogger, level: LogLevel) {
+    this.level = level
     this.#pino = pino
   }
 
   debug(message: string, fields: LogFields | (() => LogFields) = {}): void {
-    if (!this.#pino.isLevelEnabled('debug')) return
+    if (this.level.current !== 'debug') return
     this.#pino.debug(typeof fields === 'function' ? fields() : fields, message)
   }
 
   info(message: string, fields: LogFields = {}): void {
-    this.#pino.info(fields, message)
+    const isAudit = this.level.isAudited && fields['event'] === 'admin.audit'
+    if (isAudit || this.level.includes('info')) this.#pino.info(fields, message)
   }
 
   warn(message: string, fields: LogFields = {}): void {
-    this.#pino.warn(fields, message)
+    if (this.level.includes('warn')) this.#pino.warn(fields, message)
   }
 
   error(message: string, fields: LogFields = {}): void {
@@ -90,6 +100,6 @@ class PinoAdapter implements Logger {
   }
 
   child(fields: LogFields): Logger {
-    return new PinoAdapter(this.#pino.child(fields))
+    return new PinoAdapter(this.#pino.child(fields), this.level)
   }
 }

@@ -5,6 +5,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { ConfigOrigin } from '../config/config-reload.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { workerCount } from '../config/worker-count.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -20,6 +21,7 @@ export const SIGNAL_INTERVAL_MS = 250
 export interface WorkersPorts {
   readonly clock: Clock
   readonly logger: Logger
+  readonly configOrigin?: ConfigOrigin | undefined
   /** Unix socket of the embedded coordination store, if it is already being served. */
   readonly coordinationSocket?: string | undefined
 }

@@ -1,3 +1,4 @@
+import type { ConfigOrigin } from '../config/config-reload.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import type { ErrorCode } from '../../core/errors.ts'
 import type { NodeId } from '../../core/ids.ts'
@@ -6,6 +7,7 @@ import type { SiblingOptions } from '../mesh/sibling-sockets.ts'
 /** The first IPC message to a node or worker process. Closing the IPC channel tells the process to stop. */
 export interface ToNodeProcess {
   readonly config: NodeConfig
+  readonly configOrigin?: ConfigOrigin | undefined
   /** Unix socket on which the primary process or `grapevine dev` serves the embedded coordination store. Undefined with etcd. */
   readonly coordinationSocket?: string | undefined
   /** Set for a worker: the ids of all workers of its node, beginning with the node's id. A retiring worker gets only its own id. */

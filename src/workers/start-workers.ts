@@ -42,7 +42,7 @@ export interface WorkersNode {
  */
 export async function startWorkers(
   config: NodeConfig,
-  { clock, logger, coordinationSocket }: WorkersPorts,
+  { clock, logger, coordinationSocket, configOrigin }: WorkersPorts,
 ): Promise<WorkersNode> {
   const { node, coordination, sessions } = config
   const count = workerCount(config)
@@ -83,6 +83,7 @@ export async function startWorkers(
       orders: ids.map((_, index) => ({
         config: workerConfig(acceptors.config, index, runtime.shortPath),
         coordinationSocket: socket,
+        configOrigin,
         workers: ids,
         siblings,
       })),

@@ -3,6 +3,7 @@ import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { chromium, type Browser, type Page } from 'playwright-core'
+import { createLogger } from '../../src/observability/logger.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 
 const views = [
@@ -39,7 +40,9 @@ describe('the dashboard in Chromium', function () {
     if (executablePath === undefined) this.skip()
     // Launch Chromium before the nodes, because its startup could starve them of CPU.
     browser = await chromium.launch({ executablePath })
-    mesh = await RealMesh.start({ config: strictBarrier })
+    const logger = () =>
+      createLogger({ level: 'error', format: 'json', destination: { write: () => undefined } })
+    mesh = await RealMesh.start({ logger, config: strictBarrier })
   })
 
   after(async () => {
@@ -381,6 +384,64 @@ describe('the dashboard in Chromium', function () {
         ])
       })
 
+      it('finds a client by user and by topic, unsubscribes it and deletes its session', async () => {
+        const will = {
+          topic: 'meters/lost',
+          payload: Buffer.from('<b>bye</b>'),
+          properties: { contentType: 'text/html' },
+        }
+        const meter = await mesh.connect(1, 'meter', { username: 'bea', will })
+        await meter.subscribeAsync('meters/+')
+        await mesh.connect(0, 'bystander')
+        await goTo('Routing')
+        await page.getByLabel('Topic', { exact: true }).fill('meters/7')
+        await press('Explain')
+        await row('meter', 'node-1', 'meters/+', 'connected').waitFor()
+        await screenshot('subscribers')
+        await goTo('Clients')
+        await row('bystander').waitFor()
+        await page.getByRole('searchbox', { name: 'User' }).fill('bea')
+        await press('Search')
+        await row('bystander').waitFor({ state: 'detached' })
+        await row('meter', 'bea').waitFor()
+        await screenshot('clients of a user')
+        await goTo('meter')
+        await page.getByText('text/html').waitFor()
+        await screenshot('connection and will')
+        await press('Unsubscribe')
+        await press('Remove')
+        await row('meters/+').waitFor({ state: 'detached' })
+        await press('Delete the session')
+        await press('Delete')
+        await row('disconnected', 'an operator').waitFor()
+      })
+
+      it('counts and deletes a retained subtree', async () => {
+        for (const topic of ['old/1', 'old/2'])
+          await mesh.node(0).publish({ topic, payload: 'x', qos: 1, retain: true })
+        await goTo('Messages')
+        await page.getByRole('searchbox').fill('old/#')
+        await press('Search')
+        await press('Delete all matching')
+        const dialog = page.getByRole('dialog', { name: 'Delete 2 retained messages' })
+        await dialog.waitFor()
+        await screenshot('retained subtree')
+        await dialog.getByRole('button', { name: 'Delete' }).click()
+        await page.getByText('No retained message matches.').waitFor()
+      })
+
+      it('changes the log level of all nodes, and reloads them', async () => {
+        await goTo('Operations')
+        await page.getByText('logs at').nth(2).waitFor()
+        await page.getByLabel('Log level').selectOption('warn')
+        await press('Set log level')
+        await press('Set')
+        await page.getByText('logs at warn until').nth(2).waitFor()
+        await press('Reload')
+        await page.getByRole('dialog').getByRole('button', { name: 'Reload' }).click()
+        await page.getByText('Reloaded; 0 clients').nth(2).waitFor()
+      })
+
       it('switches the subscription mode', async () => {
         await goTo('Operations')
         for (const mode of ['etcd', 'gossip']) {
@@ -393,7 +454,7 @@ describe('the dashboard in Chromium', function () {
       it('drains a node', async () => {
         await mesh.connect(2, 'goes')
         await goTo('Operations')
-        await page.getByLabel('Node').selectOption('node-2')
+        await page.getByLabel(/^Node/).selectOption('node-2')
         await press('Drain')
         await page.getByRole('dialog').getByRole('button', { name: 'Drain' }).click()
         await page.getByText('The node is drained and can be stopped.').waitFor()

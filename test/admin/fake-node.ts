@@ -178,6 +178,11 @@ export function localSession(clientId: string): LocalSession {
 
 /** Returns preset results, and records session queries, drains, forgotten nodes and mode changes. */
 export class FakeControl implements NodeControl {
+  readonly clients: NodeControl['clients'] = {
+    subscribers: () => ({ items: [], next: undefined }),
+    moreSubscribers: () => undefined,
+    remove: () => Promise.resolve('no-session'),
+  }
   readonly queries: SessionQuery[] = []
   readonly lookedUp: string[] = []
   readonly drains: DrainOptions[] = []
@@ -501,7 +506,7 @@ export function adminOptions(given: Partial<AdminServerOptions> = {}): AdminServ
     messages: new FakeMessages(),
     stories: { historyOf: () => [] },
     others: new FakeMembers().of('node-0'),
-    reload: () => Promise.resolve(0),
+    reload: () => Promise.resolve({ disconnected: 0 }),
     recovery: { backup: () => Promise.reject(new Error('no store')), fence: () => Promise.resolve([]) },
     bans: noBans,
     queues: noQueues,

@@ -15,7 +15,7 @@ describe('the admin server', () => {
   beforeEach(async () => {
     audit = []
     const logger = { ...silentLogger, info: (_: string, fields?: LogFields) => void audit.push(fields) }
-    const reload = async (): Promise<number> => {
+    const reload = async (): Promise<never> => {
       throw thrown
     }
     server = await createAdminServer(adminOptions({ logger, reload }))

@@ -1,4 +1,5 @@
 /** Renders docs/CONFIGURATION.md from the configuration schema. */
+import { isReloadable } from '../../src/config/config-reload.ts'
 import { z } from 'zod'
 import { configKeys, type ConfigKey } from '../../src/config/config-keys.ts'
 import { MS_MAX } from '../../src/schemas/schema-values.ts'
@@ -37,8 +38,9 @@ These forms are accepted in the file, in variables and in flags. \`parseConfig\`
 
 ## Reloading
 
-The configuration is read once, at start: changing any value requires a restart. \`grapevine reload\` and SIGHUP re-read the contents of the files
-whose keys are marked "contents" below. If one of them is invalid, the node keeps what it had loaded.
+\`grapevine reload\` and SIGHUP read the configuration file again, and apply the keys that are marked "yes" below. Flags and variables still take
+precedence. The command names the other changed keys, which need a restart. A reload also reads the files whose keys are marked "contents". If any
+file is invalid, nothing changes.
 
 ## File limits
 
@@ -73,7 +75,7 @@ function row(path: string, key: ConfigKey): string {
   const description = key.description.replace(/`[^`]*`|[<*[$|]/g, found =>
     found.length > 1 ? found : `\\${found}`,
   )
-  return `| \`${path}\` | ${typeOf(key)} | ${defaultOf(path, key)} | ${RELOADED.test(path) ? 'contents' : 'no'} | ${description} |`
+  return `| \`${path}\` | ${typeOf(key)} | ${defaultOf(path, key)} | ${isReloadable(path) ? 'yes' : RELOADED.test(path) ? 'contents' : 'no'} | ${description} |`
 }
 
 function typeOf({ kind, unit, choices, schema }: ConfigKey): string {

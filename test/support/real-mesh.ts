@@ -1,3 +1,4 @@
+import type { Logger } from '../../core/ports/logger.ts'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,6 +18,8 @@ export interface RealMeshOptions {
   readonly mqttPorts?: readonly number[]
   /** Ids of the nodes that link to each other over Unix sockets, as the workers of one machine do. */
   readonly siblings?: readonly string[]
+  /** Makes the logger of each node. By default nothing is logged. */
+  readonly logger?: () => Logger
   /** Additional configuration sections. */
   readonly config?: Readonly<Record<string, object>>
 }
@@ -114,7 +117,7 @@ export class RealMesh {
         ...config,
       }),
       {
-        logger: silentLogger,
+        logger: this.#options.logger?.() ?? silentLogger,
         ...('coordinationStore' in store && { coordinationStore: store.coordinationStore }),
         ...(this.#options.siblings?.includes(nodeId) === true && {
           siblings: {

@@ -44,9 +44,9 @@ export interface SessionEnded {
   readonly clientId: ClientId
   /**
    * `connection`: the session ended with its connection. `anew`: this node discarded its state of the session, as when the client starts a
-   * new session on any node, or the session ended or was taken over while this node was down.
+   * new session on any node, or the session ended or was taken over while this node was down. `deleted`: by an operator.
    */
-  readonly why: 'connection' | 'expired' | 'anew'
+  readonly why: 'connection' | 'expired' | 'anew' | 'deleted'
 }
 
 /**

@@ -2,11 +2,14 @@ import type { ClientId, FencingToken, Incarnation, NodeId } from '../../ids.ts'
 import type { QoS } from '../../qos.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../subscription-mode.ts'
 import type { CoordinationStoreStatus } from '../coordination-store.ts'
+import type { ClientControl } from './client-control.ts'
 
 /** Current state of a session on the queried node. */
 export interface LocalSession {
   readonly clientId: ClientId
   readonly connected: boolean
+  /** The user of the last login, or the unverified user name of a connected anonymous client. */
+  readonly username?: string | undefined
   /** The client's address and port; undefined while it is offline. */
   readonly remote: string | undefined
   /** True if the client has exceeded its publish rate limit in the last ten seconds. */
@@ -48,6 +51,30 @@ export interface SessionContents {
   readonly queued: readonly SessionMessage[]
 }
 
+/** The terms in effect on a client's connection. */
+export interface SessionConnection {
+  readonly protocol: string
+  /** Wall clock ms. */
+  readonly sinceMs: number
+  readonly listener: string | undefined
+  readonly keepAliveSeconds: number
+  readonly inflightMax: number
+  readonly packetBytesMax: number | undefined
+  readonly topicAliasMax: number
+  readonly authenticationMethod: string | undefined
+}
+
+export interface SessionWill {
+  readonly topic: string
+  readonly qos: QoS
+  readonly retain: boolean
+  readonly payload: Uint8Array
+  readonly delaySeconds: number
+  readonly messageExpirySeconds: number | undefined
+  /** The other MQTT 5 properties, for display. */
+  readonly properties: readonly { readonly name: string; readonly value: string }[]
+}
+
 export interface SessionQuery {
   /** Client id prefix; empty matches all. */
   readonly prefix: string
@@ -55,6 +82,9 @@ export interface SessionQuery {
   readonly connected: boolean | undefined
   /** If true, matches only rate-limited clients. */
   readonly limited?: boolean | undefined
+  readonly user?: string | undefined
+  /** A normalized IP address or CIDR network. Only connected clients match. */
+  readonly address?: string | undefined
   /** Maximum page size, ≥ 1. */
   readonly limit: number
 }
@@ -98,6 +128,8 @@ export interface SessionDetails {
   /** Present if the queried node holds the session. */
   readonly local: LocalSession | undefined
   readonly contents?: SessionContents | undefined
+  readonly connection?: SessionConnection | undefined
+  readonly will?: SessionWill | undefined
 }
 
 export interface DrainOptions {
@@ -189,6 +221,7 @@ export interface LeaderCensus {
 }
 
 export interface NodeControl {
+  readonly clients: ClientControl
   leader(): LeaderStatus
   leaderDuties(): LeaderDutyCounts
   /** Returns undefined unless this node is the leader. */

@@ -1,12 +1,16 @@
 // @ts-check
 /** @import { SessionContentsView, SessionDetailsView } from '../routes/control-schemas.ts' */
+/** @import { RemovedView } from '../routes/client-routes.ts' */
 /** @import { Child } from './dom.js' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'
+import { operatorControls } from './caller.js'
 import { clientControls, clientHistory } from './client-history.js'
 import {
   amount,
   button,
+  confirmed,
+  counted,
   duration,
   element,
   facts,
@@ -26,7 +30,7 @@ export function clientPage(main, clientId) {
   const refresh = async () => {
     await Promise.all([
       clientControls(clientId, () => void refresh()).then(found => controls.replaceChildren(found)),
-      fetchSession(clientId).then(found => session.replaceChildren(...sessionParts(found))),
+      fetchSession(clientId).then(found => session.replaceChildren(...sessionParts(found, refresh))),
       clientHistory(clientId).then(found => history.replaceChildren(...found)),
     ])
   }
@@ -62,8 +66,8 @@ async function fetchSession(clientId) {
   return await fromOwner.catch(() => ({ ...found, silent: [owner.nodeId] }))
 }
 
-/** @param {SessionDetailsView} session */
-function sessionParts({ owner, local, contents, silent = [] }) {
+/** @param {SessionDetailsView} session @param {() => Promise<void>} refresh */
+function sessionParts({ clientId, owner, local, contents, connection, will, silent = [] }, refresh) {
   if (owner === null)
     return [element('p', {}, 'No session has that client id. It has ended or never existed.')]
   const expirySeconds = (local ?? owner).expiryIntervalSeconds
@@ -71,6 +75,7 @@ function sessionParts({ owner, local, contents, silent = [] }) {
     expirySeconds === NEVER_EXPIRES ? 'never' : `${duration(1000 * expirySeconds)} after disconnect`
   const summary = facts([
     ['state', stateOf(local)],
+    ['user', local?.username === undefined ? '–' : untrusted(local.username)],
     [
       'node',
       element(
@@ -93,18 +98,82 @@ function sessionParts({ owner, local, contents, silent = [] }) {
   ])
   if (local === null) return [summary, missingData({ silent }, 'Subscriptions and messages are missing.')]
   const { subscriptions = [], inflight = [], queued = [] } = contents ?? {}
+  /** @param {string} text @param {() => Promise<void>} act */
+  const control = (text, act) => operatorControls(button(text, () => void act().then(refresh)))
   return [
     summary,
+    element(
+      'p',
+      {},
+      control('Delete the session', () => deleteSession(clientId)),
+    ),
+    ...connectionParts(connection),
+    ...willParts(will),
     missingData({ outdated: contents === undefined ? [owner.nodeId] : [] }, 'It reports only the numbers.'),
     ...section(
       'Subscriptions',
       local.subscriptions,
-      ['filter', '#QoS', 'options'],
-      subscriptions.map(subscriptionRow),
+      ['filter', '#QoS', 'options', ''],
+      subscriptions.map(each => [
+        ...subscriptionRow(each),
+        control('Unsubscribe', () => unsubscribe(clientId, each.filter)),
+      ]),
     ),
     ...section('In-flight messages', local.inflight, MESSAGE_COLUMNS, inflight.map(messageRow)),
     ...section('Queued messages', local.queued - local.inflight, MESSAGE_COLUMNS, queued.map(messageRow)),
   ]
+}
+
+/** @param {string} clientId */
+async function deleteSession(clientId) {
+  const path = `api/v1/session?${new URLSearchParams({ clientId })}`
+  /** @type {RemovedView} */
+  const { subscriptions, queued } = await ask(`${path}&dryRun=true`, { method: 'DELETE' })
+  const question = `Delete this session with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}? The client is disconnected, and its will is published.`
+  if (await confirmed(question, 'Delete', clientId)) await ask(path, { method: 'DELETE' })
+}
+
+/** @param {string} clientId @param {string} filter */
+async function unsubscribe(clientId, filter) {
+  const question = 'Remove this subscription? MQTT does not tell the client, which may subscribe again.'
+  if (await confirmed(question, 'Remove', filter))
+    await ask(`api/v1/session/subscriptions?${new URLSearchParams({ clientId, filter })}`, {
+      method: 'DELETE',
+    })
+}
+
+/** @param {SessionDetailsView['connection']} connection */
+function connectionParts(connection) {
+  if (connection === undefined) return []
+  const { keepAliveSeconds, packetBytesMax } = connection
+  return factSection('Connection', [
+    ['protocol', `MQTT ${connection.protocol}`],
+    ['since', moment(connection.sinceMs)],
+    ['listener', connection.listener],
+    ['keep-alive', keepAliveSeconds === 0 ? 'none' : `${keepAliveSeconds} s`],
+    ['in-flight limit', connection.inflightMax],
+    ['maximum packet size', packetBytesMax && size(packetBytesMax)],
+    ['topic aliases', connection.topicAliasMax],
+    ['authentication method', connection.authenticationMethod],
+  ])
+}
+
+/** @param {SessionDetailsView['will']} will */
+function willParts(will) {
+  if (will === undefined) return []
+  return factSection('Will', [
+    ['topic', untrusted(will.topic)],
+    ['QoS', will.retain ? `${will.qos}, retained` : will.qos],
+    ['delay', duration(1000 * will.delaySeconds)],
+    ['message expiry', will.messageExpirySeconds && duration(1000 * will.messageExpirySeconds)],
+    ...will.properties.map(({ name, value }) => /** @type {const} */ ([name, untrusted(value)])),
+    ['payload', payloadCell(will)],
+  ])
+}
+
+/** Leaves out the facts that have no value. @param {string} title @param {Parameters<typeof facts>[0]} rows */
+function factSection(title, rows) {
+  return [element('h3', {}, title), facts(rows.filter(([, value]) => value !== undefined))]
 }
 
 /** @param {SessionDetailsView['local']} local */

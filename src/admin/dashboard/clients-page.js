@@ -21,13 +21,23 @@ const PAGE_SESSIONS = 50
 export function clientsPage(main) {
   const choice = new NodeChoice('Node', 'All nodes')
   const prefix = element('input', { type: 'search', autocomplete: 'off' })
+  const user = element('input', { type: 'search', autocomplete: 'off' })
+  const address = element('input', { type: 'search', autocomplete: 'off', placeholder: '10.0.0.0/8' })
   const list = element('div', { 'aria-live': 'polite' })
   /** Identifies the current page, so that late responses for earlier ones are ignored. */
   let pageNumber = 0
 
-  function search() {
+  async function search() {
     const limit = String(Math.ceil(PAGE_SESSIONS / choice.nodes.length))
-    return showPage(new Map(choice.nodes.map(node => [node, { prefix: prefix.value, limit }])), new Set())
+    const query = {
+      prefix: prefix.value,
+      limit,
+      ...(user.value !== '' && { user: user.value }),
+      ...(address.value !== '' && { address: address.value.trim() }),
+    }
+    // `showPage` would report the refusal of an invalid address as nodes that do not respond.
+    if ('address' in query) await ask(`api/v1/sessions?${new URLSearchParams(query)}`)
+    await showPage(new Map(choice.nodes.map(node => [node, query])), new Set())
   }
 
   /**
@@ -75,6 +85,8 @@ export function clientsPage(main) {
       'form',
       { class: 'line', onsubmit: submitted(search) },
       element('label', { class: 'grow' }, 'Client id or prefix', prefix),
+      element('label', {}, 'User', user),
+      element('label', {}, 'IP address or network', address),
       choice.label,
       element('button', {}, 'Search'),
       button('Open client', find),
@@ -106,15 +118,16 @@ async function fetchPage(node, query) {
 function sessionTable(sessions) {
   return table(
     'Sessions',
-    ['client', 'state', 'node', 'from', '#subscriptions', '#in flight', '#queued'],
+    ['client', 'state', 'node', 'user', 'from', '#subscriptions', '#in flight', '#queued'],
     sessions
       .toSorted((a, b) => a.clientId.localeCompare(b.clientId, 'en', { numeric: true }))
-      .map(({ clientId, connected, limited, node, remote, subscriptions, inflight, queued }) => [
+      .map(({ clientId, connected, limited, node, username, remote, subscriptions, inflight, queued }) => [
         clientLink(clientId),
         connected
           ? element('span', { class: limited ? 'warn' : 'good' }, limited ? 'rate-limited' : 'connected')
           : 'offline',
         untrusted(node),
+        username === undefined ? '' : untrusted(username),
         remote === null ? '' : untrusted(remote),
         amount(subscriptions),
         amount(inflight),

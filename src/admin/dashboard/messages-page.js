@@ -5,6 +5,7 @@ import { ask } from './api.js'
 import { operatorControls } from './caller.js'
 import { amount, button, confirmed, element, untrusted, moment, submitted, table } from './dom.js'
 import { PayloadViewer } from './payload.js'
+import { deleteMatching } from './retained-deletion.js'
 
 /** @param {HTMLElement} main @returns {Page} */
 export function messagesPage(main) {
@@ -66,7 +67,22 @@ function retainedList() {
   const search = element('input', { type: 'search', autocomplete: 'off' })
   const shown = element('div', { 'aria-live': 'polite' })
   const list = element('div', { 'aria-live': 'polite' })
+  const progress = element('p', { role: 'status' })
   let requestCount = 0
+
+  /** @param {string} filter */
+  function deleteAllControl(filter) {
+    const deleteAll = async () => {
+      control.disabled = true
+      try {
+        await deleteMatching(filter, progress)
+      } finally {
+        await listRetained(undefined)
+      }
+    }
+    const control = operatorControls(button('Delete all matching', () => void deleteAll()))
+    return element('p', {}, control)
+  }
 
   /** @param {string} topic */
   async function show(topic) {
@@ -107,6 +123,7 @@ function retainedList() {
     if (request !== requestCount) return
     const more = next
     list.replaceChildren(
+      'filter' in wanted && messages.length > 0 ? deleteAllControl(text) : '',
       messages.length === 0
         ? element('p', {}, 'No retained message matches.')
         : table(
@@ -138,5 +155,5 @@ function retainedList() {
     element('button', {}, 'Search'),
   )
   void listRetained(undefined)
-  return [form, shown, list]
+  return [form, progress, shown, list]
 }

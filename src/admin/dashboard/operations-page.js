@@ -7,6 +7,7 @@ import { BanList } from './ban-list.js'
 import { operatorControls } from './caller.js'
 import { amount, button, confirmed, element, moment } from './dom.js'
 import { NodeChoice } from './node-choice.js'
+import { nodeSettings } from './node-settings.js'
 
 const PHASES = ['write-both', 'compare', 'cut-over', 'stop-old']
 
@@ -15,6 +16,7 @@ export function operationsPage(main) {
   const mode = element('div', { 'aria-live': 'polite' })
   const drain = element('div', { 'aria-live': 'polite' })
   const choice = new NodeChoice('Node')
+  const settings = nodeSettings()
   const bans = new BanList()
   /** @type {ModeStatusView['mode']} */
   let other = 'etcd'
@@ -64,13 +66,15 @@ export function operationsPage(main) {
     element('h2', {}, 'Drain a node before stopping it'),
     element('form', { class: 'line' }, choice.label, operatorControls(drainButton, ' ', cancelButton)),
     drain,
+    element('h2', {}, 'Logging and configuration'),
+    settings.place,
     element('h2', {}, 'Bans'),
     bans.place,
   )
   return {
     update: async status => {
       choice.update(status)
-      await Promise.all([refresh(), bans.update()])
+      await Promise.all([refresh(), bans.update(), settings.update(status)])
     },
   }
 }

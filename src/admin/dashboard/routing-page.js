@@ -5,6 +5,7 @@
 import { ask } from './api.js'
 import { amount, connectorLink, clientLink, element, size, untrusted, submitted, table } from './dom.js'
 import { NodeChoice } from './node-choice.js'
+import { subscriberList } from './subscriber-list.js'
 
 const TRACE_SECONDS = 15
 
@@ -21,7 +22,10 @@ export function routingPage(main) {
 
   async function explain() {
     const query = new URLSearchParams({ topic: topic.value })
-    answer.replaceChildren(...explained(await ask(`api/v1/explain?${query}`, { node: choice.node })))
+    answer.replaceChildren(
+      ...explained(await ask(`api/v1/explain?${query}`, { node: choice.node })),
+      subscriberList(topic.value),
+    )
   }
 
   async function trace() {

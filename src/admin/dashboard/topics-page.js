@@ -18,6 +18,7 @@ import {
   untrusted,
 } from './dom.js'
 import { PayloadViewer } from './payload.js'
+import { subscriberList } from './subscriber-list.js'
 import { Branch } from './topic-tree.js'
 
 /** The live topic tree. This page's polling keeps the nodes sampling messages. @param {HTMLElement} main @returns {Page} */
@@ -32,6 +33,7 @@ export function topicsPage(main) {
     element('p', { class: 'faint' }, 'Select a topic to see its latest message.'),
   )
   const details = element('section', { class: 'details', 'aria-label': 'Latest message' }, about)
+  const subscribers = element('div')
   let viewer = new PayloadViewer()
   let filter = input.value
   let isPaused = false
@@ -70,12 +72,19 @@ export function topicsPage(main) {
     if (topic !== selected) return
     about.replaceChildren(element('h2', {}, untrusted(topic)), messageFacts(sample))
     const place = viewer.show({ ...whole, payload: whole.payload ?? payload })
-    if (!place.isConnected) details.replaceChildren(about, place)
+    if (!place.isConnected) details.replaceChildren(about, place, subscribers)
   }
 
   /** @param {string} topic */
   async function select(topic) {
     selected = topic
+    subscribers.replaceChildren(
+      element(
+        'p',
+        {},
+        button('Show subscribers', () => subscribers.replaceChildren(subscriberList(topic))),
+      ),
+    )
     shown = ''
     viewer = new PayloadViewer()
     await refresh()

@@ -1,21 +1,28 @@
-import { isIP, SocketAddress } from 'node:net'
 import type { FastifyInstance } from 'fastify'
-import ipaddr from 'ipaddr.js'
 import { z } from 'zod'
 import { GrapevineError } from '../../../core/errors.ts'
 import type { BanControl, BanTarget } from '../../../core/ports/operator/bans.ts'
 import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { INVALID_ADDRESS, normalized } from './client-address.ts'
 import { responderSchema } from './common-schemas.ts'
 
 const VALUE_LENGTH_MAX = 65_535
 const SECONDS_MAX = 10 * 365 * 86_400
-/** Length of the prefix of IPv4-mapped IPv6 addresses, `::ffff:0:0/96`. */
-const MAPPED_PREFIX_BITS = 96
 
 const reloadedSchema = z
   .object({
     nodeId: responderSchema,
     disconnected: z.number().describe('Clients disconnected because they are no longer authorized.'),
+    applied: z
+      .array(z.string())
+      .optional()
+      .describe(
+        'Configuration keys whose new values took effect; absent if the node has no configuration file.',
+      ),
+    needsRestart: z
+      .array(z.string())
+      .optional()
+      .describe('Changed keys that keep their old values until a restart.'),
     silent: z.array(z.string()).optional().describe('Workers that failed to reload or did not respond.'),
   })
   .describe('The password, ACL and certificate files have been reloaded.')
@@ -61,57 +68,32 @@ export type BanAnswer = z.output<typeof banAnswerSchema>
 export type BansView = z.output<typeof bansSchema>
 
 export type ReloadedView = z.output<typeof reloadedSchema>
+export type ReloadResult = Omit<ReloadedView, 'nodeId' | 'silent'>
 
 /** Adds the routes that reload the password, ACL and certificate files, and that kick and ban clients. */
 export function addAccessRoutes(
   app: FastifyInstance,
   nodeId: () => string,
-  { reload, bans }: { readonly reload: () => Promise<number>; readonly bans: BanControl },
+  { reload, bans }: { readonly reload: () => Promise<ReloadResult>; readonly bans: BanControl },
 ): void {
   addBanRoutes(app, nodeId, bans)
   app.post(
     '/api/v1/reload',
-    routeSpec('Reload password, ACL and certificate files; if one is invalid, nothing changes', {
-      200: reloadedSchema,
-    }),
+    routeSpec(
+      'Reload limits, log level, users, ACLs and certificates; if a file is invalid, nothing changes',
+      {
+        200: reloadedSchema,
+      },
+    ),
     async (_request, reply) => {
       try {
-        return { nodeId: nodeId(), disconnected: await reload() }
+        return { nodeId: nodeId(), ...(await reload()) }
       } catch (error) {
         if (!(error instanceof GrapevineError)) throw error
         return reply.code(409).send(errorBody(error.code, error.message))
       }
     },
   )
-}
-
-const INVALID_ADDRESS = errorBody(
-  'BAD_REQUEST',
-  'not an IP address or network; write it like 10.0.0.7 or 10.0.0.0/8, without a port',
-)
-
-/** Normalizes an IP address or network, so that it matches the addresses that connections report. Returns undefined if it is invalid. */
-function normalized({ by, value }: BanTarget): BanTarget | undefined {
-  if (by !== 'address') return { by, value }
-  if (value.includes('/')) return normalizedNetwork(value)
-  const version = isIP(value)
-  if (version === 0) return undefined
-  if (version === 4 || value.includes('%')) return { by, value }
-  const { address } = new SocketAddress({ address: value, family: 'ipv6' })
-  return { by, value: address.replace(/^::ffff:(?=\d+\.)/, '') }
-}
-
-/** Normalizes a CIDR range: `10.1.2.3/8` and the IPv4-mapped `::ffff:10.1.2.3/104` both become `10.0.0.0/8`. */
-function normalizedNetwork(value: string): BanTarget | undefined {
-  const [address = '', bits = ''] = value.split('/')
-  if (isIP(address) === 0 || !ipaddr.isValidCIDR(value)) return undefined
-  const network = (isIP(address) === 4 ? ipaddr.IPv4 : ipaddr.IPv6).networkAddressFromCIDR(value)
-  if (network instanceof ipaddr.IPv6 && network.isIPv4MappedAddress())
-    return {
-      by: 'address',
-      value: `${network.toIPv4Address().toString()}/${Number(bits) - MAPPED_PREFIX_BITS}`,
-    }
-  return { by: 'address', value: `${network.toString()}/${Number(bits)}` }
 }
 
 function addBanRoutes(app: FastifyInstance, nodeId: () => string, control: BanControl): void {
@@ -124,7 +106,7 @@ function addBanRoutes(app: FastifyInstance, nodeId: () => string, control: BanCo
     ),
     async ({ body }, reply) => {
       const unwanted = normalized(body)
-      if (unwanted === undefined) return reply.code(400).send(INVALID_ADDRESS)
+      if (unwanted === undefined) return sendError(reply, 'BAD_REQUEST', INVALID_ADDRESS)
       await control.kick(unwanted)
       return { nodeId: nodeId(), ...unwanted }
     },
@@ -143,7 +125,7 @@ function addBanRoutes(app: FastifyInstance, nodeId: () => string, control: BanCo
     async ({ body: { by, value, seconds } }, reply) => {
       const untilMs = seconds === undefined ? undefined : Date.now() + seconds * 1000
       const unwanted = normalized({ by, value })
-      if (unwanted === undefined) return reply.code(400).send(INVALID_ADDRESS)
+      if (unwanted === undefined) return sendError(reply, 'BAD_REQUEST', INVALID_ADDRESS)
       if (await control.ban({ ...unwanted, untilMs })) return { nodeId: nodeId(), ...unwanted }
       return sendError(reply, 'BANS_MAX', 'there are too many bans; lift some first')
     },

@@ -24,6 +24,9 @@ import {
   type SessionsQuery,
 } from './control-schemas.ts'
 import type { Caller } from '../callers.ts'
+import { sendClusterPage, sendPageUnknown } from '../cluster-listing.ts'
+import type { AskMember } from '../member-proxy.ts'
+import { INVALID_ADDRESS, normalized } from './client-address.ts'
 import { responseSchemas, routeSpec, sendError } from '../route-schemas.ts'
 
 interface NodeIdParameter {
@@ -48,7 +51,12 @@ const FORGET_REFUSALS = {
 } as const
 
 /** Adds the routes for nodes, the leader, sessions and draining. */
-export function addControlRoutes(app: FastifyInstance, source: NodeStatusSource, control: NodeControl): void {
+export function addControlRoutes(
+  app: FastifyInstance,
+  source: NodeStatusSource,
+  control: NodeControl,
+  askMember: AskMember,
+): void {
   const nodeId = (): string => source.clusterStatus().nodeId
   app.get('/api/v1/nodes', routeSpec('List the members of the cluster', { 200: nodesSchema }), () =>
     nodesView(source.clusterStatus()),
@@ -72,29 +80,36 @@ export function addControlRoutes(app: FastifyInstance, source: NodeStatusSource,
   app.get('/api/v1/leader', routeSpec('Show the leader of the cluster', { 200: leaderSchema }), () =>
     leaderView(nodeId(), control.leader(), control.leaderDuties(), control.census()),
   )
-  addSessionRoutes(app, control, nodeId)
+  addSessionRoutes(app, source, control, askMember)
   addDrainRoutes(app, control, nodeId)
 }
 
-function addSessionRoutes(app: FastifyInstance, control: NodeControl, nodeId: () => string): void {
+function addSessionRoutes(
+  app: FastifyInstance,
+  source: NodeStatusSource,
+  control: NodeControl,
+  askMember: AskMember,
+): void {
+  const nodeId = (): string => source.clusterStatus().nodeId
+  const listing = { path: '/api/v1/sessions', field: 'sessions' }
   app.get<{ Querystring: SessionsQuery }>(
-    '/api/v1/sessions',
+    listing.path,
     routeSpec(
-      'List the sessions of this node, paginated',
+      'List the sessions of this node or of all nodes, paginated',
       { 200: sessionPageSchema },
       { querystring: sessionsQuerySchema },
     ),
-    ({ query: { next, prefix, connected, limited, limit } }, reply) => {
+    (request, reply) => {
+      const { next, all, address: given, connected, ...query } = request.query
+      const address = given === undefined ? undefined : normalized({ by: 'address', value: given })?.value
+      if (given !== undefined && address === undefined)
+        return sendError(reply, 'BAD_REQUEST', INVALID_ADDRESS)
+      if (all === true) return sendClusterPage(listing, source.clusterStatus(), askMember, request, reply)
       const page =
         next === undefined
-          ? control.sessions({ prefix, connected, limited, limit })
+          ? control.sessions({ ...query, connected, ...(address && { address }) })
           : control.moreSessions(next)
-      if (page !== undefined) return sessionPageView(nodeId(), page)
-      return sendError(
-        reply,
-        'PAGE_UNKNOWN',
-        'the page does not exist or was already read; start a new listing',
-      )
+      return page === undefined ? sendPageUnknown(reply) : sessionPageView(nodeId(), page)
     },
   )
   const details = async (clientId: string, caller: Caller | undefined): Promise<SessionDetailsView> =>

@@ -13,6 +13,8 @@ import type {
   SessionPage,
 } from '../../../core/ports/operator/node-control.ts'
 import type { ClusterStatus } from '../../../core/ports/operator/node-status.ts'
+import { coverageShape } from '../ask-cluster.ts'
+import { connectionSchema, willSchema, willView } from './connection-schemas.ts'
 import type { Caller } from '../callers.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 import { goneNodesSchema, memberSchema } from './status-schemas.ts'
@@ -23,8 +25,8 @@ const PAGE_SESSIONS_DEFAULT = 100
 const RATE_MAX = 1_000_000
 const NODE_ID_LENGTH_MAX = 64
 const RATE_DEFAULT = 100
-/** Maximum length of the `next` cursor, which joins one cursor per worker on a node with workers. */
-const NEXT_LENGTH_MAX = 4096
+/** Maximum length of the `next` cursor, which joins one cursor per worker of each listed node. */
+const NEXT_LENGTH_MAX = 16_384
 /** Maximum length of a topic or filter shown in a session's contents; longer ones are truncated. */
 const TOPIC_LENGTH_MAX = 1024
 
@@ -115,6 +117,11 @@ export const leaderSchema = z
 export const localSessionSchema = z
   .object({
     clientId: z.string(),
+    nodeId: z.string().optional().describe('The owner, in a listing of all nodes.'),
+    username: z
+      .string()
+      .optional()
+      .describe('The user of the last login, or the name that a connected anonymous client gave.'),
     connected: z.boolean(),
     remote: z.string().nullable().describe('Address and port of the client; null while it is not connected.'),
     limited: z
@@ -133,7 +140,7 @@ export const localSessionSchema = z
 const silentWorkersSchema = z
   .array(z.string())
   .optional()
-  .describe('Workers that did not respond, whose sessions are missing; absent if all responded.')
+  .describe('Nodes or workers that did not respond, whose sessions are missing.')
 
 const sessionMessageSchema = z.object({
   topic: z
@@ -161,15 +168,16 @@ const sessionContentsSchema = z.object({
 
 export const sessionPageSchema = z
   .object({
-    nodeId: z.string().describe('The responding node, which owns these sessions.'),
+    nodeId: z.string().describe('The responding node, which owns these sessions unless `all` is set.'),
     sessions: z.array(localSessionSchema),
     next: z
       .string()
       .nullable()
       .describe('Single-use cursor for the next page; null on the last page. Pages may be short or empty.'),
     silent: silentWorkersSchema,
+    outdated: coverageShape.outdated.optional(),
   })
-  .describe('Sessions of the responding node.')
+  .describe('Sessions of the responding node, or of all nodes.')
 
 export const sessionDetailsSchema = z
   .object({
@@ -202,6 +210,8 @@ export const sessionDetailsSchema = z
       .nullable()
       .describe('The owner according to the coordination store; null if there is none.'),
     local: localSessionSchema.nullable().describe('Details of the session, if the responding node holds it.'),
+    connection: connectionSchema.optional(),
+    will: willSchema.optional(),
     contents: sessionContentsSchema
       .optional()
       .describe(
@@ -256,6 +266,12 @@ export const sessionsQuerySchema = z.strictObject({
     .optional()
     .describe('Only connected sessions if true, only offline sessions if false.'),
   limited: z.boolean().optional().describe('If true, only clients that exceed a rate limit (`limits`).'),
+  user: z.string().min(1).optional().describe('Only the sessions of this user.'),
+  address: z
+    .string()
+    .optional()
+    .describe('Only clients connected from this IP address or network, such as 10.0.0.0/8.'),
+  all: z.boolean().optional().describe('List the sessions of all nodes. Repeat it with `next`.'),
   limit: z.int().min(1).max(PAGE_SESSIONS_MAX).default(PAGE_SESSIONS_DEFAULT).describe('Maximum page size.'),
   next: z
     .string()
@@ -319,7 +335,7 @@ export function sessionPageView(nodeId: string, { sessions, next }: SessionPage)
 
 export function sessionDetailsView(
   nodeId: string,
-  { clientId, owner, local, contents }: SessionDetails,
+  { clientId, owner, local, contents, connection, will }: SessionDetails,
   caller: Caller | undefined,
 ): SessionDetailsView {
   return {
@@ -327,6 +343,8 @@ export function sessionDetailsView(
     clientId,
     owner: owner === undefined ? null : ownerView(owner),
     local: local === undefined ? null : localSessionView(local),
+    connection,
+    will: will && willView(will, caller),
     ...(contents !== undefined && { contents: sessionContentsView(contents, caller) }),
   }
 }

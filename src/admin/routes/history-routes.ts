@@ -109,6 +109,7 @@ function viewOf(
       const why = {
         connection: 'the connection ended',
         expired: 'the session expired',
+        deleted: 'an operator deleted the session',
         anew: 'the client started a new session',
       }
       return { ...NO_CONNECTION, event: event.kind, detail: why[event.why] }

@@ -10,6 +10,8 @@ import type { RoutingControl } from '../../../core/ports/operator/routing-contro
 import {
   publishedSchema,
   publishRequestSchema,
+  retainedDeletedSchema,
+  retainedDeletionSchema,
   retainedPageSchema,
   retainedPageView,
   retainedQuerySchema,
@@ -17,9 +19,12 @@ import {
   retainedView,
   retainedWithPayloadSchema,
   type PublishRequest,
+  type RetainedDeletion,
   type RetainedParameters,
 } from './message-schemas.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
+import { sendPageUnknown } from '../cluster-listing.ts'
+import { deleteRetained } from '../retained-deletion.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
 
 interface TopicParameter {
@@ -57,16 +62,16 @@ export function addMessageRoutes(
   routing: Pick<RoutingControl, 'topicFault' | 'filterFault'>,
   messages: MessageControl,
 ): void {
-  const publish = async (reply: FastifyReply, message: OperatorMessage): Promise<FastifyReply> => {
-    const { topic } = message
-    const outcome = await messages.publish(message)
+  const respond = (reply: FastifyReply, outcome: PublishOutcome, fields: object): FastifyReply => {
     if (typeof outcome === 'object') return sendError(reply, 'TOPIC_INVALID', outcome.topicFault)
     if (outcome === 'accepted' || outcome === 'under-way') {
       const accepted = outcome === 'accepted'
-      return reply.code(accepted ? 200 : 202).send({ nodeId: nodeId(), topic, accepted })
+      return reply.code(accepted ? 200 : 202).send({ nodeId: nodeId(), ...fields, accepted })
     }
     return sendError(reply, ...REFUSALS[outcome])
   }
+  const publish = async (reply: FastifyReply, message: OperatorMessage): Promise<FastifyReply> =>
+    respond(reply, await messages.publish(message), { topic: message.topic })
   app.post<{ Body: PublishRequest }>(
     '/api/v1/publish',
     {
@@ -95,9 +100,7 @@ export function addMessageRoutes(
       const fault = routing.filterFault(query.filter)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
       const page = query.next === undefined ? messages.retained(query) : messages.moreRetained(query.next)
-      return page === undefined
-        ? sendError(reply, 'PAGE_UNKNOWN', 'the page no longer exists; start a new listing')
-        : retainedPageView(nodeId(), page)
+      return page === undefined ? sendPageUnknown(reply) : retainedPageView(nodeId(), page)
     },
   )
   app.get<{ Querystring: TopicParameter }>(
@@ -119,14 +122,25 @@ export function addMessageRoutes(
       return reply.send({ nodeId: nodeId(), ...retainedView(found), payload: text ?? null, encoding })
     },
   )
-  app.delete<{ Querystring: TopicParameter }>(
+  app.delete<{ Querystring: RetainedDeletion }>(
     '/api/v1/retained',
     routeSpec(
-      'Delete the retained message of a topic by publishing an empty one, which subscribers receive',
-      { 200: publishedSchema, 202: publishedSchema },
-      { querystring: retainedTopicSchema },
+      'Delete retained messages by publishing empty ones, which subscribers receive',
+      { 200: retainedDeletedSchema, 202: retainedDeletedSchema },
+      { querystring: retainedDeletionSchema },
     ),
-    ({ query: { topic } }, reply) =>
-      publish(reply, { topic, payload: Buffer.alloc(0), qos: 1, retain: true }),
+    async ({ query }, reply) => {
+      const { topic, filter = topic, dryRun } = query
+      if (filter === undefined || (topic !== undefined && query.filter !== undefined))
+        return sendError(reply, 'BAD_REQUEST', 'give either topic or filter')
+      if (topic !== undefined && !dryRun)
+        return publish(reply, { topic, payload: Buffer.alloc(0), qos: 1, retain: true })
+      const fault = topic === undefined ? routing.filterFault(filter) : routing.topicFault(topic)
+      if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic or filter ${fault}`)
+      const progress = await deleteRetained(messages, { ...query, filter })
+      if (progress === undefined) return sendPageUnknown(reply)
+      const { outcome, count, next = null } = progress
+      return respond(reply, outcome, { topic: filter, count, next })
+    },
   )
 }

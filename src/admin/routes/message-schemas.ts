@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { RetainedMessage, RetainedPage } from '../../../core/ports/operator/message-control.ts'
-import { qosSchema, responderSchema } from './common-schemas.ts'
+import { dryRunSchema, qosSchema, responderSchema } from './common-schemas.ts'
 
 const TOPIC_LENGTH_MAX = 65_535
 const PAGE_MESSAGES_MAX = 1000
@@ -73,6 +73,32 @@ export const retainedQuerySchema = z.strictObject({
 
 export const retainedTopicSchema = z.strictObject({ topic: topicSchema })
 
+export const retainedDeletionSchema = z.strictObject({
+  topic: topicSchema.optional().describe('One topic. Give either this or `filter`.'),
+  filter: topicSchema.optional().describe('A topic filter.'),
+  dryRun: dryRunSchema,
+  next: retainedQuerySchema.shape.next.describe(
+    'Cursor from the previous response. Repeat the other parameters with it.',
+  ),
+})
+
+export const retainedDeletedSchema = publishedSchema
+  .extend({
+    topic: z.string().describe('The topic or filter.'),
+    count: z
+      .number()
+      .optional()
+      .describe('With `filter` or `dryRun`: the messages that this request deleted or would delete.'),
+    next: z
+      .string()
+      .nullable()
+      .optional()
+      .describe('Cursor that continues the deletion; null when it is complete.'),
+  })
+  .describe('The deletions have been routed to all nodes.')
+
+export type RetainedDeletion = z.output<typeof retainedDeletionSchema>
+export type RetainedDeletedView = z.output<typeof retainedDeletedSchema>
 export type PublishRequest = z.output<typeof publishRequestSchema>
 export type PublishedView = z.output<typeof publishedSchema>
 export type RetainedPageView = z.output<typeof retainedPageSchema>

@@ -7,7 +7,6 @@ import type {
   LeaderView,
   NodesView,
   SessionDetailsView,
-  SessionPageView,
 } from '../../admin/routes/control-schemas.ts'
 import type { PublishedView } from '../../admin/routes/message-schemas.ts'
 import type { ExplanationView, HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
@@ -17,16 +16,6 @@ import type { TracePageView, TraceStart, TraceStartedView } from '../../admin/ro
 import { GrapevineError } from '../../../core/errors.ts'
 import type { BanTarget } from '../../../core/ports/operator/bans.ts'
 import type { AdminClient } from './admin-client.ts'
-
-/** Selects the sessions to list. An undefined field does not filter. */
-export interface SessionFilter {
-  readonly prefix: string | undefined
-  readonly connected: boolean | undefined
-  readonly limited: boolean | undefined
-  readonly limit: number
-  /** Cursor of the next page. The filters of the first request still apply. */
-  readonly next: string | undefined
-}
 
 export function fetchStatus(client: AdminClient): Promise<NodeStatusView> {
   return client.ask({ path: '/api/v1/status', mark: 'cluster' })
@@ -99,14 +88,6 @@ export function publish(client: AdminClient, body: object): Promise<PublishedVie
 
 export function fetchLeader(client: AdminClient): Promise<LeaderView> {
   return client.ask({ path: '/api/v1/leader', mark: 'previous' })
-}
-
-export function fetchSessions(client: AdminClient, filter: SessionFilter): Promise<SessionPageView> {
-  const query = new URLSearchParams()
-  for (const [name, value] of Object.entries(filter)) {
-    if (value !== undefined) query.set(name, String(value))
-  }
-  return client.ask({ path: `/api/v1/sessions?${query}`, mark: 'sessions' })
 }
 
 export function fetchSession(client: AdminClient, clientId: string): Promise<SessionDetailsView> {

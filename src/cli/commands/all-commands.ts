@@ -11,6 +11,7 @@ import { drainCommand } from './admin/drain.ts'
 import { etcdCommand } from './etcd.ts'
 import { explainCommand } from './admin/explain.ts'
 import { leaderCommand } from './admin/leader.ts'
+import { logLevelCommand } from './admin/log-level.ts'
 import { modeCommand } from './admin/mode.ts'
 import { nodesCommand } from './admin/nodes.ts'
 import { passwdCommand } from './passwd.ts'
@@ -20,11 +21,13 @@ import { connectorsCommand } from './admin/connectors.ts'
 import { queuesCommand } from './admin/queues.ts'
 import { rebalanceCommand } from './admin/rebalance.ts'
 import { reloadCommand } from './admin/reload.ts'
+import { retainedCommand } from './admin/retained.ts'
 import { routesCommand } from './admin/routes.ts'
 import { sessionsCommand } from './admin/sessions.ts'
 import { simCommand } from './sim.ts'
 import { startCommand } from './start.ts'
 import { historyCommand } from './admin/history.ts'
+import { subscribersCommand } from './admin/subscribers.ts'
 import { traceCommand } from './admin/trace.ts'
 import { statusCommand } from './admin/status.ts'
 import { rolesCommand } from './admin/roles.ts'
@@ -45,8 +48,10 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(modeCommand)
     .command(routesCommand)
     .command(explainCommand)
+    .command(subscribersCommand)
     .command(traceCommand)
     .command(publishCommand)
+    .command(retainedCommand)
     .command(queuesCommand)
     .command(connectorsCommand)
     .command(configCommand)
@@ -54,6 +59,7 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(rolesCommand)
     .command(passwdCommand)
     .command(reloadCommand)
+    .command(logLevelCommand)
     .command(kickCommand)
     .command(banCommand)
     .command(backupCommand)

@@ -19,14 +19,18 @@ export const devNodeCommand: CommandModule = {
   handler: async () => {
     const order = (await nextParentMessage()) as ToNodeProcess | undefined
     if (order === undefined) return
-    const { config, workers, coordinationSocket } = order
+    const { config, workers, coordinationSocket, configOrigin } = order
     const logger = createLogger(config.log)
     try {
       if (workers === undefined && (await hasWorkers(config))) {
         const { runWorkers } = await import('../run-workers.ts')
         process.exitCode = await runWorkers(config, { logger, coordinationSocket }, events)
       } else {
-        process.exitCode = await runNode(config, { logger, ...(await componentsOf(order)) }, events)
+        process.exitCode = await runNode(
+          config,
+          { logger, configOrigin, ...(await componentsOf(order)) },
+          events,
+        )
       }
     } catch (error) {
       process.exitCode = 1

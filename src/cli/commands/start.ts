@@ -1,5 +1,6 @@
 import type { CommandModule } from 'yargs'
 import { votersOf } from '../../config/etcd-voters.ts'
+import { originOf } from '../../config/config-reload.ts'
 import { loadConfig } from '../../config/load-config.ts'
 import { workerCount } from '../../config/worker-count.ts'
 import { workerConfig } from '../../config/worker-plan.ts'
@@ -24,13 +25,16 @@ export const startCommand: CommandModule<object, StartArguments> = {
   builder: (yargs, isHelpWanted: boolean = false) =>
     (isHelpWanted ? addConfigFlags(yargs) : addHiddenConfigFlags(yargs)).option('config', CONFIG_OPTION),
   handler: async argv => {
-    const { config } = await loadConfig(configSources(argv.config, argv)).then(withStoredNodeId)
+    const sources = configSources(argv.config, argv)
+    const loaded = await loadConfig(sources)
+    const configOrigin = await originOf(sources, loaded.config)
+    const { config } = await withStoredNodeId(loaded)
     const logger = createLogger(config.log)
     const run = (await hasWorkers(config)) ? (await import('../run-workers.ts')).runWorkers : runNode
     const serve = (): Promise<number> =>
       run(
         config,
-        { logger },
+        { logger, configOrigin },
         {
           onListening: ({ nodeId, mqttAddress, adminUrl }) =>
             console.log(nodeLine({ nodeId, mqttAddress, adminUrl, pid: process.pid })),

@@ -6,12 +6,17 @@ import type {
   SessionDetailsView,
   SessionPageView,
 } from '../../admin/routes/control-schemas.ts'
+import type { RemovedView } from '../../admin/routes/client-routes.ts'
+import { listingNotes } from '../admin/listing.ts'
 import { dateTime, duration, indentedTable, printableName, table } from './table.ts'
 
 const PAYLOAD_CHARACTERS = 60
 const HEADER = ['CLIENT ID', 'CONNECTED', 'SUBSCRIPTIONS', 'QUEUED', 'INFLIGHT', 'EXPIRY', 'REMOTE']
 
-export function renderSessions({ nodeId, sessions, next, silent }: SessionPageView, nowMs: number): string {
+export function renderSessions(page: SessionPageView, nowMs: number, isClusterWide = false): string {
+  const { nodeId, sessions, next } = page
+  const hasUsers = sessions.some(({ username }) => username !== undefined)
+  const header = [...HEADER, ...(isClusterWide ? ['NODE'] : []), ...(hasUsers ? ['USER'] : [])]
   const rows = sessions.map(session => [
     printableName(session.clientId),
     presence(session, nowMs),
@@ -20,16 +25,13 @@ export function renderSessions({ nodeId, sessions, next, silent }: SessionPageVi
     String(session.inflight),
     expiry(session.expiryIntervalSeconds),
     session.remote ?? '',
+    ...(isClusterWide ? [session.nodeId ?? ''] : []),
+    printableName(session.username ?? ''),
   ])
   return [
-    `${next === null ? counted(sessions.length, 'session') : `${sessions.length}+ sessions`} of ${nodeId}`,
-    ...(rows.length === 0 ? [] : ['', ...table([HEADER, ...rows])]),
-    ...(next === null
-      ? []
-      : ['', `there are more: --limit N shows more per page, --next ${next} shows the next page`]),
-    ...(silent === undefined
-      ? []
-      : ['', `the list is incomplete: ${silent.join(', ')} did not respond; run the command again`]),
+    `${next === null ? counted(sessions.length, 'session') : `${sessions.length}+ sessions`} of ${isClusterWide ? 'all nodes' : nodeId}`,
+    ...(rows.length === 0 ? [] : ['', ...table([header, ...rows])]),
+    ...listingNotes(page),
   ].join('\n')
 }
 
@@ -59,6 +61,7 @@ export function renderSession(
       'connected',
       presence(local, nowMs) + (local.remote === null ? '' : `, from ${local.remote}`),
     ])
+    if (local.username !== undefined) lines.push(['user', printableName(local.username)])
     lines.push(['subscriptions', String(local.subscriptions)])
     lines.push(['queued', `${counted(local.queued, 'message')}, ${local.inflight} of them in flight`])
     if (owner?.expiryIntervalSeconds !== local.expiryIntervalSeconds)
@@ -67,9 +70,59 @@ export function renderSession(
   return [
     `session ${printableName(details.clientId)}`,
     ...indentedTable(lines),
+    ...connectionLines(details),
+    ...willLines(details),
     ...(local === null ? [] : contentLines(local, contents)),
     ...(remark === undefined ? [] : ['', remark]),
   ].join('\n')
+}
+
+/** `filter` is undefined if the whole session was removed. */
+export function renderRemoval(view: RemovedView, filter: string | undefined): string {
+  const { nodeId, clientId, dryRun, connected, subscriptions, queued } = view
+  const client = `${printableName(clientId)} (${connected ? 'connected' : 'offline'}, on ${nodeId})`
+  return filter === undefined
+    ? `${dryRun ? 'would delete' : 'deleted'} the session of ${client} with ${counted(subscriptions, 'subscription')} and ${counted(queued, 'queued message')}`
+    : `${dryRun ? 'would unsubscribe' : 'unsubscribed'} ${client} from ${printableName(filter)}; MQTT does not tell the client`
+}
+
+function connectionLines({ connection }: SessionDetailsView): string[] {
+  if (connection === undefined) return []
+  return factLines('connection', [
+    ['protocol', `MQTT ${connection.protocol}`],
+    ['since', `${dateTime(connection.sinceMs)} UTC`],
+    ['listener', connection.listener],
+    ['keep-alive', connection.keepAliveSeconds === 0 ? 'none' : `${connection.keepAliveSeconds}s`],
+    ['in-flight limit', connection.inflightMax],
+    ['maximum packet size', connection.packetBytesMax],
+    ['topic aliases', connection.topicAliasMax],
+    ['authentication method', connection.authenticationMethod],
+  ])
+}
+
+function willLines({ will }: SessionDetailsView): string[] {
+  if (will === undefined) return []
+  const [topic, qos, bytes, payload] = messageRow({ ...will, packetId: null })
+  return factLines('will', [
+    ['topic', topic],
+    ['QoS', will.retain ? `${qos}, retained` : qos],
+    ['delay', `${will.delaySeconds}s`],
+    ['message expiry', will.messageExpirySeconds === undefined ? undefined : `${will.messageExpirySeconds}s`],
+    ...will.properties.map(({ name, value }) => [name, value] as const),
+    ['payload', `${payload} (${bytes} bytes)`],
+  ])
+}
+
+/** Leaves out the facts that have no value. */
+function factLines(
+  title: string,
+  facts: readonly (readonly [string, string | number | undefined])[],
+): string[] {
+  return [
+    '',
+    title,
+    ...indentedTable(facts.flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]))),
+  ]
 }
 
 function contentLines(local: LocalSessionView, contents: SessionContentsView | undefined): string[] {

@@ -5,12 +5,16 @@
  * connections are disconnected, so an MQTT 5 client can be sent a DISCONNECT with the reason.
  */
 import type { ClientId } from '../../../core/ids.ts'
-import type { LocalSession } from '../../../core/ports/operator/node-control.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import type { LocalSession, SessionConnection } from '../../../core/ports/operator/node-control.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { Session } from '../session/session.ts'
 import type { SessionRegistry } from '../session/session-registry.ts'
+import { ANY_PACKET_BYTES } from '../wire/packet-types.ts'
+
+const PROTOCOLS = { 3: '3.1', 4: '3.1.1', 5: '5.0' }
 
 /** The session fields needed to filter a listing. */
 export interface HeldSession {
@@ -78,6 +82,7 @@ export class ClientDirectory {
     return {
       clientId,
       connected: isConnected,
+      username: session.rights.username || session.client?.claimedUsername,
       remote: session.client?.remote,
       limited: session.client?.isLimited === true,
       subscriptions: session.subscriptions.size,
@@ -86,6 +91,28 @@ export class ClientDirectory {
       expiryIntervalSeconds: session.expiryIntervalSeconds,
       disconnectedAtMs: isGone ? this.#timeline.wallAt(disconnectedAtMs) : undefined,
     }
+  }
+
+  /** Takes time in proportion to the connections, because a session knows only the sending half of its connection. */
+  describeConnection(clientId: ClientId, clock: Clock): SessionConnection | undefined {
+    const session = this.find(clientId)
+    if (session?.client === undefined) return undefined
+    const { inflightMax, topicAliasMax = 0 } = session.client
+    for (const connection of this.#registry.connections) {
+      if (connection.session !== session || !connection.isAttached) continue
+      const { version, listener, openedAtMs, silenceMaxMs, packetBytesMax, authentication } = connection
+      return {
+        protocol: PROTOCOLS[version],
+        sinceMs: Math.round(clock.wallNow() - (clock.now() - openedAtMs)),
+        listener,
+        keepAliveSeconds: silenceMaxMs / 1500,
+        inflightMax,
+        packetBytesMax: packetBytesMax < ANY_PACKET_BYTES ? packetBytesMax : undefined,
+        topicAliasMax,
+        authenticationMethod: authentication?.method.name,
+      }
+    }
+    return undefined
   }
 
   /** While draining, every CONNECT is refused. MQTT 5 network clients are redirected if `serverReference` is set. */

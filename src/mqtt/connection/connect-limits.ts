@@ -18,33 +18,54 @@ import type { ClientIdentity } from './connection-roles.ts'
 export class ConnectLimits {
   readonly backlogTotal: BacklogTotal = { bytes: 0 }
   /** Undefined unless a publish rate limit is configured. */
-  readonly publishAllowances: PublishAllowances | undefined
-  readonly #limits: ClientLimits | undefined
-  readonly #addressRates: RecentMap<RateLimit> | undefined
-  readonly #userRates: RecentMap<RateLimit> | undefined
-  readonly #flapping: FlappingClients | undefined
+  publishAllowances: PublishAllowances | undefined
+  readonly #clock: Clock
+  #limits: ClientLimits | undefined
+  #addressRates: RecentMap<RateLimit> | undefined
+  #userRates: RecentMap<RateLimit> | undefined
+  #flapping: FlappingClients | undefined
   /** Number of open network connections by address; tracked only if `addressConnectionsMax` is set. */
   readonly #addresses = new Map<string, number>()
   /** Connections by authenticated user and client id, if `userConnectionsMax` is set. A client id has several during a takeover. */
   readonly #users = new Map<string, Map<ClientId, Set<ClientIdentity>>>()
 
   constructor(clock: Clock, given: ClientLimits | undefined) {
+    this.#clock = clock
+    if (given !== undefined) this.set(given, [])
+  }
+
+  /** Replaces the limits. Rates and flapping bans start afresh. Open connections count towards the quotas, but stay open. */
+  set(given: ClientLimits, connections: Iterable<ClientIdentity>): void {
+    const clock = this.#clock
     this.#limits = given
-    if (given === undefined) return
     const rates = (perSecond: number): RecentMap<RateLimit> | undefined =>
       perSecond === 0
         ? undefined
         : new RecentMap(limits.recentClientsMin, () => new RateLimit(clock, perSecond, perSecond))
     this.#addressRates = rates(given.addressConnectsPerSecond)
     this.#userRates = rates(given.userConnectsPerSecond)
-    if (given.flappingBanMs > 0) this.#flapping = new FlappingClients(clock, given)
-    if (given.publishesPerSecond + given.publishBytesPerSecond > 0)
-      this.publishAllowances = new PublishAllowances(clock, given)
+    this.#flapping = given.flappingBanMs > 0 ? new FlappingClients(clock, given) : undefined
+    const isRateLimited = given.publishesPerSecond + given.publishBytesPerSecond > 0
+    this.publishAllowances = isRateLimited ? new PublishAllowances(clock, given) : undefined
+    this.#addresses.clear()
+    this.#users.clear()
+    for (const connection of connections) {
+      const { stream, username, clientId = '' } = connection
+      if (given.addressConnectionsMax > 0) this.open(stream, Infinity)
+      if (given.userConnectionsMax > 0 && username !== undefined)
+        this.#addToUser(username, clientId, connection, Infinity)
+    }
+  }
+
+  get refusesExcess(): boolean {
+    return this.#limits?.publishExcess === 'refuse'
   }
 
   /** Counts a new connection. Returns false, without counting it, if its address has reached the limit. */
-  open(from: Pick<ByteStream, 'remote' | 'isInProcess'>): boolean {
-    const max = this.#limits?.addressConnectionsMax ?? 0
+  open(
+    from: Pick<ByteStream, 'remote' | 'isInProcess'>,
+    max = this.#limits?.addressConnectionsMax ?? 0,
+  ): boolean {
     if (max === 0 || from.isInProcess === true) return true
     const address = addressOf(from.remote)
     const count = this.#addresses.get(address) ?? 0
@@ -93,8 +114,12 @@ export class ConnectLimits {
   }
 
   /** Returns false if the user has reached the limit. A takeover of the same client id is not counted twice. */
-  #addToUser(username: string, clientId: ClientId, connection: ClientIdentity): boolean {
-    const max = this.#limits?.userConnectionsMax ?? 0
+  #addToUser(
+    username: string,
+    clientId: ClientId,
+    connection: ClientIdentity,
+    max = this.#limits?.userConnectionsMax ?? 0,
+  ): boolean {
     if (max === 0) return true
     const ofUser = this.#users.get(username) ?? new Map<ClientId, Set<ClientIdentity>>()
     if (ofUser.size >= max && !ofUser.has(clientId)) return false

@@ -27,6 +27,7 @@ export interface PacketOutput {
   /** The client's `address:port`, for display. */
   readonly remote: string
   readonly username: string | undefined
+  readonly claimedUsername: string | undefined
   readonly isLimited: boolean
   readonly pendingRetained: SessionClient['pendingRetained']
   readonly version: ProtocolVersion
@@ -56,7 +57,7 @@ export class PublishSender implements SessionClient {
   readonly #output: PacketOutput
   readonly #services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>
   readonly inflightMax: number
-  readonly #topicAliasMax: number
+  readonly topicAliasMax: number
   /** The stream's pending bytes, sampled only on drain and while the connection's output is empty, because sampling per packet is expensive. */
   #pendingBytes = 0
   /** Whether the node may acknowledge. A true value is reused while output is pending; the connection checks again before it flushes. */
@@ -70,7 +71,7 @@ export class PublishSender implements SessionClient {
     services: Pick<MqttServices, 'timeline' | 'encoder' | 'ownership' | 'stats'>,
   ) {
     this.inflightMax = inflightMax
-    this.#topicAliasMax = topicAliasMax
+    this.topicAliasMax = topicAliasMax
     this.#output = output
     this.#services = services
   }
@@ -85,6 +86,10 @@ export class PublishSender implements SessionClient {
 
   get username(): string | undefined {
     return this.#output.username
+  }
+
+  get claimedUsername(): string | undefined {
+    return this.#output.claimedUsername
   }
 
   /** False: QoS 1 is sent before the journal commit, since MQTT allows the out-of-order duplicates that a crash causes [MQTT-4.6.0-6]. */
@@ -187,7 +192,7 @@ export class PublishSender implements SessionClient {
   #canSendAsIs({ start, end, isVersion5 }: PlainPacket, { subscriptionIdentifiers }: LocalMatch): boolean {
     const { version, packetBytesMax } = this.#output
     if (isVersion5 !== (version === 5) || end - start > packetBytesMax) return false
-    return this.#topicAliasMax === 0 && subscriptionIdentifiers.length === 0
+    return this.topicAliasMax === 0 && subscriptionIdentifiers.length === 0
   }
 
   takeOver(detail: string): void {
@@ -200,7 +205,7 @@ export class PublishSender implements SessionClient {
 
   /** True if the encoded packet can be shared between clients: it has no subscription identifiers, and the client accepts no aliases. */
   #isShareable(subscriptionIdentifiers: readonly number[]): boolean {
-    return this.#output.version < 5 || (subscriptionIdentifiers.length === 0 && this.#topicAliasMax === 0)
+    return this.#output.version < 5 || (subscriptionIdentifiers.length === 0 && this.topicAliasMax === 0)
   }
 
   #nowFor({ expiresAtMs }: Publication): number {
@@ -235,6 +240,6 @@ export class PublishSender implements SessionClient {
   /** Returns the next unused alias, or 0 when all are assigned. Aliases are never reassigned. */
   #nextAlias(): number {
     const given = this.#aliases?.size ?? 0
-    return given < this.#topicAliasMax ? given + 1 : 0
+    return given < this.topicAliasMax ? given + 1 : 0
   }
 }

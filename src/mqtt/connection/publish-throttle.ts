@@ -17,7 +17,7 @@ interface ThrottledConnection extends ClientIdentity {
   continueReading(): void
   readonly services: Pick<
     ConnectionServices,
-    'clock' | 'connectLimits' | 'events' | 'options' | 'overRateLimit' | 'stats'
+    'clock' | 'connectLimits' | 'events' | 'overRateLimit' | 'stats'
   >
 }
 
@@ -50,8 +50,7 @@ export class PublishThrottle {
     this.#connection = connection
     this.#messages = messages
     this.#bytes = bytes
-    const { publishExcess } = connection.services.options.limits ?? {}
-    this.#refusesExcess = publishExcess === 'refuse' && connection.version === 5
+    this.#refusesExcess = connection.services.connectLimits.refusesExcess && connection.version === 5
   }
 
   /** True if a takeover may publish the client's backlog at once. */

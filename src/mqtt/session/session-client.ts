@@ -9,6 +9,9 @@ export interface SessionClient {
   readonly remote: string
   /** The authenticated user, if any. */
   readonly username: string | undefined
+  /** The unverified user name from CONNECT, for display. */
+  readonly claimedUsername?: string | undefined
+  readonly topicAliasMax?: number
   /** True if the client has recently exceeded its publish rate limit. */
   readonly isLimited: boolean
   /** Maximum number of QoS ≥ 1 messages in flight. For a connection it is the lower of the client's and the node's limit. */

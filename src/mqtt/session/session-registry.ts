@@ -15,6 +15,8 @@ import { ClientConnection, type ClientServices } from '../connection/client-conn
 import { ConnectionWatch } from '../connection/connection-watch.ts'
 import { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { ConnectionServices, SessionsForConnections } from '../connection/connection-services.ts'
+import { PublishThrottle } from '../connection/publish-throttle.ts'
+import type { ClientLimits } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import { SessionEstablisher } from '../connection/session-establisher.ts'
 import { OrphanedMessages } from './orphaned-messages.ts'
@@ -279,6 +281,13 @@ export class SessionRegistry implements SessionPorts, SessionsForConnections {
   /** Skipped while stored sessions may be stale, because another node may deliver the same messages. */
   #redistributeDenied(session: Session): void {
     if (this.isServing && !this.departures.isVerifying) this.orphans.takeDenied(session)
+  }
+
+  /** Applies reloaded limits, also to connected clients. A paused client is resumed by the timer of its previous throttle. */
+  setLimits(limits: ClientLimits): void {
+    this.#services.connectLimits.set(limits, this.#connections)
+    for (const connection of this.#connections)
+      if (connection.state === 'connected') connection.throttle = PublishThrottle.of(connection)
   }
 
   /** Disconnects the matching clients on an operator's request. */

@@ -19,6 +19,7 @@ import { sources } from '../../mqtt/publish-origin.ts'
 import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 
 export interface MqttParts {
+  readonly clientEvents: ClientEventRelay
   readonly retainedPlacement: RetainedPlacement
   readonly bans: Bans
   readonly queues: BrokerQueues
@@ -123,6 +124,7 @@ export function assembleMqtt(
     links.declarationsChanged()
   })
   return {
+    clientEvents: events,
     ...{ retainedPlacement, retainedBatches, retainedSync },
     ...{ bans, queues, configuredQueues, connectors, links, history, mqtt },
   }

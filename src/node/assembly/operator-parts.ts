@@ -2,6 +2,7 @@
 import { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { BrokerControl } from '../operator/broker-control.ts'
+import { OperatorClients } from '../operator/operator-clients.ts'
 import { OperatorMessages } from '../operator/operator-messages.ts'
 import { RoutingInspector } from '../operator/routing-inspector.ts'
 import { TopicSampler } from '../operator/topic-sampler.ts'
@@ -27,11 +28,14 @@ export function assembleOperator(
   const { coordinator, timeline, forwarder, interest, localIndex, remoteIndex, sharedGroups } = parts
   const { sessions, retained, publications } = parts.mqtt
   return {
-    control: new BrokerControl({
-      ...{ ...ports, nodeId, cluster, coordinator, forwarder, interest, isServing },
-      clients: new ClientDirectory(sessions, timeline, options.mqtt),
-      drainTarget: (...offer) => parts.queues.drainTarget(...offer),
-    }),
+    control: new BrokerControl(
+      {
+        ...{ ...ports, nodeId, cluster, coordinator, forwarder, interest, isServing },
+        clients: new ClientDirectory(sessions, timeline, options.mqtt),
+        drainTarget: (...offer) => parts.queues.drainTarget(...offer),
+      },
+      new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),
+    ),
     inspector: new RoutingInspector({
       ...{ nodeId, localIndex, remoteIndex, sharedGroups, interest, retained, timeline, transport },
       topicLevelsMax: options.mqtt.topicLevelsMax,

@@ -25,6 +25,7 @@ import type {
   SessionPage,
   SessionQuery,
 } from '../../../core/ports/operator/node-control.ts'
+import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
 import type { ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
 import type { PeerTransport } from '../../../core/ports/peer-transport.ts'
 import type { Random } from '../../../core/ports/random.ts'
@@ -41,6 +42,7 @@ import {
 } from './offline-node-status.ts'
 import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
+import { describeWill } from './session-will.ts'
 import { SessionListings } from './session-listings.ts'
 
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
@@ -66,13 +68,15 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
 }
 
 export class BrokerControl implements NodeControl {
+  readonly clients: ClientControl
   readonly rebalancing: MemberRebalancing
   readonly #drain: Drain
   readonly #context: ControlContext
   readonly #keys: CoordinationKeys
   readonly #listings: SessionListings
 
-  constructor(context: ControlContext) {
+  constructor(context: ControlContext, clients: ClientControl) {
+    this.clients = clients
     this.#context = context
     this.#keys = new CoordinationKeys(context.cluster)
     this.#listings = new SessionListings(context.clients, context.random)
@@ -206,10 +210,19 @@ export class BrokerControl implements NodeControl {
 
   async session(clientId: ClientId): Promise<SessionDetails> {
     const owner = await this.#owner(clientId)
-    const { clients, journal } = this.#context
+    const { clients, journal, clock } = this.#context
     const local = clients.describe(clientId)
     const session = clients.find(clientId)
-    return { clientId, owner, local, contents: session && (await readSessionContents(session, journal)) }
+    const connection = clients.describeConnection(clientId, clock)
+    const will = session?.will && describeWill(session.will)
+    return {
+      clientId,
+      owner,
+      local,
+      connection,
+      will,
+      contents: session && (await readSessionContents(session, journal)),
+    }
   }
 
   drain(options: DrainOptions): DrainAnswer {

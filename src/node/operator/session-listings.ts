@@ -1,3 +1,5 @@
+import { networkOf, networksWith } from '../../../coordination/members/ban-targets.ts'
+import { addressOf } from '../../../core/address-of.ts'
 import { queueNameOf } from '../../../core/queue-names.ts'
 import type { ClientId } from '../../../core/ids.ts'
 import type { LocalSession, SessionPage, SessionQuery } from '../../../core/ports/operator/node-control.ts'
@@ -28,16 +30,29 @@ export class SessionListings {
     return page && pageOf(page)
   }
 
-  *#matching({ prefix, connected, limited }: SessionQuery): Generator<LocalSession | undefined> {
+  *#matching(query: SessionQuery): Generator<LocalSession | undefined> {
+    const { prefix, connected } = query
+    const matches = detailsMatcher(query)
     const sessions = this.#source.held()
     for (let next = sessions.next(); next.done !== true; next = sessions.next()) {
       const { clientId, isConnected } = next.value
       if (queueNameOf(clientId) !== undefined) continue // queues are listed by `grapevine queues`
       const isWanted = clientId.startsWith(prefix) && (connected ?? isConnected) === isConnected
       const session = isWanted ? this.#source.describe(clientId) : undefined
-      yield limited === true && session?.limited !== true ? undefined : session
+      yield session !== undefined && matches(session) ? session : undefined
     }
   }
+}
+
+function detailsMatcher({ limited, user, address }: SessionQuery): (session: LocalSession) => boolean {
+  const network = networkOf({ by: 'address', value: address ?? '' })
+  const networks = new Map(network && [[address, network]])
+  const isAtAddress = (remote: string): boolean =>
+    addressOf(remote) === address || networksWith({ remote }, networks).length > 0
+  return session =>
+    (limited !== true || session.limited) &&
+    (user === undefined || session.username === user) &&
+    (address === undefined || (session.remote !== undefined && isAtAddress(session.remote)))
 }
 
 function pageOf({ items, next }: Page<LocalSession>): SessionPage {

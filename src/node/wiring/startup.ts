@@ -1,4 +1,5 @@
 import type { AccessHooks } from '../../auth/access-hooks.ts'
+import type { ConfigOrigin } from '../../config/config-reload.ts'
 import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
@@ -25,6 +26,8 @@ export interface NodeComponents {
   readonly access?: AccessHooks
   /** Lets cluster nodes on this machine that have the same `SiblingOptions` connect over Unix sockets. */
   readonly siblings?: SiblingOptions
+  /** Set by the CLI: the configuration that a reload reads again. */
+  readonly configOrigin?: ConfigOrigin | undefined
   /** Set when this process is one of a node's workers. */
   readonly worker?: WorkerParts
   /** Set by the CLI: the command line that runs a promoted replica in a child process. Without it, promotion is in-process. */

@@ -12,7 +12,7 @@ interface ReloadArguments extends AdminArguments {
 export const reloadCommand: CommandModule<object, ReloadArguments> = {
   command: 'reload',
   describe:
-    'Reload the users, ACLs and certificates of a node; only clients that lose access are disconnected',
+    'Reload the limits, log level, users, ACLs and certificates of a node; only clients that lose access are disconnected',
   builder: yargs =>
     addAdminOptions(yargs).option('all', {
       type: 'boolean',
@@ -25,11 +25,18 @@ export const reloadCommand: CommandModule<object, ReloadArguments> = {
     const done = answers.flatMap(answer => (answer.status === 'fulfilled' ? [answer.value] : []))
     if (argv.json) console.log(JSON.stringify(argv.all ? done : done[0], null, 2))
     else {
-      for (const { nodeId, disconnected } of done)
+      for (const { nodeId, disconnected, applied = [], needsRestart = [] } of done) {
         console.log(
           `${nodeId} reloaded its users, ACLs and certificates; ${counted(disconnected, 'client')} lost access and ${disconnected === 1 ? 'was' : 'were'} disconnected`,
         )
-      if (done.length > 0) say('the configuration file is not reloaded; changes to it need a restart')
+        if (applied.length > 0) console.log(`${nodeId} applied ${applied.join(', ')}`)
+        if (needsRestart.length > 0) console.log(`${nodeId} needs a restart for ${needsRestart.join(', ')}`)
+      }
+      const without = done.filter(({ applied }) => applied === undefined).map(({ nodeId }) => nodeId)
+      if (without.length > 0)
+        say(
+          `the configuration file is not reloaded on ${without.join(', ')}: there is none, or the node runs an older version`,
+        )
     }
     for (const worker of done.flatMap(({ silent = [] }) => silent)) {
       say(`${worker} did not confirm the reload; check its log, and run the command again`)

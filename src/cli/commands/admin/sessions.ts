@@ -1,35 +1,37 @@
 import type { CommandModule } from 'yargs'
-import type {
-  LocalSessionView,
-  SessionDetailsView,
-  SessionPageView,
-} from '../../../admin/routes/control-schemas.ts'
+import type { SessionDetailsView, SessionPageView } from '../../../admin/routes/control-schemas.ts'
 import { errorMessage, GrapevineError } from '../../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
-import { clientOf, fetchSession, fetchSessions } from '../../admin/admin-requests.ts'
+import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { clientOf, fetchSession } from '../../admin/admin-requests.ts'
+import { fetchListing, LISTING_OPTIONS, withQuery, type ListingArguments } from '../../admin/listing.ts'
+import type { RemovedView } from '../../../admin/routes/client-routes.ts'
 import { UsageError } from '../../errors.ts'
-import { renderSession, renderSessions } from '../../views/sessions-view.ts'
+import { renderRemoval, renderSession, renderSessions } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 
-interface SessionsArguments extends AdminArguments {
+interface SessionsArguments extends AdminArguments, ListingArguments {
   readonly id?: string | undefined
   readonly prefix?: string | undefined
   readonly connected: boolean
   readonly disconnected: boolean
   readonly limited: boolean
-  readonly limit: string
-  readonly next?: string | undefined
+  readonly user?: string | undefined
+  readonly address?: string | undefined
+  readonly all: boolean
+  readonly delete: boolean
+  readonly unsubscribe?: string | undefined
+  readonly 'dry-run': boolean
 }
 
-const LIMIT_MAX = 1_000_000
-const PAGE_MAX = 1000
+const LISTING_FLAGS = ['prefix', 'connected', 'disconnected', 'limited', 'user', 'address', 'all'] as const
+const REMOVAL_TIMEOUT_MS = 15_000
 
 export const sessionsCommand: CommandModule<object, SessionsArguments> = {
   command: 'sessions [id]',
-  describe: 'List the sessions of a node, or show the subscriptions and messages of one session on any node',
+  describe: 'List sessions, or show, delete or unsubscribe one session on any node',
   builder: yargs =>
     addAdminOptions(yargs)
       .positional('id', { type: 'string', describe: 'a client id; put it after -- if it begins with a dash' })
@@ -41,12 +43,36 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
         default: false,
         describe: 'only clients that exceed a publish rate limit',
       })
-      .option('limit', { ...TEXT, default: '100', describe: 'maximum number of sessions' })
-      .option('next', { ...TEXT, describe: 'cursor of the next page, as printed by the previous one' }),
+      .option('user', { ...TEXT, describe: 'only the sessions of this user, on all nodes' })
+      .option('address', {
+        ...TEXT,
+        describe: 'only clients connected from this IP address or network, on all nodes',
+      })
+      .option('all', { type: 'boolean', default: false, describe: 'list the sessions of all nodes' })
+      .options(LISTING_OPTIONS)
+      .option('delete', {
+        type: 'boolean',
+        default: false,
+        describe: 'disconnect the client, and discard its subscriptions and messages',
+      })
+      .option('unsubscribe', {
+        ...TEXT,
+        describe: 'remove the subscription with this filter; the client is not told',
+      })
+      .option('dry-run', {
+        type: 'boolean',
+        default: false,
+        describe: 'show what --delete or --unsubscribe would remove',
+      }),
   handler: async argv => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.
     const id = argv.id ?? argv._[1]
+    if (argv.delete || argv.unsubscribe !== undefined) {
+      printResult(argv, await remove(client, id, argv), view => renderRemoval(view, argv.unsubscribe))
+      return
+    }
+    if (argv['dry-run']) throw new UsageError('--dry-run needs --delete or --unsubscribe')
     if (id !== undefined) {
       const { details, remark } = await lookUp(client, String(id))
       printResult(argv, details, () => renderSession(details, remark, Date.now()))
@@ -58,30 +84,47 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
       )
     }
     const page = await list(client, argv)
-    printResult(argv, page, renderSessions)
+    printResult(argv, page, (view, nowMs) => renderSessions(view, nowMs, isClusterWide(argv)))
   },
 }
 
-/** Fetches pages until `--limit` sessions are collected or none are left. */
-async function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPageView> {
-  const limit = wholeNumber('limit', argv.limit, 1, LIMIT_MAX)
+function isClusterWide({ all, user, address }: SessionsArguments): boolean {
+  return all || user !== undefined || address !== undefined
+}
+
+function list(client: AdminClient, argv: SessionsArguments): Promise<SessionPageView> {
+  const { prefix, user, address } = argv
   const connected = argv.connected ? true : argv.disconnected ? false : undefined
-  const limited = argv.limited || undefined
-  const sessions: LocalSessionView[] = []
-  let { next } = argv
-  for (;;) {
-    const pageLimit = Math.min(PAGE_MAX, limit - sessions.length)
-    const page = await fetchSessions(client, {
-      prefix: argv.prefix,
-      connected,
-      limited,
-      limit: pageLimit,
-      next,
-    })
-    sessions.push(...page.sessions)
-    if (page.next === null || sessions.length >= limit) return { ...page, sessions }
-    next = page.next
+  // Flags that are not set are left out, because older nodes refuse parameters that they do not know.
+  const query = {
+    prefix,
+    user,
+    address,
+    connected,
+    limited: argv.limited || undefined,
+    all: isClusterWide(argv) || undefined,
   }
+  return fetchListing<SessionPageView>(client, { path: '/api/v1/sessions', field: 'sessions', query }, argv)
+}
+
+function remove(
+  client: AdminClient,
+  clientId: string | number | undefined,
+  argv: SessionsArguments,
+): Promise<RemovedView> {
+  const { unsubscribe: filter, 'dry-run': dryRun } = argv
+  if (argv.delete && filter !== undefined)
+    throw new UsageError('--delete and --unsubscribe are mutually exclusive')
+  if (clientId === undefined || LISTING_FLAGS.some(flag => Boolean(argv[flag])))
+    throw new UsageError(
+      '--delete and --unsubscribe take one client id and no listing options; example: grapevine sessions sensor-7 --delete',
+    )
+  const path = withQuery(argv.delete ? '/api/v1/session' : '/api/v1/session/subscriptions', {
+    clientId,
+    filter,
+    dryRun,
+  })
+  return client.ask({ path, method: 'DELETE', mark: 'dryRun', timeoutMs: REMOVAL_TIMEOUT_MS })
 }
 
 /**

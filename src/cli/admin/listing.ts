@@ -1,0 +1,78 @@
+/** The parts that commands with paginated listings share. */
+import { TEXT } from '../common-options.ts'
+import { withProgress } from '../waiting.ts'
+import type { AdminClient } from './admin-client.ts'
+import { wholeNumber } from './admin-options.ts'
+
+const LIMIT_MAX = 1_000_000
+const PAGE_MAX = 1000
+
+export const LISTING_OPTIONS = {
+  limit: { ...TEXT, describe: 'number of rows after which the listing stops; 100 by default' },
+  next: { ...TEXT, describe: 'cursor of the next page, as printed by the previous one' },
+} as const
+
+export interface ListingArguments {
+  readonly limit?: string | undefined
+  readonly next?: string | undefined
+}
+
+interface Page {
+  readonly next: string | null
+  readonly silent?: string[] | undefined
+  readonly outdated?: string[] | undefined
+}
+
+type Query = Readonly<Record<string, string | number | boolean | undefined>>
+
+/** Appends the defined values of `query` to `path`. */
+export function withQuery(path: string, query: Query): string {
+  const parameters = new URLSearchParams()
+  for (const [name, value] of Object.entries(query))
+    if (value !== undefined) parameters.set(name, String(value))
+  return `${path}?${parameters}`
+}
+
+/** Fetches pages until `field` has `--limit` items or none are left, and returns them as one page. */
+export function fetchListing<View extends Page>(
+  client: AdminClient,
+  {
+    path,
+    field,
+    query,
+  }: { readonly path: string; readonly field: keyof View & string; readonly query: Query },
+  argv: ListingArguments,
+): Promise<View> {
+  const wanted = wholeNumber('limit', argv.limit ?? '100', 1, LIMIT_MAX)
+  const limit = Math.min(PAGE_MAX, wanted)
+  const items: unknown[] = []
+  const fetchAll = async (): Promise<View> => {
+    let silent: string[] = []
+    let outdated: string[] | undefined
+    for (let { next } = argv; ;) {
+      const page = await client.ask<View>({ path: withQuery(path, { ...query, limit, next }), mark: field })
+      items.push(...(page[field] as unknown[]))
+      silent = [...new Set([...silent, ...(page.silent ?? [])])]
+      outdated ??= page.outdated
+      if (page.next === null || items.length >= wanted)
+        return {
+          ...page,
+          [field]: items,
+          outdated,
+          ...(silent.length > 0 && { silent, unresponsive: silent }),
+        }
+      next = page.next
+    }
+  }
+  return withProgress(() => `the listing: ${items.length} found so far`, fetchAll())
+}
+
+/** Returns the lines that follow a listing which has more pages or lacks some nodes. */
+export function listingNotes({ next, silent = [], outdated = [] }: Page): string[] {
+  return [
+    next !== null && `there are more: --limit N shows more per page, --next ${next} shows the next page`,
+    silent.length > 0 &&
+      `the list is incomplete: ${silent.join(', ')} did not respond; run the command again`,
+    outdated.length > 0 && `the list is incomplete: ${outdated.join(', ')} must be upgraded for this listing`,
+  ].flatMap(note => (note === false ? [] : ['', note]))
+}

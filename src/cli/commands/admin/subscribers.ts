@@ -1,0 +1,44 @@
+import type { CommandModule } from 'yargs'
+import type { SubscribersView } from '../../../admin/routes/client-routes.ts'
+import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { fetchListing, LISTING_OPTIONS, listingNotes, type ListingArguments } from '../../admin/listing.ts'
+import { printResult } from '../../print-result.ts'
+import { printableName, table } from '../../views/table.ts'
+
+interface SubscribersArguments extends AdminArguments, ListingArguments {
+  readonly topic: string
+}
+
+export const subscribersCommand: CommandModule<object, SubscribersArguments> = {
+  command: 'subscribers <topic>',
+  describe: 'List the clients on all nodes whose subscriptions match a topic',
+  builder: yargs =>
+    addAdminOptions(yargs)
+      .positional('topic', {
+        type: 'string',
+        demandOption: true,
+        describe: 'a topic name, without wildcards',
+      })
+      .options(LISTING_OPTIONS),
+  handler: async argv => {
+    const listing = {
+      path: '/api/v1/subscribers',
+      field: 'subscribers',
+      query: { topic: argv.topic },
+    } as const
+    printResult(argv, await fetchListing<SubscribersView>(adminClient(argv), listing, argv), render)
+  },
+}
+
+function render(view: SubscribersView): string {
+  const rows = view.subscribers.map(({ clientId, nodeId = '', filter, qos, connected, denied }) => [
+    printableName(clientId),
+    nodeId,
+    printableName(filter),
+    String(qos),
+    (connected ? 'connected' : 'offline') + (denied ? ', denied by the ACL' : ''),
+  ])
+  const lines =
+    rows.length === 0 ? ['no subscribers'] : table([['CLIENT ID', 'NODE', 'FILTER', 'QOS', 'STATE'], ...rows])
+  return [...lines, ...listingNotes(view)].join('\n')
+}

@@ -1,0 +1,70 @@
+/** Reads the configuration of a running node again, and tells the keys that can change at once from those that need a restart. */
+import { stat } from 'node:fs/promises'
+import { configKeys, valueAt } from './config-keys.ts'
+import { loadConfig, type ConfigSources } from './load-config.ts'
+import type { NodeConfig } from './schema.ts'
+
+/** The sources of a node's configuration, and the values that they gave at its start. It can be sent to a worker. */
+export interface ConfigOrigin {
+  readonly sources: ConfigSources
+  readonly config: NodeConfig
+}
+
+/** Changed keys: `applied` since the last reload, and `needsRestart` since the start. */
+export interface ConfigChanges {
+  readonly applied: string[]
+  readonly needsRestart: string[]
+}
+
+interface ReloadTarget {
+  setLimits(limits: NodeConfig['limits']): void
+  setLogLevel(level: NodeConfig['log']['level']): void
+}
+
+export function isReloadable(path: string): boolean {
+  return path.startsWith('limits.') || path === 'log.level'
+}
+
+/** Returns undefined unless there is a file that can be read twice. A pipe would be empty the second time, and reset every key. */
+export async function originOf(
+  sources: ConfigSources,
+  config: NodeConfig,
+): Promise<ConfigOrigin | undefined> {
+  const { file, env } = sources
+  if (file === undefined || /^\/(dev\/(stdin|fd\/)|proc\/)/.test(file) || !(await stat(file)).isFile())
+    return undefined
+  return { sources: { ...sources, env: { ...env } }, config }
+}
+
+export class ConfigReload {
+  readonly #origin: ConfigOrigin
+  readonly #target: ReloadTarget
+  #last: NodeConfig
+
+  constructor(origin: ConfigOrigin, target: ReloadTarget) {
+    this.#origin = origin
+    this.#target = target
+    this.#last = origin.config
+  }
+
+  /** Reads the configuration, and returns a function that puts it into effect. Throws like `loadConfig`. */
+  async reload(): Promise<() => ConfigChanges> {
+    const { config } = await loadConfig(this.#origin.sources)
+    return () => {
+      const applied = changedKeys(this.#last, config).filter(isReloadable)
+      this.#last = config
+      if (applied.some(path => path.startsWith('limits.'))) this.#target.setLimits(config.limits)
+      if (applied.includes('log.level')) this.#target.setLogLevel(config.log.level)
+      return {
+        applied,
+        needsRestart: changedKeys(this.#origin.config, config).filter(path => !isReloadable(path)),
+      }
+    }
+  }
+}
+
+function changedKeys(before: NodeConfig, after: NodeConfig): string[] {
+  return configKeys()
+    .map(({ path }) => path)
+    .filter(path => JSON.stringify(valueAt(before, path)) !== JSON.stringify(valueAt(after, path)))
+}

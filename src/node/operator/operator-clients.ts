@@ -1,0 +1,110 @@
+import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { decodeOwnership } from '../../../coordination/records/session-record.ts'
+import type { NodeId } from '../../../core/ids.ts'
+import { isInProcessId } from '../../../core/in-process.ts'
+import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
+import type {
+  ClientControl,
+  RemovalCounts,
+  SessionRemoval,
+  SubscriberPage,
+  TopicSubscriber,
+} from '../../../core/ports/operator/client-control.ts'
+import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
+import type { Random } from '../../../core/ports/random.ts'
+import { isQueueFilter, queueNameOf, withoutOption } from '../../../core/queue-names.ts'
+import { levelsMatch } from '../../../core/topic.ts'
+import type { Session } from '../../mqtt/session/session.ts'
+import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
+import { Listings } from './listings.ts'
+
+interface OperatorClientsContext {
+  readonly nodeId: NodeId
+  readonly cluster: string
+  readonly random: Random
+  readonly coordinationStore: CoordinationStore
+  readonly sessions: SessionRegistry
+  readonly events: { record(event: ClientEvent): void }
+}
+
+/** Lists the subscribers of a topic, and removes sessions and subscriptions for an operator. */
+export class OperatorClients implements ClientControl {
+  readonly #context: OperatorClientsContext
+  readonly #listings: Listings<TopicSubscriber>
+
+  constructor(context: OperatorClientsContext) {
+    this.#context = context
+    this.#listings = new Listings(context.random)
+  }
+
+  subscribers(topic: string, limit: number): SubscriberPage {
+    return this.#listings.first(this.#matching(topic), limit)
+  }
+
+  moreSubscribers(next: string): SubscriberPage | undefined {
+    return this.#listings.more(next)
+  }
+
+  async remove({ clientId, filter, dryRun }: SessionRemoval): ReturnType<ClientControl['remove']> {
+    const { nodeId, cluster, coordinationStore, sessions } = this.#context
+    const { held, establisher, commits } = sessions
+    if (queueNameOf(clientId) !== undefined || isInProcessId(clientId)) return 'internal'
+    const { entry } = await coordinationStore.get(new CoordinationKeys(cluster).session(clientId))
+    const owner = (entry && decodeOwnership(entry))?.node ?? nodeId
+    if (owner !== nodeId) return { owner }
+    // A session that was restored from disk must be claimed before this incarnation changes it.
+    if (!dryRun && held.mayExpire && held.isUnclaimed(clientId))
+      await establisher.claimUnattended(clientId, held.expiryOf(clientId) ?? 0)
+    const session = held.get(clientId)
+    if (!held.mayExpire || sessions.arrivals.isStaged(clientId)) return 'unavailable'
+    if (session === undefined) return 'no-session'
+    if (session.departure !== undefined || !(dryRun || session.isClaimed)) return 'unavailable'
+    const counts =
+      filter === undefined ? this.#delete(session, dryRun) : this.#unsubscribe(session, filter, dryRun)
+    if (counts === undefined) return 'no-subscription'
+    if (!dryRun) await new Promise<void>(resolve => commits.whenCommitted(resolve))
+    return counts
+  }
+
+  #delete(session: Session, dryRun: boolean): RemovalCounts {
+    const { sessions } = this.#context
+    const { clientId, isConnected: connected } = session
+    const counts = { connected, subscriptions: session.subscriptions.size, queued: session.queuedCount }
+    if (dryRun) return counts
+    if (connected) sessions.disconnectMatching(client => client.clientId === clientId)
+    sessions.held.cancelConnect(clientId)
+    // A session without an expiry interval has ended with its connection.
+    if (sessions.held.get(clientId) === session) sessions.held.endOwned(session, 'deleted')
+    return counts
+  }
+
+  #unsubscribe(session: Session, filter: string, dryRun: boolean): RemovalCounts | undefined {
+    const { clientId, isConnected: connected } = session
+    const stored = Array.from(session.subscriptions, ([text]) => text).find(
+      text => text === filter || (isQueueFilter(text) && withoutOption(text) === filter),
+    )
+    if (stored === undefined) return undefined
+    if (!dryRun) {
+      session.subscriptions.remove(stored)
+      session.client?.pendingRetained?.unsubscribed(stored)
+      if (!connected) session.subscriptions.pack()
+      this.#context.events.record({ kind: 'unsubscribed', clientId, filter, qos: undefined })
+    }
+    return { connected, subscriptions: 1, queued: 0 }
+  }
+
+  /** Scans the sessions in steps. The routing index would return all matches at once, and a topic may have millions. */
+  *#matching(topic: string): Generator<TopicSubscriber | undefined> {
+    const levels = topic.split('/')
+    for (const session of this.#context.sessions.sessions.values()) {
+      yield undefined
+      const { clientId, isConnected: connected } = session
+      if (queueNameOf(clientId) !== undefined || session.departure?.isGiven === true) continue
+      // A copy, because the subscriptions may be packed or unpacked between two pages.
+      for (const [text, { filter, qos }] of [...session.subscriptions])
+        yield levelsMatch(filter.split('/'), levels)
+          ? { clientId, filter: text, qos, connected, denied: !session.rights.mayRead(topic) }
+          : undefined
+    }
+  }
+}

@@ -1,0 +1,39 @@
+export const LOG_LEVELS = ['debug', 'info', 'warn', 'error'] as const
+export const LOG_LEVEL_SECONDS_MAX = 7 * 86_400
+
+export type LogLevelName = (typeof LOG_LEVELS)[number]
+
+/** The level that a logger shares with its children. It can change while the node runs. */
+export class LogLevel {
+  current: LogLevelName
+  /** End of a temporary level, in wall clock ms. */
+  untilMs: number | undefined
+  /** False if `log.level` hides the audit log. `set` has no effect on it, so that an admin request cannot switch off its own record. */
+  isAudited = false
+  #permanent: LogLevelName
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(level: LogLevelName) {
+    this.current = this.#permanent = level
+    this.configure(level)
+  }
+
+  /** Applies `log.level`. */
+  configure(level: LogLevelName): void {
+    this.set(level)
+    this.isAudited = this.includes('info')
+  }
+
+  /** With `seconds`, the last level that was set without a duration returns after that time. */
+  set(level: LogLevelName, seconds?: number): void {
+    clearTimeout(this.#timer)
+    this.current = level
+    this.untilMs = seconds === undefined ? undefined : Date.now() + seconds * 1000
+    if (seconds === undefined) this.#permanent = level
+    else this.#timer = setTimeout(() => this.set(this.#permanent), seconds * 1000).unref()
+  }
+
+  includes(level: LogLevelName): boolean {
+    return LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(this.current)
+  }
+}
