@@ -41,6 +41,7 @@ export function startHelper<Api extends Functions>(
       const responded = new Promise<Response>(resolve => child.once('message', resolve))
       child.send({ name, args })
       const response = await Promise.race([responded, ended])
+      scope.signal.throwIfAborted()
       if ('fault' in response) throw new RunFailure(response.fault)
       return response.result as never
     },

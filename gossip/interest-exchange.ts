@@ -49,7 +49,7 @@ export interface InterestExchangeComponents {
   readonly registration?: () => number | undefined
   /** The filters of this node's clients. */
   readonly local: Pick<LocalIndex, 'filters'>
-  readonly remote: RemoteIndex
+  readonly remote: Pick<RemoteIndex, 'node' | 'clear'>
   readonly clock: Clock
   readonly logger: Logger
 }

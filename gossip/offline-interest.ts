@@ -32,7 +32,7 @@ const TRANSFER_TIMEOUT_MS = 5_000
 const FRAMES_PER_TURN = 4
 
 export interface OfflineInterestComponents {
-  readonly index: RemoteIndex
+  readonly index: Pick<RemoteIndex, 'node' | 'clear'>
   readonly hasher: TopicHasher
   readonly transport: PeerTransport
   readonly sender: RepairSender

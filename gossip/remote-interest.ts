@@ -34,7 +34,7 @@ const PULL_TIMEOUT_MS = 5_000
 const REPAIR_BACKOFF_DIGESTS_MAX = 64
 
 export interface RemoteInterestComponents {
-  readonly index: RemoteIndex
+  readonly index: Pick<RemoteIndex, 'node' | 'clear'>
   readonly hasher: TopicHasher
   readonly clock: Clock
   readonly logger: Logger

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { AcknowledgementCounter } from './acknowledgement-counter.ts'
 import { connectMany } from './connect-many.ts'
 import { SequenceLedger } from './delivery-ledger.ts'
@@ -117,7 +118,7 @@ class Backlog {
     this.#lastAt = performance.now()
     while (this.#ledger.delivered < awaited && performance.now() - this.#lastAt < lossTimeoutMs) {
       if (this.#fault !== undefined) throw this.#fault
-      await nextCheck(5)
+      await sleep(5)
     }
   }
 
@@ -151,8 +152,4 @@ class Backlog {
     }
     await connection.close(disconnectPacket)
   }
-}
-
-async function nextCheck(ms: number): Promise<void> {
-  await new Promise(resolve => setTimeout(resolve, ms))
 }

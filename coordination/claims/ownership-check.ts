@@ -6,15 +6,16 @@
  */
 import { GrapevineError } from '../../core/errors.ts'
 import type { ClientId } from '../../core/ids.ts'
+import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { SessionHolder } from '../../core/ports/session-ownership.ts'
 import { pause } from '../../core/backoff.ts'
+import type { CoordinationKeys, IncarnationRef } from '../records/keys.ts'
 import type { ClusterEpoch } from '../store/cluster-epoch.ts'
 import type { Presence } from '../members/presence.ts'
 import type { PeerLeases } from '../peer-leases/peer-leases.ts'
 import type { Registration } from '../members/registration.ts'
 import type { OwnedSessions } from './owned-sessions.ts'
 import type { SessionClaims } from './session-claims.ts'
-import { findTakenSessions } from './session-lost.ts'
 import { readBack, type OwnedSession, type ReadBack } from './session-readback.ts'
 import type { StoredOwnership } from '../records/session-record.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -157,4 +158,23 @@ export class OwnershipCheck {
     epoch.noteClaimed(current)
     presence.describe({ claimedEpoch: current })
   }
+}
+
+/**
+ * Returns the sessions in `owned` that other nodes took, or the leader ended, while `owner` was unregistered. Both write a
+ * `lost/` key; a session is lost if that key is newer than its token. Rejects with COORDINATION_UNAVAILABLE.
+ */
+async function findTakenSessions(
+  store: CoordinationStore,
+  keys: CoordinationKeys,
+  owner: IncarnationRef,
+  owned: readonly OwnedSession[],
+): Promise<ClientId[]> {
+  const prefix = keys.lostOf(owner.nodeId, owner.incarnation)
+  const { entries } = await store.range(prefix)
+  if (entries.length === 0) return []
+  const takenAt = new Map(entries.map(({ key, modRevision }) => [key.slice(prefix.length), modRevision]))
+  const isTaken = ({ clientId, token }: OwnedSession): boolean =>
+    (takenAt.get(clientId) ?? 0) > token.revision
+  return owned.filter(isTaken).map(({ clientId }) => clientId)
 }

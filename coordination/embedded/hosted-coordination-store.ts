@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { connect } from 'node:net'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
@@ -43,13 +44,7 @@ export class HostedCoordinationStore implements CoordinationStore {
   static async connect(path: string, options: HostedStoreOptions): Promise<HostedCoordinationStore> {
     const store = new HostedCoordinationStore(options)
     const socket = connect(path)
-    await new Promise<void>((resolve, reject) => {
-      socket.once('error', reject)
-      socket.once('connect', () => {
-        socket.off('error', reject)
-        resolve()
-      })
-    })
+    await once(socket, 'connect')
     store.#channel = new MessageChannel(
       socket,
       answer => store.#onAnswer(answer),

@@ -6,7 +6,7 @@
  */
 import type { ClientId, NodeId } from '../../core/ids.ts'
 import { peerFeatures, type PeerTransport } from '../../core/ports/peer-transport.ts'
-import { decodePublisher, encodePublisher } from '../wire/publisher-codec.ts'
+import { decodePublisher, encodePublisher } from '../wire/forward-codec.ts'
 
 export class PublisherNames {
   readonly #transport: Pick<PeerTransport, 'send'>

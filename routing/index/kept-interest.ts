@@ -6,9 +6,9 @@
  * latest `keep` call is in the index, because `clear` ignores those nodes.
  */
 import type { NodeId } from '../../core/ids.ts'
-import type { RemoteGroup, RemoteIndex, RemoteNodeInterest } from '../../core/ports/routing.ts'
+import type { RemoteIndex, RemoteNodeInterest } from '../../core/ports/routing.ts'
 
-export class KeptInterest implements RemoteIndex {
+export class KeptInterest implements Pick<RemoteIndex, 'node' | 'clear'> {
   readonly #index: RemoteIndex
   #kept: ReadonlySet<NodeId> = new Set()
 
@@ -35,21 +35,5 @@ export class KeptInterest implements RemoteIndex {
 
   clear(nodeId: NodeId): void {
     if (!this.#kept.has(nodeId)) this.#index.clear(nodeId)
-  }
-
-  match(topic: string): readonly NodeId[] {
-    return this.#index.match(topic)
-  }
-
-  get unknownNodes(): readonly string[] {
-    return this.#index.unknownNodes
-  }
-
-  matchParts(topic: string): readonly RemoteGroup[] {
-    return this.#index.matchParts(topic)
-  }
-
-  matchShared(topic: string): readonly RemoteGroup[] | undefined {
-    return this.#index.matchShared(topic)
   }
 }

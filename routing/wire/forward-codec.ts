@@ -313,7 +313,7 @@ function readText(frame: Uint8Array, at: number): string | undefined {
   return end <= frame.length ? decodeText(frame.subarray(at + 2, end)) : undefined
 }
 
-export function decodeText(bytes: Uint8Array): string | undefined {
+function decodeText(bytes: Uint8Array): string | undefined {
   try {
     return decoder.decode(bytes)
   } catch {
@@ -415,4 +415,16 @@ function writeUint64(bytes: Uint8Array, at: number, value: number): void {
 
 function readUint64(bytes: Uint8Array, at: number): number {
   return readUint32(bytes, at) * TWO_32 + readUint32(bytes, at + 4)
+}
+
+export function encodePublisher(clientId: string): Uint8Array {
+  const frame = Buffer.allocUnsafe(1 + Buffer.byteLength(clientId))
+  frame[0] = frameKind.publisher
+  frame.write(clientId, 1)
+  return frame
+}
+
+/** Returns undefined if the client id is not UTF-8, or exceeds 65,535 bytes, the limit in MQTT and in stored records. */
+export function decodePublisher(frame: Uint8Array): string | undefined {
+  return frame.length - 1 > 0xffff ? undefined : decodeText(frame.subarray(1))
 }

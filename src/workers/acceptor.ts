@@ -2,6 +2,7 @@
  * Accepts client connections in the primary process of a node with workers. Reads until it can choose a worker, then
  * hands over the socket with the bytes read. It validates nothing: invalid or silent connections also go to a worker if they stay open.
  */
+import { once } from 'node:events'
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
@@ -49,13 +50,8 @@ export class Acceptor {
   ): Promise<Acceptor> {
     const acceptor = new Acceptor(options, ports, onArrival)
     const { host, port } = options
-    await new Promise<void>((resolve, reject) => {
-      acceptor.#server.once('error', reject)
-      acceptor.#server.listen({ host, port, backlog: limits.listenBacklog }, () => {
-        acceptor.#server.off('error', reject).on('error', () => undefined)
-        resolve()
-      })
-    })
+    await once(acceptor.#server.listen({ host, port, backlog: limits.listenBacklog }), 'listening')
+    acceptor.#server.on('error', () => undefined)
     return acceptor
   }
 

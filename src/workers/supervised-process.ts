@@ -1,5 +1,9 @@
 import type { Clock, Timer } from '../../core/ports/clock.ts'
-import { RestartBackoff } from './restart-backoff.ts'
+
+const DELAY_MS_MIN = 500
+const DELAY_MS_MAX = 10_000
+/** A process that ran this long counts as healthy, which resets the backoff. */
+const HEALTHY_MS = 10_000
 
 /** The supervisor's view of a process, backed by `node:child_process` or a test double. */
 export interface ProcessHandle {
@@ -23,7 +27,7 @@ export class SupervisedProcess {
   readonly #clock: Clock
   readonly #start: () => ProcessHandle
   readonly #events: SupervisorEvents
-  readonly #backoff = new RestartBackoff()
+  #nextDelayMs = DELAY_MS_MIN
   #current: ProcessHandle | undefined
   #restart: Timer | undefined
   #isStopping = false
@@ -45,7 +49,8 @@ export class SupervisedProcess {
         this.#onExited()
         return
       }
-      const delayMs = this.#backoff.next(this.#clock.now() - startedAt)
+      const delayMs = this.#clock.now() - startedAt >= HEALTHY_MS ? DELAY_MS_MIN : this.#nextDelayMs
+      this.#nextDelayMs = Math.min(DELAY_MS_MAX, delayMs * 2)
       this.#restart = this.#clock.schedule(delayMs, () => this.run())
       this.#events.onDied(how, handle.pid, delayMs)
     })

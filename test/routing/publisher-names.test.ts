@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { generate } from 'mqtt-packet'
-import { frameKind } from '../../routing/wire/forward-codec.ts'
-import { encodePublisher } from '../../routing/wire/publisher-codec.ts'
+import { frameKind, encodePublisher } from '../../routing/wire/forward-codec.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
 import { ownFeatures, peerFeatures } from '../../core/ports/peer-transport.ts'
 import type { Publication } from '../../core/publication.ts'

@@ -95,10 +95,6 @@ export class PoisonIsolation {
     this.#requeue = requeue
   }
 
-  get suspectCount(): number {
-    return this.#suspects.length
-  }
-
   /** The number of ordinary messages that may be in flight. */
   get allowance(): number {
     if (this.#stalledSinceMs === undefined || this.#suspects.length === 0) return Infinity
