@@ -21,6 +21,8 @@ export class CoordinationKeys {
   /** Prefix of the wills a leader is publishing. */
   readonly firings: string
   readonly sessions: string
+  /** The message rules; see `rule-record.ts`. */
+  readonly rules: string
   /** The subscription mode and any switch in progress; see `mode-record.ts`. */
   readonly mode: string
   /** Prefix of the nodes' acknowledgements of mode switch phases. It starts with `mode`, so one watch covers both. */
@@ -55,6 +57,7 @@ export class CoordinationKeys {
     this.deathRecords = `${this.#root}dead/`
     this.firings = `${this.#root}firing/`
     this.sessions = `${this.#root}sessions/`
+    this.rules = `${this.#root}settings/rules`
     this.mode = `${this.#root}settings/mode`
     this.modeAcks = `${this.mode}-acks/`
     this.generation = `${this.#root}settings/generation`

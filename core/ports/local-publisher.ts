@@ -5,6 +5,8 @@ export interface Refusal {
   /** An MQTT 5 reason code. */
   readonly reasonCode: number
   readonly detail: string
+  /** True if one of the operator's rules or hooks refused the message. */
+  readonly isPolicy?: true
 }
 
 /**

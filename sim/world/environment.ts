@@ -6,6 +6,7 @@
  * do not shift the sequence of another.
  */
 import type { NodeId } from '../../core/ids.ts'
+import type { CompileRules } from '../../core/ports/rules.ts'
 import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
 import type { QueueOptions } from '../../core/ports/queues.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
@@ -88,6 +89,8 @@ export abstract class Environment {
   onPromoted: (broker: BrokerNode) => void = () => undefined
   /** The connector implementations given to brokers that start after this is set, except promoted replicas. */
   connectors: ConnectorAdapters | undefined
+  /** Makes the brokers that start after this is set apply rules. */
+  compileRules: CompileRules | undefined
   readonly mode: SubscriptionMode
   readonly copies: number
   readonly copiesMin: number

@@ -102,6 +102,7 @@ export class SimBroker {
         room: unlimitedCapacity,
         access: {},
         connectors: standIn === undefined ? world.connectors : undefined,
+        compileRules: world.compileRules,
         coordinationStore: guard,
         storeRefusal: guard.refusal,
         portMetrics: [],

@@ -9,6 +9,7 @@ import type { MessageControl } from '../../core/ports/operator/message-control.t
 import type { NodeControl } from '../../core/ports/operator/node-control.ts'
 import type { NodeStatusSource } from '../../core/ports/operator/node-status.ts'
 import type { ConnectorControl } from '../../core/ports/connectors.ts'
+import type { RuleControl } from '../../core/ports/rules.ts'
 import type { QueueControl } from '../../core/ports/queues.ts'
 import type { Rebalancing } from '../../core/ports/operator/rebalancing.ts'
 import type { RoutingControl } from '../../core/ports/operator/routing-control.ts'
@@ -32,6 +33,7 @@ import { describeRoutes } from './openapi-document.ts'
 import { auditRequests } from './audit-log.ts'
 import { addMemberProxy } from './member-proxy.ts'
 import { addConnectorRoutes } from './routes/connector-routes.ts'
+import { addRuleRoutes } from './routes/rule-routes.ts'
 import { addQueueRoutes } from './routes/queue-routes.ts'
 import { addRebalanceRoutes } from './rebalance/rebalance-routes.ts'
 import { serveBothNames } from './renamed-api.ts'
@@ -83,6 +85,7 @@ export interface AdminServerOptions extends AdminTokens {
   readonly bans: BanControl
   readonly queues: QueueControl
   readonly connectors: ConnectorControl
+  readonly rules?: RuleControl | undefined
   readonly logger: Logger
   readonly parseProxyHeader: ProxyHeaderParser
   /**
@@ -166,7 +169,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addRecoveryRoutes(app, nodeId, options.recovery)
     addEtcdRoutes(app, options.etcdStatus)
     addModeRoutes(app, nodeId, options.control)
-    addRoutingRoutes(app, nodeId, options.routing, options.queues)
+    addRoutingRoutes(app, nodeId, options.routing, options.queues, options.rules)
     addTraceRoutes(app, nodeId, options.routing, options.tracing)
     addMessageRoutes(app, nodeId, options.routing, options.messages)
     const askMember = addMemberProxy(app, nodeId, options.others, callers, options.memberIdOf)
@@ -177,6 +180,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     addTopicRoutes(app, source, options.routing, options.topics, askMember)
     addQueueRoutes(app, source, options.queues, askMember)
     addConnectorRoutes(app, options, askMember)
+    if (options.rules !== undefined) addRuleRoutes(app, options, options.rules, askMember)
     if (options.users !== undefined) addDirectoryRoutes(app, nodeId, options.users, askMember)
     if (isListening && workers.length > 1) mergeWorkerResponses(app, workers, askMember)
     addDashboard(app)

@@ -62,6 +62,7 @@ export const adminErrorCodes = {
     'The addressed member did not respond over the mesh.',
     'Check `grapevine nodes`, or use the admin address of that node.',
   ],
+  MESSAGE_REFUSED: [422, 'A rule or hook refused the message.', 'Check it with `grapevine rules test`.'],
   MODE_REFUSED: [409, 'The subscription mode cannot be switched now.', 'Follow the message.'],
   NODE_LIVE: [
     409,
@@ -120,6 +121,9 @@ export const adminErrorCodes = {
     'Check `grapevine queues` and `grapevine nodes`.',
   ],
   REBALANCE_REFUSED: [409, 'The member or the target node is not ready.', 'Check `grapevine nodes`.'],
+  RULES_CONFLICT: [409, 'The rules have another revision.', 'Review `grapevine rules`, and try again.'],
+  RULES_UNSUPPORTED: [409, 'A member is unreachable, or too old for rules.', 'Reconnect or upgrade it.'],
+  RULE_UNKNOWN: [404, 'There is no such rule.', 'Check `grapevine rules`.'],
   RETAINED_UNKNOWN: [
     404,
     'The topic has no retained message.',

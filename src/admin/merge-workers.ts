@@ -7,6 +7,7 @@ import type { DrainStatusView, SessionDetailsView, SessionsQuery } from './route
 import type { ReloadedView } from './routes/access-routes.ts'
 import type { ConnectorsHereView } from './routes/connector-views.ts'
 import type { QueuesHereView } from './routes/queue-schemas.ts'
+import type { RulesHereView } from './routes/rule-schemas.ts'
 import type { AskMember, ForwardedResponse } from './member-proxy.ts'
 import type { ClusterStatusView, NodeStatusView } from './routes/status-schemas.ts'
 import type { ClientHistoryView } from './routes/history-routes.ts'
@@ -33,6 +34,7 @@ const merges: Readonly<Record<string, Merge>> = {
   'GET /api/v1/story/here': mergeClientHistory,
   'GET /api/v1/queues/here': mergeQueues,
   'GET /api/v1/connector-partitions': mergeConnectors,
+  'GET /api/v1/rules/here': mergeRules,
   'GET /api/v1/stats/here': mergeStats,
   'GET /api/v1/topics/here': mergeTopics,
 }
@@ -211,6 +213,10 @@ function mergeDrain(answers: readonly DrainStatusView[], silent: readonly string
 function mergeReload(answers: readonly ReloadedView[]): ReloadedView {
   const [own] = answers as [ReloadedView]
   return { ...own, disconnected: answers.reduce((total, { disconnected }) => total + disconnected, 0) }
+}
+
+function mergeRules(answers: readonly RulesHereView[]): RulesHereView {
+  return { members: answers.flatMap(({ members }) => members) }
 }
 
 function mergeConnectors(answers: readonly ConnectorsHereView[]): ConnectorsHereView {

@@ -101,6 +101,17 @@ export async function loadConnectors(file: string): Promise<NodeConfig['connecto
   return connectors
 }
 
+/** Reads only the `rules` list of a file. A missing list is an error, so that the wrong file cannot delete all rules. */
+export async function loadRules(file: string): Promise<NodeConfig['rules']> {
+  const keys = configKeys()
+  const key = keys.find(({ path }) => path === 'rules') as ConfigKey
+  const [found] = (await fileValues(file, keys, [])).get(key.path) ?? []
+  if (found === undefined) throw invalidConfig([`${file} has no rules list; rules: [] deletes all rules`])
+  const faults = valueFaults(key, found.value)
+  if (faults.length > 0) throw invalidConfig(faults.map(fault => `${key.path} (${found.origin}): ${fault}`))
+  return configSchema.shape.rules.parse(found.value)
+}
+
 export function invalidConfig(faults: readonly string[]): GrapevineError {
   const title = `the configuration has ${counted(faults.length, 'error')}:`
   return new GrapevineError('CONFIG_INVALID', [title, ...faults].join('\n  '))

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import { z } from 'zod'
 import { connectorSchema } from '../connectors/connector-types.ts'
+import { rulesSchema } from '../pipeline/rule-schema.ts'
 import { limits } from '../../core/limits.ts'
 import { isNodeId } from '../../core/ids.ts'
 import { adminSchema } from './admin-schema.ts'
@@ -361,6 +362,11 @@ export const configSchema = z.strictObject({
     .default([])
     .describe(
       'bridges, cluster links and sinks to create if they do not exist; use `grapevine connectors apply` to change an existing one. As a flag or variable: [{name: lake, type: kafka, …}]',
+    ),
+  rules: rulesSchema
+    .default([])
+    .describe(
+      'message rules to store if the cluster has never had any; use `grapevine rules apply` to change them',
     ),
   observability: z
     .strictObject({

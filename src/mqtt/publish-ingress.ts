@@ -7,9 +7,10 @@
 import { isUtf8 } from 'node:buffer'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
+import type { CompiledRules, RuleOutput } from '../../core/ports/rules.ts'
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
-import { isQueueFilter } from '../../core/queue-names.ts'
+import { isQueueFilter, topicAckOf } from '../../core/queue-names.ts'
 import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
 import type { MqttServices } from './mqtt-services.ts'
@@ -36,6 +37,8 @@ const DOLLAR = 0x24
 const unobserved: Acceptance = { expect() {}, settle() {}, requireCommitted() {} }
 
 export class PublishIngress {
+  /** Undefined while there are no rules. */
+  rules: CompiledRules | undefined
   readonly #services: IngressServices
   readonly #encoder = new PublishEncoder()
 
@@ -72,18 +75,69 @@ export class PublishIngress {
   }
 
   /**
-   * Retains and routes an admitted message, or returns why it is refused. `slot` collects everything that the acknowledgement must wait
-   * for. A queue, which may be on another node, refuses through `slot.fail` instead.
+   * Applies the rules to an admitted message, then retains and routes it, or returns why it is refused. `slot` collects everything that the
+   * acknowledgement must wait for. A queue, which may be on another node, refuses through `slot.fail` instead.
    */
   publish(origin: PublishOrigin, message: Publication, slot?: AcknowledgementSlot): Refusal | undefined {
+    const output = this.rules && this.#applyRules(this.rules, origin, message)
+    if (output === undefined) return this.#publishFinal(origin, message, slot)
+    return 'reasonCode' in output ? output : this.#publishOutput(origin, message, output, slot)
+  }
+
+  #applyRules(
+    rules: CompiledRules,
+    origin: PublishOrigin,
+    message: Publication,
+  ): RuleOutput | Refusal | undefined {
+    return passesPipeline(origin, message.topic) ? rules.run(origin, message) : undefined
+  }
+
+  #publishOutput(
+    origin: PublishOrigin,
+    original: Publication,
+    { message, copies }: RuleOutput,
+    slot: AcknowledgementSlot | undefined,
+  ): Refusal | undefined {
+    const refusal = message && this.#publishFinal(origin, message, slot)
+    if (refusal !== undefined || (slot?.reasonCode ?? 0) !== 0) return refusal
+    this.#publishCopies(origin, copies, slot)
+    // The caller records the id in the QoS 2 receipt. Without one, a retransmission would not repeat the copies of a dropped message.
+    if (original.qos === 2)
+      Object.assign(original, { id: (message ?? copies.find(({ qos }) => qos > 0))?.id })
+    return undefined
+  }
+
+  #publishCopies(
+    origin: PublishOrigin,
+    copies: readonly Publication[],
+    slot: AcknowledgementSlot | undefined,
+  ): void {
+    // While `refuse` is set, the router offers messages only to queues.
+    const refuse = slot?.refuse
+    if (slot !== undefined) slot.refuse = undefined
+    for (const copy of copies) {
+      this.#retain(copy, slot)
+      this.#route(origin, copy, slot)
+    }
+    if (slot !== undefined) slot.refuse = refuse
+  }
+
+  #retain(message: Publication, slot: AcknowledgementSlot | undefined): void {
+    const { options, retained, journal } = this.#services
+    if (!message.retain || !options.retainAvailable) return
+    retained.publish(message) // [MQTT-3.1.2-15]
+    slot?.requireCommitted(journal.appended)
+  }
+
+  #publishFinal(
+    origin: PublishOrigin,
+    message: Publication,
+    slot: AcknowledgementSlot | undefined,
+  ): Refusal | undefined {
     if (message.retain || message.topic.charCodeAt(0) === DOLLAR) {
       const outcome = this.#screen(origin, message, slot)
       if (outcome !== undefined) return outcome === 'handled' ? undefined : outcome
-      const { options, retained, journal } = this.#services
-      if (message.retain && options.retainAvailable) {
-        retained.publish(message) // [MQTT-3.1.2-15]
-        slot?.requireCommitted(journal.appended)
-      }
+      this.#retain(message, slot)
     }
     this.#route(origin, message, slot)
     return undefined
@@ -122,8 +176,12 @@ export class PublishIngress {
     isFromElsewhere: boolean,
   ): void {
     const { router, slow } = this.#services
-    router.repeat(message, slot, isFromElsewhere)
+    const output = (this.rules && this.#applyRules(this.rules, origin, message)) ?? { message, copies: [] }
+    // Some subscribers may have the message already, so it is too late to refuse it.
+    if ('reasonCode' in output) return
+    if (output.message !== undefined) router.repeat(output.message, slot, isFromElsewhere)
     if (slow.isDue) slow.hold(slot, origin.session)
+    this.#publishCopies(origin, output.copies, slot)
   }
 
   #route(origin: PublishOrigin, message: Publication, slot: AcknowledgementSlot | undefined): void {
@@ -168,6 +226,10 @@ export class PublishIngress {
     limits.report(topic)
     return true
   }
+}
+
+function passesPipeline({ source }: PublishOrigin, topic: string): boolean {
+  return source.skipsPipeline !== true && (topic.charCodeAt(0) !== DOLLAR || topicAckOf(topic) === undefined)
 }
 
 function declaresUtf8({ properties }: Publication): boolean {

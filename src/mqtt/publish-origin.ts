@@ -18,6 +18,8 @@ export interface PublishSource {
   readonly retainRefusal: 'never' | 'capacity' | 'update' | 'always'
   /** When a full or unknown queue may refuse a message. Otherwise a full queue drops its oldest one. */
   readonly queueRefusal: 'never' | 'unretained' | 'always'
+  /** True if a message does not pass the operator's rules and hook. */
+  readonly skipsPipeline?: true
 }
 
 /**
@@ -27,17 +29,49 @@ export interface PublishSource {
 export const sources = {
   client: { kind: 'client', message: 'new', retainRefusal: 'update', queueRefusal: 'unretained' },
   mqtt3Client: { kind: 'client', message: 'new', retainRefusal: 'never', queueRefusal: 'never' },
-  link: { kind: 'link', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  link: {
+    kind: 'link',
+    skipsPipeline: true,
+    message: 'new',
+    retainRefusal: 'capacity',
+    queueRefusal: 'unretained',
+  },
   bridge: { kind: 'bridge', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
   embedded: { kind: 'embedded', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
   admin: { kind: 'admin', message: 'new', retainRefusal: 'always', queueRefusal: 'always' },
+  /** An operator deletes a retained message by the topic under which it is stored. */
+  adminDeletion: {
+    kind: 'admin',
+    skipsPipeline: true,
+    message: 'new',
+    retainRefusal: 'always',
+    queueRefusal: 'always',
+  },
   will: { kind: 'will', message: 'stored', retainRefusal: 'never', queueRefusal: 'never' },
   /** A queue's message that returns to its original topic. */
-  republish: { kind: 'queue', message: 'stored', retainRefusal: 'never', queueRefusal: 'always' },
+  republish: {
+    kind: 'queue',
+    skipsPipeline: true,
+    message: 'stored',
+    retainRefusal: 'never',
+    queueRefusal: 'always',
+  },
   /** A move between queues: a dead letter, a redrive, or a message of a replaced partition. */
-  transfer: { kind: 'queue', message: 'internal', retainRefusal: 'never', queueRefusal: 'always' },
+  transfer: {
+    kind: 'queue',
+    skipsPipeline: true,
+    message: 'internal',
+    retainRefusal: 'never',
+    queueRefusal: 'always',
+  },
   /** Presence events, resize markers and the interest of cluster links. */
-  broker: { kind: 'broker', message: 'internal', retainRefusal: 'never', queueRefusal: 'never' },
+  broker: {
+    kind: 'broker',
+    skipsPipeline: true,
+    message: 'internal',
+    retainRefusal: 'never',
+    queueRefusal: 'never',
+  },
 } as const satisfies Record<string, PublishSource>
 
 /** The source and identity of a publisher. For a client or a link, it is the connection itself. */

@@ -47,6 +47,7 @@ import type { BrokerConnectors } from './connectors/broker-connectors.ts'
 import type { OfflineNodes } from './offline-nodes.ts'
 import type { BrokerControl } from './operator/broker-control.ts'
 import type { BrokerQueues } from './queues/broker-queues.ts'
+import type { BrokerRules } from './rules/broker-rules.ts'
 import type { ConfiguredQueues } from './configured-queues.ts'
 import type { BrokerAddresses, BrokerOptions, BrokerPorts } from './broker-ports.ts'
 import { brokerReadiness, workersReadiness, type Phase } from './operator/broker-readiness.ts'
@@ -91,6 +92,7 @@ export class BrokerNode implements NodeStatusSource {
   readonly queues: BrokerQueues
   readonly configuredQueues: ConfiguredQueues
   readonly connectors: BrokerConnectors
+  readonly rules: BrokerRules | undefined
   readonly #links: InboundLinks
   readonly #ports: BrokerPorts
   readonly #timeline: Timeline
@@ -135,6 +137,7 @@ export class BrokerNode implements NodeStatusSource {
     this.queues = mqtt.queues
     this.configuredQueues = mqtt.configuredQueues
     this.connectors = mqtt.connectors
+    this.rules = mqtt.rules
     this.#links = mqtt.links
     this.history = mqtt.history
     this.#replicaManager = assembleReplication(ports, options, cluster)
@@ -171,6 +174,8 @@ export class BrokerNode implements NodeStatusSource {
     for (const id of delivered) this.localRouter.noteDelivered(id)
     const { standIn } = this.#options
     if (standIn !== undefined) this.coordinator.leadership.resign()
+    // Before joining, because a member may have to publish wills at once.
+    if (this.rules !== undefined) await this.rules.load()
     const incarnation = await this.coordinator.join({
       peerId: transport.self.peerId,
       addresses: transport.self.addresses,
@@ -296,7 +301,11 @@ export class BrokerNode implements NodeStatusSource {
   }
 
   metrics(): readonly Metric[] {
-    return [...this.#metrics, ...this.connectors.here().flatMap(connectorMetrics)]
+    return [
+      ...this.#metrics,
+      ...this.connectors.here().flatMap(connectorMetrics),
+      ...(this.rules?.metrics() ?? []),
+    ]
   }
 
   /** Prepares a stop that keeps offline sessions on this node's disk. Resolves with false if that is not safe or a drain is in progress. */
@@ -315,6 +324,7 @@ export class BrokerNode implements NodeStatusSource {
     this.control.stop()
     this.bans.close()
     this.connectors.stop()
+    this.rules?.stop()
     this.queues.stop()
     this.configuredQueues.stop()
     this.#links.stop()
@@ -460,6 +470,7 @@ export class BrokerNode implements NodeStatusSource {
     this.forwarder.peers.startRouting()
     this.mqtt.serve(this.#options.version)
     this.configuredQueues.start()
+    void this.rules?.seed()
     this.#nodeEvents.joined()
     for (const listener of this.#onServing.splice(0)) listener()
   }

@@ -6,6 +6,7 @@ import type { NodeId } from '../../core/ids.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { ConnectorAdapters } from '../../core/ports/connectors.ts'
+import type { CompileRules, RuleDefinition } from '../../core/ports/rules.ts'
 import type { CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { EpochMemory } from '../../core/ports/storage/epoch-memory.ts'
 import type { Gossip } from '../../core/ports/gossip.ts'
@@ -54,6 +55,8 @@ export interface BrokerPorts {
   readonly access: AccessPolicy
   /** Absent on a promoted replica, which migrates connector partitions without running their senders. */
   readonly connectors?: ConnectorAdapters | undefined
+  /** Without it, the broker neither loads nor applies rules. */
+  readonly compileRules?: CompileRules | undefined
   readonly coordinationStore: CoordinationStore
   /** Keeps a replicated broker's shortened lease alive during an event loop stall, for up to `leaseTtlMs`. It serves only one broker. */
   readonly leaseStandby?: LeaseStandby | undefined
@@ -120,6 +123,8 @@ export interface BrokerOptions {
     readonly verbatimWildcardsPerShapeMax?: number
   }
   readonly forwarding: ForwarderOptions
+  /** The rules to store if the cluster has never had any. */
+  readonly rules?: readonly RuleDefinition[]
   /** Durable queues to declare at startup, including those of connectors. */
   readonly declared?: readonly QueueOptions[]
   readonly retained: { readonly digestIntervalMs: number; readonly inlineBytesMax: number }

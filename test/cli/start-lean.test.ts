@@ -68,6 +68,8 @@ describe('grapevine start', () => {
       'jose',
       'ws',
       'ajv',
+      're2js',
+      '@marcbachmann/cel-js',
       '@opentelemetry/api',
       '@platformatic/kafka',
       'pg',

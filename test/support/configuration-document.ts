@@ -80,6 +80,10 @@ function row(path: string, key: ConfigKey): string {
 
 function typeOf({ kind, unit, choices, schema }: ConfigKey): string {
   if (choices !== undefined) return choices.map(choice => `\`${choice}\``).join(', ')
+  if (kind === 'text' && schema instanceof z.ZodOptional) {
+    if (schema.unwrap() instanceof z.ZodRecord) return 'mapping'
+    if (schema.unwrap() instanceof z.ZodUnknown) return 'string or mapping'
+  }
   if (kind !== 'number')
     return { text: 'string', boolean: 'boolean', list: 'list', objects: 'list of mappings' }[kind]
   const json = z.toJSONSchema(schema, { io: 'input' })

@@ -33,6 +33,7 @@ export async function served(...paths: readonly string[]): Promise<string[]> {
       coordination: { store: 'etcd' },
       sessions: { drainTimeoutMs: 0 },
       auth: { anonymous: true },
+      rules: [{ name: 'noise', filters: ['unused'], drop: true }],
       connectors: [{ name: 'lake', type: 'http', url, filters: ['unused'] }],
       // No event in this test triggers the webhook.
       webhooks: [

@@ -15,7 +15,7 @@ export interface OperatorMessage {
  *
  * With the other outcomes nothing was published. `not-serving`: the node is not serving or is suspended. `too-large`: above the size limit
  * for clients. `not-retained`: retained messages are disabled. `no-room`: no space for another retained message. `topicFault`: why the
- * topic is invalid or reserved.
+ * topic is invalid or reserved. `refusal`: why a rule or hook refused the message.
  */
 export type PublishOutcome =
   | 'accepted'
@@ -26,6 +26,7 @@ export type PublishOutcome =
   | 'no-room'
   | 'no-queue'
   | { readonly topicFault: string }
+  | { readonly refusal: string }
 
 export interface RetainedQuery {
   readonly filter: string
@@ -58,7 +59,8 @@ export interface RetainedPage {
 
 /** Operator commands for publishing and for inspecting retained messages. */
 export interface MessageControl {
-  publish(message: OperatorMessage): Promise<PublishOutcome>
+  /** With `isDeletion`, the message skips the rules and the hook. */
+  publish(message: OperatorMessage, isDeletion?: boolean): Promise<PublishOutcome>
   retained(query: RetainedQuery): RetainedPage
   /** Returns the next page, or undefined if the cursor is unknown. */
   moreRetained(next: string): RetainedPage | undefined

@@ -7,6 +7,7 @@ import { clientPage } from './client-page.js'
 import { clientsPage } from './clients-page.js'
 import { clusterPage } from './cluster-page.js'
 import { connectorsPage } from './connectors-page.js'
+import { rulesPage } from './rules-page.js'
 import { messagesPage } from './messages-page.js'
 import { operationsPage } from './operations-page.js'
 import { queuesPage } from './queues-page.js'
@@ -26,6 +27,7 @@ const pages = {
   messages: messagesPage,
   queues: queuesPage,
   connectors: connectorsPage,
+  rules: rulesPage,
   operations: operationsPage,
 }
 

@@ -63,7 +63,10 @@ export function addMessageRoutes(
   messages: MessageControl,
 ): void {
   const respond = (reply: FastifyReply, outcome: PublishOutcome, fields: object): FastifyReply => {
-    if (typeof outcome === 'object') return sendError(reply, 'TOPIC_INVALID', outcome.topicFault)
+    if (typeof outcome === 'object')
+      return 'refusal' in outcome
+        ? sendError(reply, 'MESSAGE_REFUSED', outcome.refusal)
+        : sendError(reply, 'TOPIC_INVALID', outcome.topicFault)
     if (outcome === 'accepted' || outcome === 'under-way') {
       const accepted = outcome === 'accepted'
       return reply.code(accepted ? 200 : 202).send({ nodeId: nodeId(), ...fields, accepted })
@@ -71,7 +74,9 @@ export function addMessageRoutes(
     return sendError(reply, ...REFUSALS[outcome])
   }
   const publish = async (reply: FastifyReply, message: OperatorMessage): Promise<FastifyReply> =>
-    respond(reply, await messages.publish(message), { topic: message.topic })
+    respond(reply, await messages.publish(message, reply.request.method === 'DELETE'), {
+      topic: message.topic,
+    })
   app.post<{ Body: PublishRequest }>(
     '/api/v1/publish',
     {

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { Bounded, Explanation, RoutingControl } from '../../../core/ports/operator/routing-control.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
+import type { RuleControl } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { queueBase, queueNameOf, queuePrefix } from '../../../core/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queue-partitions.ts'
@@ -27,6 +28,7 @@ export function addRoutingRoutes(
   nodeId: () => string,
   routing: RoutingControl,
   queues: Pick<QueueControl, 'declared'>,
+  rules: RuleControl | undefined,
 ): void {
   app.get<{ Querystring: ExplainParameters }>(
     '/api/v1/explain',
@@ -35,9 +37,11 @@ export function addRoutingRoutes(
       { 200: explanationSchema },
       { querystring: explainQuerySchema },
     ),
-    ({ query: { topic, qos, publisher } }, reply) => {
-      const fault = routing.topicFault(topic)
+    ({ query: { topic: published, qos, publisher } }, reply) => {
+      const fault = routing.topicFault(published)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
+      const pipeline = rules?.explain(published)
+      const topic = pipeline?.routedTopic ?? published
       const matching = queues.declared().flatMap(({ name, connector, filters }) => {
         const filter = [...filters, `${queuePrefix(queueBase(name))}#`].find(one => topicMatches(one, topic))
         return filter === undefined ? [] : [{ name, type: connector?.type, filter }]
@@ -45,6 +49,8 @@ export function addRoutingRoutes(
       const explanation = routing.explain({ topic, qos: Number(qos) as QoS, publisher })
       return {
         ...explanationView(nodeId(), withoutQueueSessions(explanation)),
+        ...pipeline,
+        topic: published,
         queues: matching.filter(({ type }) => type === undefined),
         connectors: matching.filter(({ type }) => type !== undefined),
       }

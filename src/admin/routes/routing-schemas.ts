@@ -85,6 +85,14 @@ export const explanationSchema = z
     nodeId: z.string().describe('The responding node, where the message would be published.'),
     topic: z.string(),
     qos: qosSchema,
+    rules: z
+      .array(z.object({ name: z.string(), action: z.string(), where: z.string().optional() }))
+      .optional()
+      .describe('Rules whose filters match, in order. Absent in older releases.'),
+    routedTopic: z
+      .string()
+      .optional()
+      .describe('The topic after the rewrites that depend only on the topic. The fields below refer to it.'),
     queues: z
       .array(z.object({ name: z.string(), filter: z.string() }))
       .optional()

@@ -18,6 +18,7 @@ import { passwdCommand } from './passwd.ts'
 import { promotedReplicaCommand } from './promoted-replica.ts'
 import { publishCommand } from './admin/publish.ts'
 import { connectorsCommand } from './admin/connectors.ts'
+import { rulesCommand } from './admin/rules.ts'
 import { queuesCommand } from './admin/queues.ts'
 import { rebalanceCommand } from './admin/rebalance.ts'
 import { reloadCommand } from './admin/reload.ts'
@@ -54,6 +55,7 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(retainedCommand)
     .command(queuesCommand)
     .command(connectorsCommand)
+    .command(rulesCommand)
     .command(configCommand)
     .command(usersCommand)
     .command(rolesCommand)

@@ -9,6 +9,7 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
   const lines = [
     `a message published on ${nodeId} to ${printableName(topic)} with QoS ${qos} would go to`,
     '',
+    ...ruleLines(view),
   ]
   lines.push(`clients of ${nodeId}: ${local.total}`)
   lines.push(
@@ -66,6 +67,22 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
     )
   }
   return lines.join('\n')
+}
+
+function ruleLines({ topic, routedTopic = topic, rules = [] }: ExplanationView): string[] {
+  if (rules.length === 0) return []
+  return [
+    `rules, which may change or stop it (see grapevine rules test): ${rules.length}`,
+    ...indentedTable(
+      rules.map(({ name, action, where }) => [
+        name,
+        action,
+        where === undefined ? '' : `if ${printable(where)}`,
+      ]),
+    ),
+    ...(routedTopic === topic ? [] : [`  the topic is rewritten to ${printableName(routedTopic)}`]),
+    '',
+  ]
 }
 
 function nodeLines(node: NodeView): string[] {

@@ -12,7 +12,9 @@ import { retainedHash } from '../../../core/retained-buckets.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
 
-type Crossing = 'bridge' | 'link'
+const CROSSINGS = ['bridge', 'link'] as const
+
+type Crossing = (typeof CROSSINGS)[number]
 type Message = Pick<Publication, 'topic' | 'properties'>
 
 const NAME = 'grapevine-imported'
@@ -37,9 +39,23 @@ export function hasCrossed(crossing: Crossing, { topic, properties }: Message): 
 export function markCrossed(crossing: Crossing, message: Message, topic = message.topic): Uint8Array {
   const marker = markerOf(crossing, topic)
   if (message.properties === undefined) return marker
-  const other = crossing === 'link' ? 'bridge' : 'link'
-  const kept = hasCrossed(other, message) ? [markerOf(other, topic)] : []
+  const kept = CROSSINGS.filter(other => other !== crossing && hasCrossed(other, message)).map(other =>
+    markerOf(other, topic),
+  )
   return Buffer.concat([marker, ...kept, withoutUserProperty(NAME, message.properties)])
+}
+
+/** Returns the properties of `changed`, with the markers and path of `original` renewed for its topic. */
+export function withMarkersFor(original: Message, changed: Message): Uint8Array | undefined {
+  const { topic, properties } = changed
+  if (original.properties === undefined) return properties
+  const markers = CROSSINGS.filter(crossing => hasCrossed(crossing, original)).map(crossing =>
+    markerOf(crossing, topic),
+  )
+  const path = pathOf(original)
+  if (path.length > 0) markers.push(encodePath(topic, path))
+  if (markers.length === 0) return properties
+  return Buffer.concat(properties === undefined ? markers : [...markers, withoutMarkers(properties)])
 }
 
 /** Returns the id that stands for a connector in paths. */

@@ -101,6 +101,28 @@ export function encodeUserProperty(name: string, value: string): Uint8Array {
   return bytes
 }
 
+/** Returns `properties` followed by these user properties. Throws if a name or value is not a valid MQTT string. */
+export function withUserProperties(
+  properties: Uint8Array | undefined,
+  pairs: readonly (readonly [name: string, value: string])[],
+): Uint8Array {
+  let at = properties?.length ?? 0
+  let byteCount = at
+  for (const [name, value] of pairs) byteCount += 5 + Buffer.byteLength(name) + Buffer.byteLength(value)
+  const bytes = Buffer.allocUnsafe(byteCount)
+  if (properties !== undefined) bytes.set(properties)
+  for (const pair of pairs) {
+    bytes[at++] = property.userProperty
+    for (const text of pair) {
+      const length = bytes.write(text, at + 2)
+      if (length > 0xffff || text.includes('\0'))
+        throw new Error('a user property exceeds 65,535 bytes or contains U+0000')
+      at = bytes.writeUInt16BE(length, at) + length
+    }
+  }
+  return bytes
+}
+
 /** Called for each property with the offset of its identifier and the range of its value. */
 export type PropertyVisitor = (
   id: number,

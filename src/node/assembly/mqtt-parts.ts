@@ -12,6 +12,7 @@ import { BrokerConnectors, NO_CONNECTORS } from '../connectors/broker-connectors
 import { ClientEventRelay } from '../events/client-event-relay.ts'
 import { ClientHistory } from '../operator/client-history.ts'
 import { BrokerQueues } from '../queues/broker-queues.ts'
+import { BrokerRules } from '../rules/broker-rules.ts'
 import { ConfiguredQueues } from '../configured-queues.ts'
 import type { ClusterParts } from './cluster-parts.ts'
 import type { RoutingParts } from './routing-parts.ts'
@@ -25,6 +26,7 @@ export interface MqttParts {
   readonly queues: BrokerQueues
   readonly configuredQueues: ConfiguredQueues
   readonly connectors: BrokerConnectors
+  readonly rules: BrokerRules | undefined
   readonly links: InboundLinks
   readonly history: ClientHistory
   readonly mqtt: MqttBroker
@@ -123,9 +125,13 @@ export function assembleMqtt(
     forwarder.publishers.setEnabled(connectors.needsPublishers)
     links.declarationsChanged()
   })
+  const { compileRules } = ports
+  const unsupported = (): readonly string[] => queues.lacking(peerFeatures.pipeline)
+  const rules =
+    compileRules && new BrokerRules({ ...ports, compileRules, ingress: mqtt.ingress, unsupported }, options)
   return {
     clientEvents: events,
     ...{ retainedPlacement, retainedBatches, retainedSync },
-    ...{ bans, queues, configuredQueues, connectors, links, history, mqtt },
+    ...{ bans, queues, configuredQueues, connectors, rules, links, history, mqtt },
   }
 }

@@ -26,8 +26,6 @@ import { reason } from '../../mqtt/reason-codes.ts'
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000
 
-const ADMIN = { source: sources.admin }
-
 interface OperatorMessagesContext {
   readonly clock: Clock
   readonly random: Random
@@ -48,7 +46,10 @@ export class OperatorMessages implements MessageControl {
     this.#listings = new Listings(context.random)
   }
 
-  async publish({ topic, payload, qos, retain }: OperatorMessage): Promise<PublishOutcome> {
+  async publish(
+    { topic, payload, qos, retain }: OperatorMessage,
+    isDeletion = false,
+  ): Promise<PublishOutcome> {
     const { clock, publications } = this.#context
     if (!this.#context.isServing()) return 'not-serving'
     const message = {
@@ -63,7 +64,9 @@ export class OperatorMessages implements MessageControl {
     const late = Promise.withResolvers<PublishOutcome>()
     const timer = clock.schedule(ACCEPTED_MS, () => late.resolve('under-way'))
     const outcome = await Promise.race([
-      publications.publishAndWait(message, ADMIN).then(outcomeOf),
+      publications
+        .publishAndWait(message, { source: isDeletion ? sources.adminDeletion : sources.admin })
+        .then(outcomeOf),
       late.promise,
     ])
     timer.cancel()
@@ -131,6 +134,7 @@ function outcomeOf(refusal: Refusal | undefined): PublishOutcome {
     case refusals.queueUnknown:
       return 'no-queue'
     default:
+      if (refusal.isPolicy === true) return { refusal: refusal.detail }
       return refusal.reasonCode === reason.packetTooLarge ? 'too-large' : { topicFault: refusal.detail }
   }
 }

@@ -1,6 +1,6 @@
 import type { StatusWarning } from '../../admin/admin-server.ts'
 import { swapDeclaredNames } from '../data-dir.ts'
-import type { BrokerQueues } from '../queues/broker-queues.ts'
+import type { BrokerNode } from '../broker-node.ts'
 import { ConfigDrift } from './config-drift.ts'
 import type { Startup } from './startup.ts'
 
@@ -10,7 +10,7 @@ const TRIAL =
 /** Logs the ways in which the node departs from its configuration, and returns a function that lists them for `grapevine status`. */
 export async function watchWarnings(
   { config, components: { worker }, ports: { logger } }: Startup,
-  queues: BrokerQueues,
+  { queues, rules }: BrokerNode,
   isTrial: boolean,
 ): Promise<() => StatusWarning[]> {
   // All workers have the same configuration, and the first one responds for the node.
@@ -26,5 +26,9 @@ export async function watchWarnings(
     logger,
   )
   queues.onKnown(() => drift.check())
-  return () => [...trial, ...drift.warnings().map(detail => ({ name: 'configuration', detail }))]
+  return () => [
+    ...trial,
+    ...drift.warnings().map(detail => ({ name: 'configuration', detail })),
+    ...(rules?.warnings() ?? []).map(detail => ({ name: 'rules', detail })),
+  ]
 }

@@ -13,6 +13,7 @@ import { NodeMessaging } from '../../embedding/node-messaging.ts'
 import type { Listener } from '../../listeners/listener.ts'
 import { meshMetrics } from '../../mesh/mesh-metrics.ts'
 import type { OtlpSpanExporter } from '../../observability/otlp-span-exporter.ts'
+import { compileRules } from '../../pipeline/rule-set.ts'
 import { Webhooks } from '../../webhooks/webhooks.ts'
 import { BrokerNode } from '../broker-node.ts'
 import type { BrokerOptions } from '../broker-ports.ts'
@@ -87,6 +88,7 @@ export async function openBroker(
         isTrial,
         readSecret: file => readSecret(config.node.secretsDir, file),
       },
+      compileRules,
       portMetrics: [
         room.metrics,
         shedding.metrics,
@@ -142,6 +144,7 @@ function brokerOptions(config: NodeConfig): BrokerOptions {
     version: packageVersion(),
     coordination: { ...coordination, onOwnerLost, keptWillBytesMax, standInAfterMs: failoverAfterMs },
     routing: config.routing,
+    rules: config.rules,
     declared: [
       ...config.queues.declared.map(({ ackTimeoutMs, ...queue }) => ({ ...queue, answerMs: ackTimeoutMs })),
       ...config.connectors.map(connectorQueue),

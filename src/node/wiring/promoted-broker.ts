@@ -6,6 +6,7 @@ import { limits } from '../../../core/limits.ts'
 import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { Capacity } from '../../../core/ports/capacity.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
+import { compileRules } from '../../pipeline/rule-set.ts'
 import { LocalReplicaStores } from '../../storage/replication/local-replica-stores.ts'
 import { LocalStoreReplication } from '../../storage/replication/local-store-replication.ts'
 import { PacedStore } from '../../storage/paced-store.ts'
@@ -130,6 +131,7 @@ async function openBroker(
       ...{ ...ports, ...journals, transport, gossip, replication },
       timelineMemory: continuedTimeline(journals.timelineMemory, replica, clock),
       room: withHeadroom(ports.room),
+      compileRules,
       portMetrics: [],
       access: rules === undefined ? {} : { rules },
     },

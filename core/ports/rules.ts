@@ -1,0 +1,128 @@
+/** Rules check and change each message on the node that receives it. docs/RULES.md describes them. */
+import type { Publication } from '../publication.ts'
+import type { QoS } from '../qos.ts'
+import type { Clock } from './clock.ts'
+import type { Refusal } from './local-publisher.ts'
+import type { Logger } from './logger.ts'
+
+/** The keys that every version understands. src/pipeline/rule-schema.ts has the others. */
+export interface RuleDefinition {
+  readonly name: string
+  readonly filters: readonly string[]
+}
+
+export interface RuleList {
+  /** Counts the changes from 1. It is 0 until a list is stored. */
+  readonly revision: number
+  readonly rules: readonly RuleDefinition[]
+}
+
+export interface MessageOrigin {
+  readonly source: { readonly kind: string }
+  readonly clientId?: string | undefined
+  /** The authenticated user. */
+  readonly username?: string | undefined
+}
+
+export interface RuleOutput {
+  /** Undefined if a rule dropped the message. */
+  readonly message: Publication | undefined
+  /** To be published after `message`, without passing the rules. */
+  readonly copies: readonly Publication[]
+}
+
+export interface RuleCounters {
+  readonly name: string
+  /** Messages that matched a filter. */
+  matched: number
+  /** Messages on which the action took effect. */
+  applied: number
+  errors: number
+  /** The latest evaluation error or schema violation. `atMs` is wall time. */
+  lastError: { readonly text: string; readonly atMs: number } | null
+}
+
+export interface SampleMessage {
+  readonly topic: string
+  readonly payload: string
+  readonly qos: QoS
+  readonly retain: boolean
+}
+
+export interface RuleSample extends SampleMessage {
+  readonly clientId: string
+  readonly user: string
+}
+
+export interface RuleStep {
+  readonly rule: string
+  readonly action: string
+  /** `passed`: the payload satisfies the schema. `skipped`: `where` is false, or the message is a deletion. */
+  readonly result: 'applied' | 'passed' | 'skipped' | 'error'
+  readonly detail?: string | undefined
+}
+
+export type ResultingMessage = SampleMessage & { readonly userProperties: Readonly<Record<string, string>> }
+
+export interface DryRun {
+  readonly outcome: 'published' | 'dropped' | 'rejected'
+  readonly reasonCode: number
+  readonly message: ResultingMessage | null
+  readonly copies: readonly ResultingMessage[]
+  readonly steps: readonly RuleStep[]
+}
+
+export interface RuleExplanation {
+  /** The topic after the rewrites that depend on nothing else. */
+  readonly routedTopic: string
+  readonly rules: readonly {
+    readonly name: string
+    readonly action: string
+    readonly where?: string | undefined
+  }[]
+}
+
+/** A compiled list of rules. Its methods are synchronous and do not throw. */
+export interface CompiledRules {
+  readonly counters: readonly RuleCounters[]
+  /** Returns undefined, without allocating, if no rule matches the topic. Does not modify `message`. */
+  run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined
+  /** Changes no counter. */
+  test(sample: RuleSample): DryRun
+  explain(topic: string): RuleExplanation
+}
+
+export interface MessageLimits {
+  readonly topicLevelsMax: number
+  readonly packetBytesMax: number
+}
+
+export interface PipelineContext {
+  readonly clock: Clock
+  readonly logger: Pick<Logger, 'warn'>
+  readonly limits: MessageLimits
+}
+
+/** A rule that cannot be compiled rejects the messages that match its filters. Counters continue from `previous`, by name. */
+export type CompileRules = (
+  rules: readonly RuleDefinition[],
+  context: PipelineContext,
+  previous?: CompiledRules,
+) => CompiledRules
+
+/** `conflict`: the revision differs. `unsupported`: a member is too old or unreachable. `unknown`: there is no such rule. */
+export interface RuleRefusal {
+  readonly refusal: 'conflict' | 'unsupported' | 'unknown'
+  readonly message: string
+}
+
+/** Admin operations. Changes reject with COORDINATION_UNAVAILABLE if the store does not respond. */
+export interface RuleControl {
+  /** The list that this node applies. */
+  readonly list: RuleList
+  readonly compiled: Pick<CompiledRules, 'counters' | 'test'>
+  explain(topic: string): RuleExplanation
+  /** Replaces the list with valid rules. With `revision`, only if the stored list has that revision. */
+  apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal>
+  delete(name: string): Promise<RuleList | RuleRefusal>
+}

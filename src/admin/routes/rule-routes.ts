@@ -1,0 +1,142 @@
+import { setTimeout as delay } from 'node:timers/promises'
+import type { FastifyInstance, FastifyReply } from 'fastify'
+import { z } from 'zod'
+import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
+import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type {
+  RuleControl,
+  RuleCounters,
+  RuleDefinition,
+  RuleList,
+  RuleRefusal,
+  RuleSample,
+} from '../../../core/ports/rules.ts'
+import { actionOf, ruleName, rulesSchema } from '../../pipeline/rule-schema.ts'
+import { adminNodes, askCluster } from '../ask-cluster.ts'
+import type { Caller } from '../callers.ts'
+import type { AskMember } from '../member-proxy.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
+import {
+  applyRulesSchema,
+  dryRunSchema,
+  rulesHereSchema,
+  rulesViewSchema,
+  sampleSchema,
+  type RulesHereView,
+  type RulesView,
+} from './rule-schemas.ts'
+
+const PROPAGATION_TIMEOUT_MS = 2000
+const POLL_MS = 50
+const REFUSALS = {
+  conflict: 'RULES_CONFLICT',
+  unsupported: 'RULES_UNSUPPORTED',
+  unknown: 'RULE_UNKNOWN',
+} as const
+
+export function addRuleRoutes(
+  app: FastifyInstance,
+  { source, routing }: { readonly source: NodeStatusSource; readonly routing: RoutingControl },
+  control: RuleControl,
+  askMember: AskMember,
+): void {
+  const viewOf = async ({ revision, rules }: RuleList, caller: Caller | undefined): Promise<RulesView> => {
+    const status = source.clusterStatus()
+    const { views, silent, outdated } = await askCluster<RulesHereView>(
+      askMember,
+      adminNodes(status),
+      '/api/v1/rules/here',
+      caller,
+    )
+    const members = views.flatMap(view => view.members)
+    const counters = Map.groupBy(
+      members.flatMap(member => member.rules),
+      ({ name }) => name,
+    )
+    const behind = members.filter(member => member.revision < revision).map(({ nodeId }) => nodeId)
+    return {
+      nodeId: status.nodeId,
+      revision,
+      rules: rules.map(rule => ruleView(rule, counters.get(rule.name) ?? [])),
+      pending: [...behind, ...silent, ...outdated],
+      silent,
+      outdated,
+    }
+  }
+  const respondWhenApplied = async (outcome: RuleList | RuleRefusal, reply: FastifyReply) => {
+    if ('refusal' in outcome) return sendError(reply, REFUSALS[outcome.refusal], outcome.message)
+    for (const endMs = performance.now() + PROPAGATION_TIMEOUT_MS; ; await delay(POLL_MS)) {
+      const view = await viewOf(outcome, reply.request.caller)
+      if (view.pending.length === 0 || performance.now() >= endMs) return view
+    }
+  }
+
+  app.get(
+    '/api/v1/rules',
+    routeSpec('The rules of the cluster, with their counters', { 200: rulesViewSchema }),
+    ({ caller }) => viewOf(control.list, caller),
+  )
+  app.get('/api/v1/rules/here', routeSpec('Rule counters of this node', { 200: rulesHereSchema }), () => ({
+    members: [
+      {
+        nodeId: source.clusterStatus().nodeId,
+        revision: control.list.revision,
+        rules: control.compiled.counters,
+      },
+    ],
+  }))
+  app.put<{ Body: z.output<typeof applyRulesSchema> }>(
+    '/api/v1/rules',
+    routeSpec(
+      'Replace all rules; waits up to two seconds for every member to apply them',
+      { 200: rulesViewSchema },
+      { body: applyRulesSchema },
+    ),
+    async ({ body }, reply) => {
+      const { data, error } = rulesSchema.safeParse(body.rules)
+      if (data !== undefined) return respondWhenApplied(await control.apply(data, body.revision), reply)
+      const faults = error.issues
+        .slice(0, 20)
+        .map(({ path, message }) => `${['rules', ...path].join('.')}: ${message}`)
+      return sendError(reply, 'BAD_REQUEST', faults.join('; '))
+    },
+  )
+  app.delete<{ Params: { name: string } }>(
+    '/api/v1/rules/:name',
+    routeSpec('Delete a rule', { 200: rulesViewSchema }, { params: z.strictObject({ name: ruleName }) }),
+    async ({ params }, reply) => respondWhenApplied(await control.delete(params.name), reply),
+  )
+  app.post<{ Body: RuleSample }>(
+    '/api/v1/rules/test',
+    {
+      ...routeSpec(
+        'Run the rules on a sample message, without publishing it',
+        { 200: dryRunSchema },
+        { body: sampleSchema },
+      ),
+      config: { isReadOnly: true },
+    },
+    ({ body }, reply) => {
+      const fault = routing.topicFault(body.topic)
+      return fault === undefined
+        ? control.compiled.test(body)
+        : sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
+    },
+  )
+}
+
+function ruleView(rule: RuleDefinition, reported: readonly RuleCounters[]): RulesView['rules'][number] {
+  const sum = (counter: 'matched' | 'applied' | 'errors'): number =>
+    reported.reduce((total, one) => total + one[counter], 0)
+  const errors = reported.flatMap(({ lastError }) => lastError ?? []).sort((a, b) => b.atMs - a.atMs)
+  return {
+    name: rule.name,
+    action: actionOf(rule),
+    filters: [...rule.filters],
+    definition: { ...rule },
+    matched: sum('matched'),
+    applied: sum('applied'),
+    errors: sum('errors'),
+    lastError: errors[0] ?? null,
+  }
+}

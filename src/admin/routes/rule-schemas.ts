@@ -1,0 +1,77 @@
+import { z } from 'zod'
+import { RULES_MAX } from '../../pipeline/rule-schema.ts'
+import { coverageShape } from '../ask-cluster.ts'
+import { responderSchema } from './common-schemas.ts'
+
+const revision = z.number().describe('Number of changes of the list; 0 until one is stored.')
+const definition = z.looseObject({}).describe('An entry of `rules` in the configuration.')
+
+const countersSchema = z.object({
+  name: z.string(),
+  matched: z.number().describe('Messages that matched a filter, since each node started.'),
+  applied: z.number().describe('Messages on which the action took effect.'),
+  errors: z.number().describe('Messages for which the rule could not be evaluated.'),
+  lastError: z
+    .object({ text: z.string(), atMs: z.number() })
+    .nullable()
+    .describe('The latest evaluation error or schema violation.'),
+})
+
+export const rulesHereSchema = z
+  .object({
+    members: z.array(z.object({ nodeId: z.string(), revision, rules: z.array(countersSchema) })),
+    silent: coverageShape.silent.optional(),
+  })
+  .describe('The revision and counters of each worker of the responding node.')
+
+export const rulesViewSchema = z
+  .object({
+    nodeId: responderSchema,
+    revision,
+    rules: z.array(countersSchema.extend({ action: z.string(), filters: z.array(z.string()), definition })),
+    pending: z.array(z.string()).describe('Members that are not known to apply this revision.'),
+    ...coverageShape,
+  })
+  .describe('The rules in order, with the totals of all nodes.')
+
+export const applyRulesSchema = z.strictObject({
+  rules: z.array(definition).max(RULES_MAX),
+  revision: z.int().min(0).optional().describe('Refuse the update unless the list has this revision.'),
+})
+
+export const sampleSchema = z.strictObject({
+  topic: z.string(),
+  payload: z.string().default(''),
+  qos: z.int().min(0).max(2).default(0),
+  retain: z.boolean().default(false),
+  clientId: z.string().default(''),
+  user: z.string().default(''),
+})
+
+const messageSchema = z.object({
+  topic: z.string(),
+  payload: z.string(),
+  qos: z.number(),
+  retain: z.boolean(),
+  userProperties: z.object({}).catchall(z.string()),
+})
+
+export const dryRunSchema = z
+  .object({
+    outcome: z.enum(['published', 'dropped', 'rejected']),
+    reasonCode: z.number().describe('The reason code that an MQTT 5 publisher would get.'),
+    message: messageSchema.nullable().describe('The message as it would be routed.'),
+    copies: z.array(messageSchema),
+    steps: z.array(
+      z.object({
+        rule: z.string(),
+        action: z.string(),
+        result: z.enum(['applied', 'passed', 'skipped', 'error']),
+        detail: z.string().optional(),
+      }),
+    ),
+  })
+  .describe('The effect that the rules would have.')
+
+export type RulesHereView = z.output<typeof rulesHereSchema>
+export type RulesView = z.output<typeof rulesViewSchema>

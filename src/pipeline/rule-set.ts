@@ -1,0 +1,99 @@
+/** Runs a list of rules in order. Each runs at most once per message and copies are not processed, so rules cannot loop. */
+import type { Refusal } from '../../core/ports/local-publisher.ts'
+import type {
+  CompiledRules,
+  CompileRules,
+  DryRun,
+  MessageOrigin,
+  PipelineContext,
+  ResultingMessage,
+  RuleCounters,
+  RuleDefinition,
+  RuleExplanation,
+  RuleOutput,
+  RuleSample,
+  RuleStep,
+} from '../../core/ports/rules.ts'
+import type { Publication } from '../../core/publication.ts'
+import { asBuffer } from '../mqtt/wire/utf8.ts'
+import { CompiledRule } from './compiled-rule.ts'
+import { FilterIndex } from './filter-index.ts'
+import { RuleScope } from './rule-actions.ts'
+import { userPropertiesOf } from './scope.ts'
+
+export const compileRules: CompileRules = (rules, context, previous) => new RuleSet(rules, context, previous)
+
+class RuleSet implements CompiledRules {
+  readonly counters: readonly RuleCounters[]
+  readonly #rules: readonly CompiledRule[]
+  readonly #index: FilterIndex
+  readonly #context: PipelineContext
+
+  constructor(
+    rules: readonly RuleDefinition[],
+    context: PipelineContext,
+    previous: CompiledRules | undefined,
+  ) {
+    const earlier = new Map(previous?.counters.map(counters => [counters.name, counters]))
+    this.#rules = rules.map(rule => new CompiledRule(rule, context, earlier.get(rule.name)))
+    this.#index = new FilterIndex(rules.map(({ filters }) => filters))
+    this.#context = context
+    this.counters = this.#rules.map(({ counters }) => counters)
+  }
+
+  run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined {
+    const first = this.#index.next(message.topic, 0)
+    if (first === -1) return undefined
+    return this.#runFrom(first, new RuleScope(origin, message, this.#context.clock.wallNow()), undefined)
+  }
+
+  test(sample: RuleSample): DryRun {
+    const steps: RuleStep[] = []
+    const output = this.#runFrom(this.#index.next(sample.topic, 0), this.#scopeOf(sample), steps)
+    if ('reasonCode' in output)
+      return { outcome: 'rejected', reasonCode: output.reasonCode, message: null, copies: [], steps }
+    const message = output.message === undefined ? null : viewOf(output.message)
+    const outcome = message === null ? 'dropped' : 'published'
+    return { outcome, reasonCode: 0, message, copies: output.copies.map(viewOf), steps }
+  }
+
+  explain(topic: string): RuleExplanation {
+    const scope = this.#scopeOf({ topic, payload: '', qos: 0, retain: false, clientId: '', user: '' })
+    const rules: RuleExplanation['rules'][number][] = []
+    for (let at = this.#index.next(topic, 0); at !== -1; at = this.#index.next(scope.topic, at + 1)) {
+      const rule = this.#rules[at] as CompiledRule
+      rules.push({ name: rule.name, action: rule.action, where: rule.where })
+      if (rule.dependsOnlyOnTopic && rule.apply(scope, []) !== undefined) break
+    }
+    return { routedTopic: scope.topic, rules }
+  }
+
+  #runFrom(first: number, scope: RuleScope, steps: RuleStep[] | undefined): RuleOutput | Refusal {
+    for (let at = first; at !== -1; at = this.#index.next(scope.topic, at + 1)) {
+      const end = (this.#rules[at] as CompiledRule).apply(scope, steps)
+      if (end !== undefined) return end === 'dropped' ? { message: undefined, copies: scope.copies } : end
+    }
+    return scope
+  }
+
+  #scopeOf({ topic, payload, qos, retain, clientId, user }: RuleSample): RuleScope {
+    return new RuleScope(
+      { source: { kind: 'client' }, clientId, username: user },
+      {
+        topic,
+        payload: Buffer.from(payload),
+        qos,
+        retain,
+        properties: undefined,
+        expiresAtMs: undefined,
+        publisher: clientId,
+      },
+      this.#context.clock.wallNow(),
+    )
+  }
+}
+
+function viewOf({ topic, payload, qos, retain, properties }: Publication): ResultingMessage {
+  const userProperties = Object.fromEntries(userPropertiesOf(properties))
+  return { topic, payload: asBuffer(payload).toString(), qos, retain, userProperties }
+}
