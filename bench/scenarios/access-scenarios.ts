@@ -2,7 +2,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hashPassword } from '../../src/auth/password-hash.ts'
-import type { FlowSpec } from '../load/flow-spec.ts'
+import type { ConnectStormResult } from '../load/connect-storm.ts'
+import type { FlowResult, FlowSpec } from '../load/flow-spec.ts'
 import { startLoad } from '../load-generator.ts'
 import { medians } from '../report/statistics.ts'
 import { type StartedNode, ownNode } from '../peers/grapevine.ts'
@@ -16,7 +17,7 @@ const rulesPerUser = 10
 const logins = 2000
 /** The password hash iterations that `grapevine passwd` uses. */
 const iterations = 10_000
-const loginRate = 5000
+export const loginRate = 5000
 
 /** Writes the ACL, and a password file with the users that the load generator logs in as. */
 export async function writeAccess(
@@ -117,13 +118,17 @@ const loginStorm: Scenario = {
 }
 
 /** Runs a connect storm during a message flow whose clients have already connected. */
-async function stormDuringFlow(context: RunContext, target: RunContext['target']) {
+export async function stormDuringFlow(
+  context: RunContext,
+  target: RunContext['target'],
+  clients = logins,
+): Promise<{ flow: FlowResult; storm: ConnectStormResult }> {
   const { load, timing } = context
   const other = startLoad(context)
   const spec = { ...pairs, ratePerSecond: loginRate }
   const flow = load.call('flow', spec, target, timing)
   await sleep(timing.warmupMs)
-  const storm = await other.call('connect-storm', { clients: logins, window: logins }, target, {
+  const storm = await other.call('connect-storm', { clients, window: clients }, target, {
     warmupMs: 0,
     measureMs: 1,
   })

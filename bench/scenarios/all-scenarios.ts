@@ -18,6 +18,7 @@ import { idleMemoryScenarios } from './idle-memory-scenario.ts'
 import { queueScenarios } from './queue-scenarios.ts'
 import type { Scenario } from './scenario.ts'
 import { sinkScenarios } from './sink-scenarios.ts'
+import { userStoreScenarios } from './user-store-scenarios.ts'
 import { workerScenarios } from './worker-scenarios.ts'
 
 /** Every scenario, in the order in which they run and are reported. */
@@ -29,6 +30,7 @@ export const allScenarios: readonly Scenario[] = [
   ...idleMemoryScenarios,
   ...backlogScenarios,
   ...accessScenarios,
+  ...userStoreScenarios,
   ...workerScenarios,
   ...queueScenarios,
   ...bridgeScenarios,

@@ -1,4 +1,5 @@
 /** Last phase of a broker's assembly: the controls and queries behind the admin API. */
+import { peerFeatures } from '../../../core/ports/peer-transport.ts'
 import { ClientDirectory } from '../../mqtt/connection/client-directory.ts'
 import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { BrokerControl } from '../operator/broker-control.ts'
@@ -27,11 +28,13 @@ export function assembleOperator(
   const { nodeId, cluster } = options
   const { coordinator, timeline, forwarder, interest, localIndex, remoteIndex, sharedGroups } = parts
   const { sessions, retained, publications } = parts.mqtt
+  const needsDirectory = (ports.access.rules?.users ?? ports.access.userTag) !== undefined
   return {
     control: new BrokerControl(
       {
         ...{ ...ports, nodeId, cluster, coordinator, forwarder, interest, isServing },
         clients: new ClientDirectory(sessions, timeline, options.mqtt),
+        avoidedTargets: () => (needsDirectory ? parts.queues.lacking(peerFeatures.directory) : []),
         drainTarget: (...offer) => parts.queues.drainTarget(...offer),
       },
       new OperatorClients({ ...ports, nodeId, cluster, sessions, events: parts.clientEvents }),

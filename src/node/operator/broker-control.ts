@@ -63,6 +63,8 @@ export interface ControlContext extends Pick<DrainPorts, 'clock' | 'logger' | 's
     whenFlushed(heard: () => void): void
   }
   readonly interest: Pick<InterestExchange, 'recordedBytes' | 'whenApplied'>
+  /** Returns the members that would not enforce this node's access control. They get sessions only if no other member is ready. */
+  avoidedTargets?(): readonly NodeId[]
   /** True once the node serves clients, until it begins to stop. */
   isServing(): boolean
 }
@@ -97,7 +99,7 @@ export class BrokerControl implements NodeControl {
         targets: () => {
           const self = this.#member(nodeId)
           const machine = self === undefined ? nodeId : machineOf(self)
-          return coordinator.members
+          const ready = coordinator.members
             .filter(
               member =>
                 (machineOf(member) !== machine || self?.standIn !== undefined) &&
@@ -106,6 +108,9 @@ export class BrokerControl implements NodeControl {
                 transport.isUp(member.nodeId),
             )
             .map(member => member.nodeId)
+          const avoided = context.avoidedTargets?.() ?? []
+          const preferred = ready.filter(target => !avoided.includes(target))
+          return preferred.length > 0 ? preferred : ready
         },
         absent: () => coordinator.absentNodes,
         promotedNodes: () => context.promotedReplicas?.nodes ?? [],
