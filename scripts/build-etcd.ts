@@ -1,7 +1,7 @@
 /**
  * Builds a given version of etcd and etcdctl from their Go modules, to test against the releases that users run.
  *
- * `npx node scripts/build-etcd.ts 3.6` prints the folder with both programs. Builds are kept in the user's cache.
+ * `node_modules/.bin/node scripts/build-etcd.ts 3.6` prints the folder with both programs. Builds are kept in the user's cache.
  * Requires Go, and takes a few minutes of CPU time per version.
  */
 import { execFileSync, spawnSync } from 'node:child_process'

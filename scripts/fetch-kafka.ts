@@ -1,7 +1,7 @@
 /**
  * Downloads the Kafka server and its dependencies with Maven, for the long tests and the benchmarks.
  *
- * `npx node scripts/fetch-kafka.ts` prints the folder with the JAR files, which is kept in the user's cache.
+ * `node_modules/.bin/node scripts/fetch-kafka.ts` prints the folder with the JAR files, which is kept in the user's cache.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -27,6 +27,7 @@ WORKDIR /var/lib/grapevine
 VOLUME /var/lib/grapevine
 # The user `node`, by number, so that Kubernetes can verify runAsNonRoot.
 USER 1000
+# MQTT, mesh and admin. With node.workers, each further worker takes the next mesh port.
 EXPOSE 1883 7883 8080
 HEALTHCHECK --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:8080/health').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["grapevine"]
