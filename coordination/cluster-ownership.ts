@@ -30,7 +30,7 @@ interface OwnershipContext extends CoordinatorPorts {
   readonly channel: SessionChannel
   readonly epoch: ClusterEpoch
   readonly registration: Registration
-  readonly promises: PeerLeases
+  readonly peerLeases: PeerLeases
   readonly presence: Presence
   readonly membership: Membership
   readonly fateOf: ContestContext['fateOf']
@@ -51,7 +51,7 @@ export class ClusterOwnership {
   readonly #held: SessionHolder
 
   constructor(context: OwnershipContext, options: CoordinatorOptions, sessions: SessionPorts) {
-    const { storeSize, transport, epoch, registration, promises, presence, membership } = context
+    const { storeSize, transport, epoch, registration, peerLeases, presence, membership } = context
     const { nodeId, leaseTtlMs, onOwnerLost, keptWillBytesMax } = options
     const held = (this.#held = sessions.held)
     this.#context = context
@@ -75,7 +75,7 @@ export class ClusterOwnership {
     const claims = (this.claims = new SessionClaims({
       ...shared,
       ownerLostGraceMs: leaseTtlMs,
-      mayTakeFrom: (life, incarnation) => promises.mayTakeFrom(life, incarnation),
+      mayTakeFrom: (id, incarnation) => peerLeases.mayTakeFrom(id, incarnation),
       isNearlyFull: () => storeSize?.isNearQuota() ?? false,
       isAwaitingOwners: () => awaitedOwners().length > 0,
       isLinked: node => transport.isUp(node),

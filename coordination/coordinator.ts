@@ -74,7 +74,7 @@ const NO_EPOCH_MEMORY: EpochMemory = { load: () => Promise.resolve(undefined), s
 export class Coordinator implements SessionOwnership {
   readonly channel: SessionChannel
   readonly epoch: ClusterEpoch
-  readonly promises: PeerLeases
+  readonly peerLeases: PeerLeases
   readonly presence: Presence
   readonly knownNodes: KnownNodes
   readonly unseen: UnseenIncarnations
@@ -125,11 +125,10 @@ export class Coordinator implements SessionOwnership {
     }))
     const { title } = replication
     const registration = (this.#registration = new Registration({ ...context, title, dataDirId }))
-    const terms = { promiseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
-    const isOver = (life: NodeId, incarnation: Incarnation): boolean =>
-      this.knownNodes.isOver(life, incarnation)
-    const promises = (this.promises = new PeerLeases({ ...context, epoch, registration, isOver }, terms))
-    const presence = (this.presence = new Presence({ ...context, epoch }, lease, registration, promises, {
+    const terms = { peerLeaseMs: leaseTtlMs, askedMs: lease.leaseTtlMs, marginMs: lease.leaseMarginMs }
+    const isOver = (id: NodeId, incarnation: Incarnation): boolean => this.knownNodes.isOver(id, incarnation)
+    const peerLeases = (this.peerLeases = new PeerLeases({ ...context, epoch, registration, isOver }, terms))
+    const presence = (this.presence = new Presence({ ...context, epoch }, lease, registration, peerLeases, {
       onSuspended: reason => this.#emit(listener => listener.onSuspended?.(reason)),
       onResumed: (lost, wasAway) => this.#onResumed(lost, wasAway),
       onFailed: error => this.#onFailed(error),
@@ -139,19 +138,19 @@ export class Coordinator implements SessionOwnership {
     // Components that track the other nodes.
     const membership = (this.#membership = new Membership(keys, logger, {
       onRegistered: (member, revision) => {
-        promises.onRegistered(member, revision)
+        peerLeases.onRegistered(member, revision)
         this.knownNodes.onRegistered(member, revision)
       },
-      holdsPeerLease: (life, incarnation) => promises.holdsPeerLease(life, incarnation),
+      holdsPeerLease: (id, incarnation) => peerLeases.holdsPeerLease(id, incarnation),
       onChanged: () => this.#onMembersChanged(),
       onKeyAbsent: (key, revision) => {
         if (key === registration.key) presence.onKeyAbsent(revision)
       },
     }))
     const members = (): readonly Member[] => membership.list()
-    const mayTakeFrom = (life: NodeId, incarnation: Incarnation): boolean =>
-      promises.mayTakeFrom(life, incarnation)
-    this.unseen = new UnseenIncarnations({ ...context, promiseMs: leaseTtlMs, members, mayTakeFrom }, () =>
+    const mayTakeFrom = (id: NodeId, incarnation: Incarnation): boolean =>
+      peerLeases.mayTakeFrom(id, incarnation)
+    this.unseen = new UnseenIncarnations({ ...context, peerLeaseMs: leaseTtlMs, members, mayTakeFrom }, () =>
       this.#emit(listener => listener.onUnseenChanged?.()),
     )
     this.knownNodes = new KnownNodes({ ...context, epoch: () => epoch.current }, () => {
@@ -169,12 +168,11 @@ export class Coordinator implements SessionOwnership {
     const duties = (this.duties = new LeaderDuties({
       ...context,
       liveness: {
-        isLive: (life, number) => membership.isLive(life, number),
-        liveIncarnation: life => members().find(member => member.nodeId === life)?.incarnation,
+        isLive: (id, number) => membership.isLive(id, number),
+        liveIncarnation: id => members().find(member => member.nodeId === id)?.incarnation,
         mayTakeFrom,
-        isAwaited: life =>
-          !members().some(({ nodeId: member }) => member === life) &&
-          this.#failureStatusOf(life) === 'goes-on',
+        isAwaited: id =>
+          !members().some(({ nodeId: member }) => member === id) && this.#failureStatusOf(id) === 'goes-on',
       },
       failoverGraceMs: leaseTtlMs,
       publish: will => this.#publishWill(will),
@@ -195,7 +193,7 @@ export class Coordinator implements SessionOwnership {
     store.onRegressed(() => epoch.onRegressed())
     epoch.onReplaced(reason => presence.onStoreReplaced(reason))
     epoch.onClaimed(() => replication.epochChanged())
-    promises.listen({
+    peerLeases.listen({
       onExtended: () => presence.onPeerLeasesExtended(),
       onLapsed: () => membership.dropLapsed(),
     })
@@ -205,7 +203,7 @@ export class Coordinator implements SessionOwnership {
   serve(sessions: SessionPorts): void {
     const context = {
       ...{ ...this.#ports, store: this.#store, keys: this.#keys, channel: this.channel },
-      ...{ epoch: this.epoch, registration: this.#registration, promises: this.promises },
+      ...{ epoch: this.epoch, registration: this.#registration, peerLeases: this.peerLeases },
       ...{ presence: this.presence, membership: this.#membership },
       fateOf: (nodeId: NodeId) => this.#failureStatusOf(nodeId),
     }
@@ -231,7 +229,7 @@ export class Coordinator implements SessionOwnership {
     const described = { ...description, claimedEpoch: claimed }
     await this.presence.join(described, current, this.#options.leaseTtlMs)
     this.ownership.claims.start(this.incarnation, this.epoch.current)
-    this.promises.start(this.incarnation)
+    this.peerLeases.start(this.incarnation)
     this.epoch.start()
     await this.#membership.start(this.#store, this.#registration.key)
     // Known nodes are read after the members, so a node that joins between the two reads may briefly count as absent.
@@ -266,11 +264,11 @@ export class Coordinator implements SessionOwnership {
   ): void {
     const { leaseTtlMs, standInAfterMs = leaseTtlMs } = this.#options
     const checks = {
-      isMember: (life: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === life),
+      isMember: (id: NodeId): boolean => this.#membership.list().some(({ nodeId }) => nodeId === id),
       isReplaced: (failed: NodeId): boolean =>
         this.members.some(member => member.standIn === undefined && isNameOf(configuredIdOf(member), failed)),
-      mayTakeFrom: (life: NodeId, incarnation: Incarnation): boolean =>
-        this.promises.mayTakeFrom(life, incarnation),
+      mayTakeFrom: (id: NodeId, incarnation: Incarnation): boolean =>
+        this.peerLeases.mayTakeFrom(id, incarnation),
       isActive: (): boolean => this.presence.isActive(),
       ownIncarnation: (): Incarnation => this.incarnation,
       isThere,
@@ -386,7 +384,7 @@ export class Coordinator implements SessionOwnership {
     this.unseen.stop()
     this.replication.stop()
     this.epoch.close()
-    this.promises.stop()
+    this.peerLeases.stop()
     this.#load.stop()
     this.mode.close()
     this.routes.close()
@@ -395,7 +393,7 @@ export class Coordinator implements SessionOwnership {
     else if (hasMoved) await this.#noteMoved()
     try {
       await this.presence.leave()
-      await this.promises.withdraw()
+      await this.peerLeases.withdraw()
     } catch (error) {
       this.#ports.logger.warn(
         'could not deregister from the coordination store; other nodes will notice when the lease expires',
@@ -435,7 +433,7 @@ export class Coordinator implements SessionOwnership {
 
   #onMembersChanged(): void {
     const members = this.#membership.list()
-    this.promises.onMembersChanged(members)
+    this.peerLeases.onMembersChanged(members)
     this.ownership.onMembersChanged(members)
     this.duties.onMembersChanged(members)
     this.unseen.onMembersChanged()

@@ -42,7 +42,7 @@ export class MeshRouter implements PublishRouter {
   /** Publication counts by where non-shared subscribers may be: on this node, other nodes, both or none. Excludes `QueueOffers`. */
   readonly stats = { nowhere: 0, here: 0, elsewhere: 0, both: 0 }
   /** The number of the latest queue resize that this node's routing has switched to; attached to publications. It only increases. */
-  growth = 0
+  resizeGeneration = 0
   /** Chooses the nodes that get a retained message at once. If undefined, all members do. */
   retained: Pick<BatchSender, 'distribute'> | undefined
   readonly #local: LocalRouter
@@ -121,7 +121,7 @@ export class MeshRouter implements PublishRouter {
   #route(publication: Publication, acceptance: Acceptance | undefined): void {
     const given = publication.id
     if (given === undefined && publication.qos > 0) identify(publication, this.#ids.next())
-    if (this.growth > 0) setGrowth(publication, this.growth)
+    if (this.resizeGeneration > 0) setGeneration(publication, this.resizeGeneration)
     if (acceptance?.refuse !== undefined) {
       this.#offers.offer(publication, acceptance)
       return
@@ -174,7 +174,7 @@ export class MeshRouter implements PublishRouter {
 
   repeat(publication: Publication, acceptance: Acceptance, isFromElsewhere: boolean): void {
     const { id } = publication
-    if (this.growth > 0) setGrowth(publication, this.growth)
+    if (this.resizeGeneration > 0) setGeneration(publication, this.resizeGeneration)
     if (id !== undefined) {
       const before = this.#local.journal.appended
       const isDuplicate = isFromElsewhere && this.#local.deliverRepeated(publication, id) === DUPLICATE
@@ -415,8 +415,8 @@ function without<T extends SharedTarget>(
     : groups.filter(group => !given.some(({ target }) => isSame(target, group)))
 }
 
-function setGrowth(publication: { growth?: number | undefined }, growth: number): void {
-  publication.growth ??= growth
+function setGeneration(publication: { growth?: number | undefined }, generation: number): void {
+  publication.growth ??= generation
 }
 
 /** Sets the id in place, to avoid a copy per message. This is safe because the publication has not been delivered or forwarded yet. */

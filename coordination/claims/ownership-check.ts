@@ -25,7 +25,7 @@ interface CheckComponents extends CoordinationContext {
   readonly epoch: ClusterEpoch
   readonly registration: Registration
   readonly presence: Presence
-  readonly promises: PeerLeases
+  readonly peerLeases: PeerLeases
   readonly claims: SessionClaims
   readonly owned: OwnedSessions
   readonly held: Pick<SessionHolder, 'renew' | 'willPublished'>
@@ -77,7 +77,7 @@ export class OwnershipCheck {
 
   /** Returns the sessions taken or ended while this node was unregistered, or claimed by others first in a replaced store. */
   async findLost(): Promise<readonly ClientId[]> {
-    const { store, keys, epoch, claims, owned, promises, presence, registration } = this.#components
+    const { store, keys, epoch, claims, owned, peerLeases, presence, registration } = this.#components
     const { clock, logger, nodeId, leaseTtlMs } = this.#components
     const { current } = epoch
     const { incarnation } = registration
@@ -93,7 +93,7 @@ export class OwnershipCheck {
         ...new Set([...this.#notReclaimed, ...taken, ...left.filter(clientId => superseded.has(clientId))]),
       ]
     }
-    promises.reset()
+    peerLeases.reset()
     const lost = await this.#reclaimStored()
     if (presence.mayHaveLost) {
       await pause(clock, Math.max(0, epoch.replacedMs + leaseTtlMs - clock.now()))

@@ -81,11 +81,11 @@ export class LeaderDuties {
   }
 
   /** Notes which members have disappeared. Every node does so, because it may become leader. */
-  onMembersChanged(lives: readonly IncarnationRef[]): void {
+  onMembersChanged(members: readonly IncarnationRef[]): void {
     for (const ref of this.#members) {
       if (!this.#context.liveness.isLive(ref.nodeId, ref.incarnation)) this.#deaths.vanished(ref)
     }
-    this.#members = lives.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
+    this.#members = members.map(({ nodeId, incarnation }) => ({ nodeId, incarnation }))
   }
 
   begin(number: number): void {

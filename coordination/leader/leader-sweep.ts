@@ -214,8 +214,8 @@ export class LeaderSweep {
     for (const entry of entries) {
       const record = decodeOwnership(entry)
       if (record === undefined) continue
-      const life = this.#context.keys.dead(record.node, record.incarnation)
-      sessions.set(life, (sessions.get(life) ?? 0) + 1)
+      const deathKey = this.#context.keys.dead(record.node, record.incarnation)
+      sessions.set(deathKey, (sessions.get(deathKey) ?? 0) + 1)
       nodes.set(record.node, (nodes.get(record.node) ?? 0) + 1)
     }
     this.#cursor = (this.#cursor + 1) % SESSION_BUCKETS

@@ -70,13 +70,13 @@ export class Presence {
     context: PresenceContext,
     options: NodeLeaseOptions,
     registration: Registration,
-    promises: PresencePeerLeases,
+    peerLeases: PresencePeerLeases,
     listener: PresenceListener,
   ) {
     this.#context = context
     this.#options = options
     this.#registration = registration
-    this.#peerLeases = promises
+    this.#peerLeases = peerLeases
     this.#listener = listener
     this.#lease = new NodeLease(context, options, {
       onExtended: () => this.#onExtended(),

@@ -35,9 +35,9 @@ interface Tombstone {
 }
 
 /** Key suffix of the cluster-wide counter of queue resizes. It is not a valid queue name. */
-const GROWTH = '#growth'
+const RESIZE_COUNTER = '#growth'
 /** Highest resize number: each forwarded publication carries it in two bytes. */
-const GROWTH_MAX = 65_535
+const RESIZES_MAX = 65_535
 const decoder = new TextDecoder()
 /** Maximum former ids remembered per queue name. */
 const FORMER_MAX = 20
@@ -203,13 +203,13 @@ export class QueueRecords {
       const { partitions: present = 1, growth: before = 0 } = declaration
       if (present === partitions) return 'same'
       if (declaration.older !== undefined) return 'busy'
-      const { entry } = await store.get(keys.queues + GROWTH)
+      const { entry } = await store.get(keys.queues + RESIZE_COUNTER)
       const known = [...this.#queues.values()].map(({ growth = 0 }) => growth)
       const growth = 1 + Math.max(before, Number(entry && decoder.decode(entry.value)) || 0, ...known)
       const all = Array.from({ length: present }, (_, index) => index)
       const older = { partitions: present, growth: before, open: all, kept: all }
-      if (growth > GROWTH_MAX) return 'busy'
-      const key = keys.queues + GROWTH
+      if (growth > RESIZES_MAX) return 'busy'
+      const key = keys.queues + RESIZE_COUNTER
       const count = { type: 'put', key, value: new TextEncoder().encode(String(growth)) } as const
       const isUncounted = isAtRevision(key, entry?.modRevision ?? 0)
       const changed = { ...declaration, partitions, growth, older }

@@ -19,7 +19,7 @@ import type { CoordinationContext } from '../coordination-context.ts'
 interface UnseenIncarnationsContext extends Pick<CoordinationContext, 'clock' | 'keys' | 'nodeId'> {
   readonly store: Pick<CoordinationStore, 'range'>
   /** Maximum peer lease duration. */
-  readonly promiseMs: number
+  readonly peerLeaseMs: number
   members(): readonly IncarnationRef[]
   /** True if sessions and wills may be taken from this unregistered incarnation. Poll again after false. */
   mayTakeFrom(nodeId: NodeId, incarnation: number): boolean
@@ -103,13 +103,13 @@ export class UnseenIncarnations {
           const ref = keys.parseWitnessList(key)
           return ref === undefined
             ? []
-            : [[incarnationName(ref), { life: ref, witnesses: decodeWitnesses(value) }] as const]
+            : [[incarnationName(ref), { ref, witnesses: decodeWitnesses(value) }] as const]
         }),
       )
       this.#over = new Set([...this.#over].filter(key => relied.has(key)))
       this.#aloneSinceMs = new Map([...this.#aloneSinceMs].filter(([key]) => relied.has(key)))
-      const held = [...relied.values()].filter(({ life: ref, witnesses }) => this.#mayBeHeld(ref, witnesses))
-      this.#set(new Set(held.map(({ life: ref }) => incarnationName(ref))))
+      const held = [...relied.values()].filter(({ ref, witnesses }) => this.#mayBeHeld(ref, witnesses))
+      this.#set(new Set(held.map(({ ref }) => incarnationName(ref))))
     }
     const isAgainDue = this.#isAgainDue
     this.#isAgainDue = false
@@ -120,10 +120,10 @@ export class UnseenIncarnations {
 
   /**
    * True if `ref` is unseen: of another node, not a member, and possibly on peer leases. It stops counting as unseen once all its
-   * witnesses have been non-members for longer than `promiseMs`. `witnesses` is undefined if the witness list is unreadable.
+   * witnesses have been non-members for longer than `peerLeaseMs`. `witnesses` is undefined if the witness list is unreadable.
    */
   #mayBeHeld(ref: IncarnationRef, witnesses: readonly IncarnationRef[] | undefined): boolean {
-    const { clock, nodeId, promiseMs } = this.#context
+    const { clock, nodeId, peerLeaseMs } = this.#context
     const key = incarnationName(ref)
     if (ref.nodeId === nodeId || this.#members.has(key) || this.#over.has(key)) return false
     const isWitness = (witness: IncarnationRef): boolean =>
@@ -133,14 +133,15 @@ export class UnseenIncarnations {
     else if (!this.#aloneSinceMs.has(key)) this.#aloneSinceMs.set(key, nowMs)
     const aloneMs = nowMs - (this.#aloneSinceMs.get(key) ?? nowMs)
     const isOver = this.#context.mayTakeFrom(ref.nodeId, ref.incarnation)
-    if (isOver || aloneMs > promiseMs) this.#over.add(key)
+    if (isOver || aloneMs > peerLeaseMs) this.#over.add(key)
     return !this.#over.has(key)
   }
 
-  #set(lives: ReadonlySet<string>): void {
+  #set(incarnations: ReadonlySet<string>): void {
     const isSame =
-      lives.size === this.#incarnations.size && [...lives].every(key => this.#incarnations.has(key))
-    this.#incarnations = lives
+      incarnations.size === this.#incarnations.size &&
+      [...incarnations].every(key => this.#incarnations.has(key))
+    this.#incarnations = incarnations
     if (!isSame) this.#onChanged()
   }
 }

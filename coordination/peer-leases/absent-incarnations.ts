@@ -77,16 +77,16 @@ export class AbsentIncarnations {
     return this.#context.isProvenDead(witness) && isOver
   }
 
-  /** Warns once if `life` is an earlier incarnation of this node and may still hold peer leases `2 * peerLeaseMs` after startup. */
-  #warnIfUnfenced(life: IncarnationRef, previous: Observation | undefined): void {
+  /** Warns once if `absent` is an earlier incarnation of this node and may still hold peer leases `2 * peerLeaseMs` after startup. */
+  #warnIfUnfenced(absent: IncarnationRef, previous: Observation | undefined): void {
     const { clock, logger, peerLeaseMs } = this.#context
-    const isOwn = life.nodeId === this.#context.self().nodeId
+    const isOwn = absent.nodeId === this.#context.self().nodeId
     if (this.#hasWarned || !isOwn || previous?.mayTake !== false) return
     if (clock.now() - this.#startedMs < 2 * peerLeaseMs) return
     this.#hasWarned = true
     logger.warn(
       'an earlier process of this node used another data directory and may still be running, so its sessions are refused; if the old processes of all nodes have ended, run: grapevine nodes fence',
-      { event: 'node.fence-needed', incarnation: life.incarnation },
+      { event: 'node.fence-needed', incarnation: absent.incarnation },
     )
   }
 

@@ -37,8 +37,8 @@ interface PeerLeasesContext extends CoordinationContext {
 
 export interface PeerLeasesOptions {
   /** Maximum peer lease duration, the same on every node of the cluster. */
-  readonly promiseMs: number
-  /** Duration this node requests; at most `promiseMs`. */
+  readonly peerLeaseMs: number
+  /** Duration this node requests; at most `peerLeaseMs`. */
   readonly askedMs: number
   /** Safety margin subtracted for clock drift. */
   readonly marginMs: number
@@ -78,7 +78,7 @@ export class PeerLeases {
   constructor(context: PeerLeasesContext, options: PeerLeasesOptions) {
     const { clock, channel } = context
     this.#context = context
-    this.#grantor = new PeerLeaseGrantor(clock, options.promiseMs, () => this.#listener.onLapsed())
+    this.#grantor = new PeerLeaseGrantor(clock, options.peerLeaseMs, () => this.#listener.onLapsed())
     this.#requester = new PeerLeaseRequester(
       clock,
       { peerLeaseMs: options.askedMs, marginMs: options.marginMs },
@@ -92,7 +92,7 @@ export class PeerLeases {
     this.#absent = new AbsentIncarnations({
       ...context,
       grantor: this.#grantor,
-      peerLeaseMs: options.promiseMs,
+      peerLeaseMs: options.peerLeaseMs,
       self: () => ({ nodeId: context.nodeId, incarnation: this.#incarnation }),
       isProvenDead: holder =>
         context.registration.isProvenDead(holder) || context.isOver(holder.nodeId, holder.incarnation),

@@ -39,7 +39,7 @@ export class ClusterEpoch {
   #currentAtRevision = 0
   #claimed = 0
   #title: PrimaryDiskMark | undefined
-  #growth = 0
+  #resizeGeneration = 0
   #replacedMs = -Infinity
   /** Set once the store is known to have lost data, so that `settle` raises the epoch even if it is unchanged. Cleared by `#adopt`. */
   #hasRegressed = false
@@ -103,12 +103,12 @@ export class ClusterEpoch {
   }
 
   /** The latest queue resize number (`QueueDeclaration.growth`) to which this node has switched its routing. Persisted in `EpochMark`. */
-  get growth(): number {
-    return this.#growth
+  get resizeGeneration(): number {
+    return this.#resizeGeneration
   }
 
-  noteGrowth(growth: number): void {
-    this.#growth = Math.max(this.#growth, growth)
+  noteResize(generation: number): void {
+    this.#resizeGeneration = Math.max(this.#resizeGeneration, generation)
     if (this.#current > 0) this.#save()
   }
 
@@ -134,7 +134,7 @@ export class ClusterEpoch {
     this.#context.owners.restore(this.#remembered?.owners ?? [])
     this.#claimed = this.#remembered?.claimedEpoch ?? this.#remembered?.epoch ?? 0
     this.#title = this.#remembered?.title
-    this.#growth = this.#remembered?.growth ?? 0
+    this.#resizeGeneration = this.#remembered?.growth ?? 0
   }
 
   /** Reads the epoch, creating or raising it if necessary. Throws COORDINATION_UNAVAILABLE. */
@@ -275,7 +275,7 @@ export class ClusterEpoch {
       claimedEpoch: this.#claimed,
       owners: this.#context.owners.claims(),
       ...(this.#title && { title: this.#title }),
-      ...(this.#growth > 0 && { growth: this.#growth }),
+      ...(this.#resizeGeneration > 0 && { growth: this.#resizeGeneration }),
     }
     const saved = this.#saved
     if (saved !== undefined && mark.revision <= saved.revision && contentOf(mark) === contentOf(saved)) return

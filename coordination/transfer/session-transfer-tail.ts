@@ -77,11 +77,11 @@ export class TransferTail implements WaitingTail {
   /** The deduplication watermarks from `DepartingSessions.withdraw`; undefined until the routes are withdrawn. */
   #floors: readonly MessageId[] | undefined
   /** Down nodes that may still hold messages for this node; undefined until all live nodes have flushed theirs. */
-  #owing: readonly NodeId[] | undefined
-  /** The value of `#owing` last sent to the new owner in a `caught-up` frame. */
-  #owingSent: readonly NodeId[] | undefined
-  /** The value of `#owing` that the new owner has confirmed. */
-  #owingConfirmed: readonly NodeId[] | undefined
+  #unflushed: readonly NodeId[] | undefined
+  /** The value of `#unflushed` last sent to the new owner in a `caught-up` frame. */
+  #unflushedSent: readonly NodeId[] | undefined
+  /** The value of `#unflushed` that the new owner has confirmed. */
+  #unflushedConfirmed: readonly NodeId[] | undefined
   /** True once a lookup has found `#to` to be the owner. If `#to` then answers `gone` and is still the owner, the tail is abandoned. */
   #isOwnerKnown = false
   #timer: Timer | undefined
@@ -157,11 +157,11 @@ export class TransferTail implements WaitingTail {
     writer.double(token.revision)
     writer.text(clientId)
     writer.ids(this.#phase === 'ending' ? (this.#floors ?? []) : [])
-    writer.nodes(this.#owing ?? [])
+    writer.nodes(this.#unflushed ?? [])
     for (const message of messages) writer.message(message, false)
     if (isAll && this.#phase === 'caught-up') {
       writer.patch(1, 1, 1)
-      this.#owingSent = this.#owing
+      this.#unflushedSent = this.#unflushed
     }
     if (isAll && this.#phase === 'ending') writer.patch(1, 2, 1)
     channel.sendBytes(this.#to, writer.bytes())
@@ -205,7 +205,7 @@ export class TransferTail implements WaitingTail {
     this.#departures.tailKept(clientId, this.#position)
     if (isFurther) this.#pollMs = POLL_FIRST_MS
     const hasMore = !this.#isEmpty()
-    if (end === 'caught-up') this.#owingConfirmed = this.#owingSent
+    if (end === 'caught-up') this.#unflushedConfirmed = this.#unflushedSent
     if (end === 'complete' && !hasMore) {
       this.#departures.forget(clientId)
       this.#end()
@@ -241,8 +241,8 @@ export class TransferTail implements WaitingTail {
   #flush(): void {
     this.#phase = 'flushing'
     this.#departures.leaveGroups(this.#subject.clientId)
-    this.#departures.whenFlushed(owing => {
-      this.#owing = owing
+    this.#departures.whenFlushed(unflushed => {
+      this.#unflushed = unflushed
       this.#resume()
     })
   }
@@ -253,10 +253,10 @@ export class TransferTail implements WaitingTail {
     if (this.#advance()) this.run()
   }
 
-  /** Advances the phase if possible. Returns true if the new owner must be sent a changed phase or `#owing`. */
+  /** Advances the phase if possible. Returns true if the new owner must be sent a changed phase or `#unflushed`. */
   #advance(): boolean {
-    if (this.#owing !== undefined && this.#phase === 'flushing') this.#phase = 'caught-up'
-    if (this.#owing?.length === 0 && this.#phase === 'caught-up') {
+    if (this.#unflushed !== undefined && this.#phase === 'flushing') this.#phase = 'caught-up'
+    if (this.#unflushed?.length === 0 && this.#phase === 'caught-up') {
       this.#phase = 'withdrawing'
       this.#departures.withdraw(this.#subject.clientId, floors => {
         this.#floors = floors
@@ -266,11 +266,11 @@ export class TransferTail implements WaitingTail {
       this.#phase = 'ending'
       return true
     }
-    return this.#phase === 'caught-up' && this.#owing !== this.#owingSent
+    return this.#phase === 'caught-up' && this.#unflushed !== this.#unflushedSent
   }
 
   #hasNothingToSend(): boolean {
-    const isKnown = this.#phase === 'caught-up' && this.#owingConfirmed === this.#owing
+    const isKnown = this.#phase === 'caught-up' && this.#unflushedConfirmed === this.#unflushed
     const expectsRouted =
       this.#phase === 'following' && this.#ports.routedSenders.has(this.#to) && this.#pollMs < POLL_LAST_MS
     const isWaiting = this.#phase === 'flushing' || this.#phase === 'withdrawing' || isKnown || expectsRouted
@@ -303,7 +303,7 @@ export class TransferTail implements WaitingTail {
         if (this.#departures.isLeaving(clientId, token)) this.#departures.forget(clientId)
         this.#end()
       } else if (found.outcome === 'moved' && (found.to !== this.#to || !this.#isOwnerKnown)) {
-        if (found.to !== this.#to) this.#owingConfirmed = undefined
+        if (found.to !== this.#to) this.#unflushedConfirmed = undefined
         this.#endTurn()
         this.#to = found.to
         this.#isOwnerKnown = true

@@ -184,10 +184,10 @@ export class SessionTransfer {
       const token = { epoch: reader.integer(), revision: reader.integer() }
       const clientId = reader.text()
       const floors = reader.ids()
-      const owing = reader.nodes()
+      const unflushed = reader.nodes()
       const entries: QueuedRecord[] = []
       while (!reader.isAtEnd) entries.push(reader.message())
-      return end === undefined ? undefined : { token, clientId, tail: { end, floors, owing, entries } }
+      return end === undefined ? undefined : { token, clientId, tail: { end, floors, unflushed, entries } }
     })
     if (read === undefined) return false
     const { token, clientId, tail } = read

@@ -328,10 +328,10 @@ export interface Forwarder {
   takeOver(self: NodeId, publisher: ClientId, debts: readonly PendingForward[], acceptance: Acceptance): void
   /**
    * Asks every peer to flush the QoS ≥ 1 publications it holds for this node, including its outbox. Calls back, never synchronously, once
-   * each live peer confirms that all were accepted here, rerouted, expired or dropped. `owing` lists offline nodes that may return and have
+   * each live peer confirms that all were accepted here, rerouted, expired or dropped. `unflushed` lists offline nodes that may return and have
    * not confirmed. Calls back again whenever one of those confirms or is forgotten; the last call, which may never come, has an empty list.
    */
-  whenFlushed(heard: (owing: readonly NodeId[]) => void): void
+  whenFlushed(heard: (unflushed: readonly NodeId[]) => void): void
   /** The listener is called whenever a peer's forwarding queue stops being full; other peers' queues may still be full. */
   onWritable(listener: () => void): void
 }

@@ -180,7 +180,7 @@ export interface DepartingSessions {
    * Calls back when every live peer has flushed its messages for this node, and lists the offline nodes that have not;
    * see `Forwarder.whenFlushed`.
    */
-  whenFlushed(heard: (owing: readonly NodeId[]) => void): void
+  whenFlushed(heard: (unflushed: readonly NodeId[]) => void): void
   /**
    * Removes the old routes, once the new ones are in effect everywhere and nothing is in flight on the old ones.
    * The withdrawal is committed first, so `done` is never called synchronously. `done` receives deduplication
@@ -208,12 +208,12 @@ export interface ArrivingSessions {
 export interface TailFrame {
   readonly entries: readonly QueuedRecord[]
   /**
-   * `caught-up`: messages routed directly to the new owner need no longer wait for this tail, unless a node in `owing` has returned.
+   * `caught-up`: messages routed directly to the new owner need no longer wait for this tail, unless a node in `unflushed` has returned.
    * `complete`: no more frames follow.
    */
   readonly end: 'more' | 'caught-up' | 'complete'
   /** Offline nodes that may still have messages for the session; used only with `caught-up`. */
-  readonly owing: readonly NodeId[]
+  readonly unflushed: readonly NodeId[]
   /** The deduplication watermarks returned by `DepartingSessions.withdraw`; used only with `complete`. */
   readonly floors: readonly MessageId[]
 }

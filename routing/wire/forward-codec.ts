@@ -42,7 +42,7 @@ const SHARED = 0b1000_0000
 
 const SEQUENCE_OFFSET = 2
 /** Offset of `Publication.growth`, which identifies the latest resize of a durable queue in effect on the node that routed it. */
-const GROWTH_OFFSET = 10
+const RESIZE_OFFSET = 10
 const EXPIRY_OFFSET = 12
 const FIXED_BYTES = 18
 /** Size of an encoded message id or retained stamp: two 8-byte numbers. */
@@ -93,7 +93,7 @@ export function encodePublish(
     (id === undefined ? 0 : ID) |
     (stamp === undefined ? 0 : STAMP) |
     (target === undefined ? 0 : SHARED)
-  frame.writeUInt16BE(publication.growth ?? 0, GROWTH_OFFSET)
+  frame.writeUInt16BE(publication.growth ?? 0, RESIZE_OFFSET)
   stampPublish(frame, 0, 0)
   let at = FIXED_BYTES
   if (trace !== undefined) {
@@ -292,7 +292,7 @@ export function decodePublish(
   if (id !== undefined) publication.id = id
   if (stamp !== undefined) publication.stamp = stamp
   if (publisherKey !== undefined) publication.publisherKey = publisherKey
-  const growth = readUint16(frame, GROWTH_OFFSET)
+  const growth = readUint16(frame, RESIZE_OFFSET)
   if (growth > 0) publication.growth = growth
   return { sequence, publication, target }
 }

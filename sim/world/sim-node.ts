@@ -117,8 +117,8 @@ export class SimNode {
   boot(): void {
     if (this.#process !== undefined || this.#settling !== undefined) return
     const { clock: world, trace } = this.#world
-    const life = ++this.#processCount
-    trace.note(this.nodeId, `process ${life} starts`)
+    const processNumber = ++this.#processCount
+    trace.note(this.nodeId, `process ${processNumber} starts`)
     this.#noteStart(this.nodeId)
     const wallOffsetMs = this.#world.wallOffsetOf(this.nodeId)
     if (this.#clockSetAtMs > this.#endedAtMs - CLOCK_SAVED_MS)

@@ -85,7 +85,7 @@ describe('judgePhase, which advances or aborts a switch of the subscription mode
       ...evidence,
     })
   const acks = (epoch: number, compared: readonly string[] = INCARNATIONS): Map<string, ModeAck> =>
-    new Map(INCARNATIONS.map(life => [life, { epoch, compared, fault: undefined }]))
+    new Map(INCARNATIONS.map(incarnation => [incarnation, { epoch, compared, fault: undefined }]))
 
   it('advances when every member has acknowledged the current epoch', () => {
     assert.equal(judge(begun, { acks: acks(5) })?.current?.phase, 'compare')

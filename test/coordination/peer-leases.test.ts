@@ -54,8 +54,8 @@ describe('peer leases', () => {
       incarnations,
     )
     for (const { coordinator } of nodes) {
-      const { asked, promised, given, refused, denied } = coordinator.promises.stats
-      assert.ok(asked >= promised && promised > 2 && given > 2, JSON.stringify(coordinator.promises.stats))
+      const { asked, promised, given, refused, denied } = coordinator.peerLeases.stats
+      assert.ok(asked >= promised && promised > 2 && given > 2, JSON.stringify(coordinator.peerLeases.stats))
       assert.deepEqual([refused, denied], [0, 0])
     }
     // Sessions can migrate again.

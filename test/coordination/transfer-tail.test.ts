@@ -19,7 +19,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
   let messages: unknown[]
   let routedSenders: Set<string>
   /** Callbacks that wait until the other nodes have flushed their messages for this node. */
-  let flushes: ((owing: readonly string[]) => void)[]
+  let flushes: ((unflushed: readonly string[]) => void)[]
   /** Store revision up to which this node has seen member joins. */
   let seenUpTo: number
 
@@ -50,7 +50,7 @@ describe('TransferTail (messages that the old owner forwards after a session mig
       given: () => undefined,
       tailKept: () => undefined,
       leaveGroups: () => undefined,
-      whenFlushed: (heard: (owing: readonly string[]) => void) => void flushes.push(heard),
+      whenFlushed: (heard: (unflushed: readonly string[]) => void) => void flushes.push(heard),
       withdraw: (_: string, done: (floors: []) => void) => clock.defer(() => done([])),
       forget: () => void (isForgotten = true),
     }

@@ -50,6 +50,6 @@ describe('tokenViolations', () => {
 
   it('reports a token that decreased', () => {
     const violations = tokenViolations([sighting('n1', 7, 0), sighting('n0', 5, 20)])
-    assert.deepEqual(violations, ['c: n0 (life 1) under 1:5 came after n1 (life 1) under 1:7'])
+    assert.deepEqual(violations, ['c: n0 (incarnation 1) under 1:5 came after n1 (incarnation 1) under 1:7'])
   })
 })

@@ -71,5 +71,5 @@ export function tokenViolations(sightings: readonly OwnerSighting[]): string[] {
 }
 
 function nameOf({ nodeId, incarnation, token }: OwnerSighting): string {
-  return `${nodeId} (life ${incarnation}) under ${token.epoch}:${token.revision}`
+  return `${nodeId} (incarnation ${incarnation}) under ${token.epoch}:${token.revision}`
 }

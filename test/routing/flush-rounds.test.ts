@@ -29,7 +29,7 @@ describe('FlushRounds, which waits until peers have delivered what they had queu
   /** Starts a flush on `a`. `heard` collects, for each callback, the nodes that have not responded yet. */
   function asked(): { heard: (readonly string[])[]; readonly isDone: boolean } {
     const heard: (readonly string[])[] = []
-    a.forwarder.whenFlushed(owing => void heard.push([...owing]))
+    a.forwarder.whenFlushed(unflushed => void heard.push([...unflushed]))
     assert.equal(heard.length, 0, 'called back inside the call')
     return {
       heard,

@@ -212,7 +212,7 @@ export class MigrationNode {
       ...{ ...context, owned, held },
       presence: this.presence,
       membership: {
-        isLive: (node, life) => cluster.nodes.get(node)?.incarnation === life,
+        isLive: (node, incarnation) => cluster.nodes.get(node)?.incarnation === incarnation,
         list: () => cluster.members(),
       },
       onOwnerLost: 'wait',
@@ -371,8 +371,8 @@ export class ForwardGate implements PeerTransport {
     return this.#transport.self
   }
 
-  start(...life: Parameters<PeerTransport['start']>): void {
-    this.#transport.start(...life)
+  start(...incarnation: Parameters<PeerTransport['start']>): void {
+    this.#transport.start(...incarnation)
   }
 
   setMembers(members: readonly PeerAddress[]): void {

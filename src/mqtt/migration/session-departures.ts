@@ -238,7 +238,7 @@ export class SessionDepartures implements DepartingSessions {
     if (session?.departure !== undefined) session.subscriptions.leaveGroups()
   }
 
-  whenFlushed(onProgress: (owing: readonly NodeId[]) => void): void {
+  whenFlushed(onProgress: (unflushed: readonly NodeId[]) => void): void {
     this.#services.forwarder.whenFlushed(onProgress)
   }
 

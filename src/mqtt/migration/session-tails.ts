@@ -58,7 +58,7 @@ export class SessionTails implements ArrivingTails {
     }
   }
 
-  take(clientId: ClientId, from: StagedOrigin, { entries, end, owing, floors }: TailFrame): TailAnswer {
+  take(clientId: ClientId, from: StagedOrigin, { entries, end, unflushed, floors }: TailFrame): TailAnswer {
     const { claims, held, arrivals, establisher, waits } = this.#components
     if (claims.has(clientId)) return 'later'
     const expirySeconds = arrivals.expiryOf(clientId)
@@ -75,7 +75,7 @@ export class SessionTails implements ArrivingTails {
     const isRouted = session.arrival?.isRouted ?? true
     if (session.arrival !== undefined) waits.awaitRoutes(session, session.arrival)
     const kept = this.#follow(session, mark, entries)
-    if (end === 'caught-up') this.#caughtUp(session, kept, owing)
+    if (end === 'caught-up') this.#caughtUp(session, kept, unflushed)
     else if (end === 'complete') this.#end(session, kept, from, floors)
     return { position: kept.position, isRouted }
   }
@@ -109,13 +109,13 @@ export class SessionTails implements ArrivingTails {
     return moved
   }
 
-  #caughtUp(session: Session, mark: TailMark, owing: readonly NodeId[]): void {
-    if (mark.isPassed === true && owing.length === 0 && mark.owing === undefined) return
-    const isAwaited = owing.some(nodeId => session.arrival?.senders.has(nodeId))
+  #caughtUp(session: Session, mark: TailMark, unflushed: readonly NodeId[]): void {
+    if (mark.isPassed === true && unflushed.length === 0 && mark.owing === undefined) return
+    const isAwaited = unflushed.some(nodeId => session.arrival?.senders.has(nodeId))
     this.#components.waits.change(session, other => {
       if (other !== mark) return other
-      if (isAwaited) return { ...mark, owing }
-      return owing.length > 0 ? { ...withoutWaits(mark), owing } : withoutWaits(mark)
+      if (isAwaited) return { ...mark, owing: unflushed }
+      return unflushed.length > 0 ? { ...withoutWaits(mark), owing: unflushed } : withoutWaits(mark)
     })
     if (isAwaited && session.waitsForTails) session.arrival?.onHeld()
   }

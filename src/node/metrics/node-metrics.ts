@@ -154,7 +154,7 @@ export function nodeMetrics(
     gauge('cluster_links_missing', 'Members this node has no link with.', unlinkedCount),
     ...claimMetrics(coordinator.ownership.claims.stats),
     ...queueMetrics(broker.queues),
-    ...peerLeaseMetrics(coordinator.promises.stats),
+    ...peerLeaseMetrics(coordinator.peerLeases.stats),
     ...modeMetrics(coordinator, interest),
     counter(
       'session_asks',

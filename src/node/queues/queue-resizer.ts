@@ -20,20 +20,20 @@ import { QueueSession } from '../../mqtt/queues/queue-session.ts'
 
 export interface ResizerPorts {
   readonly clock: Pick<Clock, 'now' | 'schedule'>
-  readonly router: { growth: number }
+  readonly router: { resizeGeneration: number }
   readonly local: Pick<LocalIndex, 'hasPart'>
   readonly remote: Pick<RemoteIndex, 'matchParts'>
   readonly forwarder: Pick<Forwarder, 'whenFlushed'>
   /** Incarnations of the nodes that may publish; undefined if some are unknown. */
   readonly incarnations: () => readonly Incarnation[] | undefined
-  /** Persists `growth`, the resize generation that this node has switched to, across restarts. */
-  readonly memory: { readonly growth: number; noteGrowth(growth: number): void }
+  /** Persists the resize generation that this node has switched to across restarts. */
+  readonly memory: { readonly resizeGeneration: number; noteResize(generation: number): void }
   /** Last incarnations of the offline nodes, whose outboxes may hold messages for old partitions; 0 if unknown. */
   readonly offlineIncarnations: () => readonly Incarnation[]
   readonly countersOf: (partition: string) => QueueCounters | undefined
   readonly others: () => readonly Pick<Member, 'state' | 'routedGrowth'>[]
   /** Tells the other members the latest resize generation to whose new partitions this node is ready to switch. */
-  readonly announceRouted: (growth: number) => void
+  readonly announceRouted: (generation: number) => void
   /** Called when `isReady` may have become true. */
   readonly onReady: () => void
 }
@@ -55,7 +55,7 @@ export class QueueResizer {
   readonly #records: QueueRecords
   readonly #mqtt: Pick<MqttBroker, 'sessions' | 'publications'>
   #checks = 0
-  #routedGrowth = 0
+  #routedGeneration = 0
   #pollTimer: Timer | undefined
   #startByMs: number | undefined
   /** Ids of old local partitions that are waiting for messages in flight. */
@@ -82,7 +82,7 @@ export class QueueResizer {
     for (const declaration of resized) {
       const { older, growth = 0 } = declaration
       if (older === undefined) continue
-      if (isDue && this.#ports.router.growth >= growth) this.#sendMarker(declaration)
+      if (isDue && this.#ports.router.resizeGeneration >= growth) this.#sendMarker(declaration)
       for (const part of partsOf(declaration)) if (part.part?.to === growth) this.#close(part)
     }
   }
@@ -102,7 +102,7 @@ export class QueueResizer {
   /** True while this node still publishes to the old partitions of an ordered queue. */
   #isBehind(): boolean {
     return this.#resized().some(
-      ({ ordered, growth = 0 }) => ordered === true && growth > this.#ports.router.growth,
+      ({ ordered, growth = 0 }) => ordered === true && growth > this.#ports.router.resizeGeneration,
     )
   }
 
@@ -118,17 +118,17 @@ export class QueueResizer {
     const { router, memory } = this.#ports
     for (const declaration of this.#resized()) {
       const { growth = 0, older, ordered } = declaration
-      if (growth <= router.growth) continue
+      if (growth <= router.resizeGeneration) continue
       // Do not wait for routes if an earlier incarnation has switched, since this one may repeat publications that went to the new
       // partitions. Do not wait either once the old partitions are empty, since they are then being deleted.
-      const mayWait = growth > memory.growth && older !== undefined && older.open.length > 0
+      const mayWait = growth > memory.resizeGeneration && older !== undefined && older.open.length > 0
       if (mayWait && !this.#isRouted(declaration)) break
-      if (growth > this.#routedGrowth) this.#ports.announceRouted((this.#routedGrowth = growth))
+      if (growth > this.#routedGeneration) this.#ports.announceRouted((this.#routedGeneration = growth))
       if (mayWait && !this.#areOthersRouted(growth, ordered === true)) break
-      router.growth = growth
-      memory.noteGrowth(growth)
+      router.resizeGeneration = growth
+      memory.noteResize(growth)
     }
-    if (this.#resized().some(({ growth = 0 }) => growth > router.growth))
+    if (this.#resized().some(({ growth = 0 }) => growth > router.resizeGeneration))
       this.#pollTimer ??= this.#ports.clock.schedule(SWITCH_POLL_MS, () => this.#poll())
   }
 
@@ -142,11 +142,12 @@ export class QueueResizer {
    * Ignores release 0.1.0, which reports no routes. For an ordered queue it also ignores starting members, which wait up to
    * `START_WAIT_MS` for routes before serving.
    */
-  #areOthersRouted(growth: number, isOrdered: boolean): boolean {
+  #areOthersRouted(generation: number, isOrdered: boolean): boolean {
     return this.#ports
       .others()
       .every(
-        ({ state, routedGrowth = growth }) => (isOrdered && state === 'joining') || routedGrowth >= growth,
+        ({ state, routedGrowth = generation }) =>
+          (isOrdered && state === 'joining') || routedGrowth >= generation,
       )
   }
 
@@ -191,8 +192,8 @@ export class QueueResizer {
     } else if (open.length === 0 && !this.#flushing.has(id)) {
       // Until all old partitions were empty, a newly joined node could still publish to them, so wait for messages in flight.
       this.#flushing.add(id)
-      this.#ports.forwarder.whenFlushed(owing => {
-        if (owing.length > 0) return
+      this.#ports.forwarder.whenFlushed(unflushed => {
+        if (unflushed.length > 0) return
         this.#flushing.delete(id)
         if (session.queue.size > 0) return
         const counters = this.#ports.countersOf(declaration.name)

@@ -52,13 +52,13 @@ export class SimLeader {
     this.duties = new LeaderDuties({
       ...context,
       liveness: {
-        isLive: (life, incarnation) => this.#live.has(keys.member(life, incarnation)),
-        liveIncarnation: life => {
-          const lives = [...this.#live.values()].filter(other => other.nodeId === life)
+        isLive: (id, incarnation) => this.#live.has(keys.member(id, incarnation)),
+        liveIncarnation: id => {
+          const lives = [...this.#live.values()].filter(other => other.nodeId === id)
           return lives.length === 0 ? undefined : Math.max(...lives.map(({ incarnation }) => incarnation))
         },
         mayTakeFrom: () => this.mayTake,
-        isAwaited: life => this.awaited.has(life),
+        isAwaited: id => this.awaited.has(id),
       },
       publish: will => this.#publish(will),
     })
@@ -114,8 +114,8 @@ export class SimLeader {
   }
 
   #see(key: string): void {
-    const life = this.#cluster.keys.parseMember(key)
-    if (life !== undefined) this.#live.set(key, life)
+    const id = this.#cluster.keys.parseMember(key)
+    if (id !== undefined) this.#live.set(key, id)
   }
 
   #publish({ publication }: WillRecord): Promise<void> {

@@ -31,7 +31,7 @@ describe('a node that joins while a queue is being resized', () => {
       ordered,
     } as unknown as QueueDeclaration
     const ports = {
-      router: { growth: 0 },
+      router: { resizeGeneration: 0 },
       local: { hasPart: () => isRouted },
       remote: { matchParts: () => [] },
       forwarder: { whenFlushed: () => undefined },
@@ -42,7 +42,7 @@ describe('a node that joins while a queue is being resized', () => {
       incarnations: () => undefined,
       offlineIncarnations: () => [],
       countersOf: () => undefined,
-      memory: { growth: remembered, noteGrowth: () => undefined },
+      memory: { resizeGeneration: remembered, noteResize: () => undefined },
     } satisfies ResizerPorts
     const records = { all: () => [queue].values() } as unknown as QueueRecords
     const mqtt = { sessions: { sessions: new Map() }, publications: { publish: () => undefined } }
@@ -53,7 +53,7 @@ describe('a node that joins while a queue is being resized', () => {
   function growthWith(open: readonly number[], kept: readonly number[], remembered = 0): number {
     const { resizer, router } = resizerWith(open, kept, remembered)
     assert.ok(resizer.isReady())
-    return router.growth
+    return router.resizeGeneration
   }
 
   it('serves publishers only after switching to the new partitions of an ordered queue, without waiting for the next periodic check', async () => {
@@ -63,7 +63,7 @@ describe('a node that joins while a queue is being resized', () => {
     assert.equal(readyCalls, 0)
     isRouted = true
     await clock.advance(50)
-    assert.deepEqual([readyCalls, router.growth, resizer.isReady()], [1, 2, true])
+    assert.deepEqual([readyCalls, router.resizeGeneration, resizer.isReady()], [1, 2, true])
   })
 
   it('announces its new routes and switches an ordered queue only once all serving members, except older releases, have them', async () => {
@@ -72,17 +72,17 @@ describe('a node that joins while a queue is being resized', () => {
     const { resizer, router } = resizerWith([1], [0, 1], 0, true)
     resizer.check()
     await clock.advance(1000)
-    assert.deepEqual([announced, router.growth], [[2], 0])
+    assert.deepEqual([announced, router.resizeGeneration], [[2], 0])
     others = [{ state: 'ready', routedGrowth: 2 }, { state: 'joining', routedGrowth: 0 }, { state: 'ready' }]
     await clock.advance(50)
-    assert.deepEqual([announced, router.growth], [[2], 2])
+    assert.deepEqual([announced, router.resizeGeneration], [[2], 2])
   })
 
   it('serves publishers after five seconds if the routes to the new partitions of an ordered queue do not arrive', async () => {
     const { resizer, router } = resizerWith([1], [0, 1], 0, true)
     assert.equal(resizer.isReady(), false)
     await clock.advance(5050)
-    assert.deepEqual([readyCalls > 0, router.growth, resizer.isReady()], [true, 0, true])
+    assert.deepEqual([readyCalls > 0, router.resizeGeneration, resizer.isReady()], [true, 0, true])
     resizer.stop()
   })
 
