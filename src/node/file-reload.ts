@@ -14,7 +14,7 @@ interface Reloadable {
 }
 
 export interface FileReloadParts {
-  readonly configFile?: ConfigReload | undefined
+  readonly configFile: ConfigReload | undefined
   readonly loadAccess: () => Promise<AccessPolicy>
   readonly listeners: readonly Reloadable[]
   readonly webhooks: Reloadable

@@ -30,6 +30,7 @@ import { loadAccess } from './load-access.ts'
 import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
 import { managedEtcdStatus } from './open-coordination.ts'
+import { openConfigReload } from './open-config-reload.ts'
 import { openMembership, type NodeMembership } from './open-membership.ts'
 import { openStorage, type NodeStorage } from './open-storage.ts'
 import type { NodeComponents, Startup } from './startup.ts'
@@ -67,7 +68,8 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
     const users = await openDirectory(startup, stores, membership, opened)
     await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
-    const files = new FileReload({ loadAccess: readAccess, listeners, webhooks, broker, logger })
+    const configFile = await openConfigReload(startup, broker)
+    const files = new FileReload({ configFile, loadAccess: readAccess, listeners, webhooks, broker, logger })
     const adminUrl = await openAdmin(startup, storage, membership, opened, files, users)
     return await joinCluster(startup, membership, opened, files, adminUrl)
   } catch (error) {

@@ -1,0 +1,29 @@
+import { errorMessage } from '../../../core/errors.ts'
+import type { ConfigReload } from '../../config/config-reload.ts'
+import { logLevelOf } from '../../observability/logger.ts'
+import type { BrokerNode } from '../broker-node.ts'
+import type { Startup } from './startup.ts'
+
+/** Returns undefined if the node has no configuration file. */
+export async function openConfigReload(
+  { components: { configOrigin, worker }, ports: { logger } }: Startup,
+  broker: BrokerNode,
+): Promise<ConfigReload | undefined> {
+  if (configOrigin === undefined) return undefined
+  const { ConfigReload } = await import('../../config/config-reload.ts')
+  const config = new ConfigReload(configOrigin, {
+    setLimits: limits => broker.mqtt.sessions.setLimits(limits),
+    setLogLevel: level => logLevelOf(logger)?.configure(level),
+  })
+  // A restarted worker is given the configuration from the node's start, and has missed the reloads since then.
+  if (worker !== undefined)
+    await config.reload().then(
+      apply => apply(),
+      (error: unknown) =>
+        logger.error(
+          'the configuration file is invalid; this worker uses the values from the start of the node',
+          { event: 'reload.failed', error: errorMessage(error) },
+        ),
+    )
+  return config
+}
