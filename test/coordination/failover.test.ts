@@ -95,6 +95,18 @@ describe('replica records and failover', () => {
     await assert.rejects(cluster.settled(again.join()), { code: 'NODE_ID_TAKEN' })
   })
 
+  it('leaves the other replica listed, and does not wait for it if the response to the promotion was lost', async () => {
+    ledger.want([COPY, { nodeId: 'c', name: 'copy-2' }])
+    await cluster.advance(200)
+    await a.kill()
+    await cluster.advance(FAILURE_DETECTED_MS)
+    assert.deepEqual([promotedNodes, recorded()], [['a'], ['copy-2']])
+    // After a lost response, the host still holds the replica.
+    held = [{ ...HELD, heardMs: cluster.clock.now() }]
+    await cluster.advance(1000)
+    assert.deepEqual(promotedNodes, ['a', 'a'])
+  })
+
   it('fails over within 4 s although the configured lease TTL is 10 s', async () => {
     held = [{ ...HELD, heardMs: cluster.clock.now() }]
     await a.kill()

@@ -21,6 +21,7 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     [true, false, true, 2],
     [true, true, true, 2],
     [true, true, false, 2, 2],
+    [true, true, true, 3, 2],
     [true, true, false, 2, 1, true],
     [true, true, false, 2, 1, false, true],
   ] as const) {
@@ -29,13 +30,14 @@ describe(`${SEEDS} simulated clusters under faults`, () => {
     const connectors = hasConnectors ? ', with connectors' : ''
     const retained = hasRetained ? ', with long-lived retained messages' : ''
     const nodeLoss = copies > 1 ? ', with permanent node loss and power cuts' : ''
+    const factor = copies === 3 ? ', with a replication factor of 3' : ''
     const waiting = copiesMin > 1 ? ', with acknowledgements that require a replica' : ''
-    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${retained}${nodeLoss}${waiting}`, async function () {
+    it(`keep every invariant with clients that ${isRoaming ? 'roam between nodes' : 'stay on one node'}${operated}${queues}${connectors}${retained}${nodeLoss}${factor}${waiting}`, async function () {
       this.timeout(0)
       const plan = {
         from: 1,
         seeds: SEEDS,
-        nodes: 3,
+        nodes: copies === 3 ? 5 : 3,
         minutes: hasRetained ? 2 : 1,
         isRoaming,
         isOperated,

@@ -11,6 +11,17 @@ const blocks = [
   { nodes: 3, isRoaming: true, hasQueues: true, copies: 2, from: 1, seeds: 8 },
   { nodes: 3, isRoaming: true, hasPowerCuts: true, copies: 2, from: 1, seeds: 4 },
   { nodes: 3, isRoaming: true, hasRetained: true, minutes: 2, copies: 2, from: 1, seeds: 3 },
+  // This seed loses two nodes at once, and a host right after its promotion.
+  {
+    nodes: 5,
+    isRoaming: true,
+    isOperated: true,
+    hasQueues: true,
+    copies: 3,
+    copiesMin: 2,
+    from: 3_100_000,
+    seeds: 1,
+  },
   // A seed reaches the case that it guards only while the simulation's order of events is unchanged.
   // Seed 132 guards against reordering when a publisher's node learns of a subscription late, and the session migrates to that node.
   { nodes: 5, isRoaming: true, from: 132, seeds: 1, keptFaults: [] },

@@ -288,7 +288,8 @@ export class ReplicaSet implements ReplicationTarget {
     const nowMs = this.#context.clock.now()
     const listed = this.#listed()
     const awaited = listed.filter(({ name }) => this.#confirmedBy(name) < this.#lastGroup)
-    const isBlocked = this.#isRequired && (listed.length < 2 || this.confirmed < this.#overdue)
+    const canSpareOne = listed.length > 1 && listed.some(({ nodeId }) => this.#up.has(nodeId))
+    const isBlocked = this.#isRequired && (!canSpareOne || this.confirmed < this.#overdue)
     if (isBlocked || awaited.length === 0) return { sinceMs: nowMs }
     // A sole replica gets the whole `lagMs` from now, since removing it leaves the data on one disk.
     let start: { sinceMs: number; unlinked?: NodeId } = {

@@ -116,6 +116,19 @@ describe('A node with a replication factor of 3 and a minimum of 2 in sync', fun
     await until(() => listed().length === 2, 10_000)
   })
 
+  it('keeps both replicas eligible if the links to both fail', async () => {
+    await start(3)
+    await world.clock.advance(1500)
+    for (const host of [first, second]) {
+      host.shouldRestart = false
+      host.crash('killed by the test')
+      await world.clock.advance(50)
+    }
+    publisher.publish('t', 1)
+    await world.clock.advance(2500)
+    assert.deepEqual([publisher.outstanding, listed().length], [1, 2])
+  })
+
   it('reports both replicas to operators', async () => {
     await start(3)
     const { copy } = first.broker?.clusterStatus().members[0] ?? {}
