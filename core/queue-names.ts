@@ -2,8 +2,10 @@
  * Names, topics and filters of durable queues.
  *
  * `orders@billing` is the queue of the consumer group `billing`; it also receives everything published to the queue `orders`.
+ * `acme:orders` is the queue `orders` of the tenant `acme`.
  */
 import type { ClientId } from './ids.ts'
+import { fullTopic, isTenantName, localTopic, tenantOfName } from './tenant-names.ts'
 
 const PREFIX = '$queue/'
 /** A subscription with this prefix reads a queue without consuming from it. */
@@ -20,7 +22,9 @@ const RESIZE_MARKER = '$grown'
 const OPTION_MARK = '#@'
 
 export function isQueueName(text: string): boolean {
-  const parts = text.split(GROUP_MARK)
+  const tenant = tenantOfName(text)
+  if (tenant !== undefined && !isTenantName(tenant)) return false
+  const parts = text.slice(text.indexOf(':') + 1).split(GROUP_MARK)
   return parts.length <= 2 && parts.every(part => NAME.test(part))
 }
 
@@ -71,6 +75,18 @@ export function queueOfTopic(topic: string): string {
 /** Returns the filters that match messages published directly to the queue. */
 export function queueFeeds(name: string): readonly string[] {
   return [...new Set([queueBase(name), name])].map(one => `${queuePrefix(one)}#`)
+}
+
+/** Returns the filters that the queue subscribes to. A tenant's queue declares them with local names. */
+export function routedFilters({
+  name,
+  filters,
+}: {
+  readonly name: string
+  readonly filters: readonly string[]
+}): readonly string[] {
+  const tenant = tenantOfName(name)
+  return tenant === undefined ? filters : filters.map(filter => fullTopic(tenant, filter))
 }
 
 export function isQueueFilter(filter: string): boolean {
@@ -127,7 +143,10 @@ function sinceMsOf(offset = 'earliest'): number {
 
 /** Strips any `$queue/<name>/` prefix, so that the ordering key does not depend on how the message was published. */
 export function orderingKeyOf(topic: string): string {
-  return topic.startsWith(PREFIX) ? topic.slice(topic.indexOf('/', PREFIX.length) + 1) : topic
+  if (!topic.startsWith(PREFIX)) return topic
+  const rest = topic.slice(topic.indexOf('/', PREFIX.length) + 1)
+  const tenant = topic.includes(':') ? tenantOfName(queueOfTopic(topic)) : undefined
+  return tenant === undefined ? rest : fullTopic(tenant, localTopic(tenant, rest) ?? rest)
 }
 
 /** Strips the `queuePrefix` of this queue, or of its `queueBase`, from a topic, unless nothing would remain. Other topics are unchanged. */
@@ -138,6 +157,15 @@ export function publishedTopic(topic: string, name: string): string {
   return topic
 }
 
-export function deliveredTopic(topic: string, { name, prefix = '' }: QueueFilter): string {
-  return prefix + publishedTopic(topic, name)
+/** Returns the topic under which a message leaves the queue. For a tenant's queue, that is always a full topic of the tenant. */
+export function deliveredTopic(
+  topic: string,
+  { name, prefix = '' }: { readonly name: string; readonly prefix?: string | undefined },
+): string {
+  const published = publishedTopic(topic, name)
+  const tenant = tenantOfName(name)
+  if (tenant === undefined) return prefix + published
+  // A message that was published directly to the queue has a local topic here, and a routed one a full topic.
+  const local = localTopic(tenant, published) ?? published
+  return prefix === '' ? fullTopic(tenant, local) : prefix + local
 }

@@ -15,11 +15,14 @@ function levelCount(text: string): number {
   return levels
 }
 
+export function isTooLong(text: string): boolean {
+  // A UTF-16 code unit takes at most three bytes.
+  return text.length > TOPIC_BYTES_MAX / 3 && new TextEncoder().encode(text).length > TOPIC_BYTES_MAX
+}
+
 function commonFault(text: string, levelsMax: number): TopicFault | undefined {
   if (text.length === 0) return 'is empty' // [MQTT-4.7.3-1]
-  // A UTF-16 code unit takes at most three bytes.
-  if (text.length > TOPIC_BYTES_MAX / 3 && new TextEncoder().encode(text).length > TOPIC_BYTES_MAX)
-    return 'is too long' // [MQTT-4.7.3-3]
+  if (isTooLong(text)) return 'is too long' // [MQTT-4.7.3-3]
   if (text.includes('\u0000')) return 'contains U+0000' // [MQTT-4.7.3-2]
   if (levelCount(text) > levelsMax) return 'has too many levels'
   return undefined

@@ -20,6 +20,8 @@ export class DirectoryCache implements DirectoryReader {
   bytes = 0
   /** Resolves when the listeners have put all changes so far into effect. */
   settled: Promise<void> = Promise.resolve()
+  /** A further check of `assertFits`, for rules that span records. */
+  constraint: ((changes: readonly DirectoryChange[]) => void) | undefined
   readonly #texts: RecordTexts = new Map()
   readonly #counts = new Map<RecordKind, number>()
   readonly #sortedNames = new Map<RecordKind, readonly string[]>()
@@ -50,6 +52,7 @@ export class DirectoryCache implements DirectoryReader {
   }
 
   assertFits(changes: readonly DirectoryChange[]): void {
+    this.constraint?.(changes)
     const counts = new Map(this.#counts)
     let { bytes } = this
     for (const change of changes) {

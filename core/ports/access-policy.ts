@@ -7,6 +7,7 @@ import type {
   AuthenticationMethod,
   ProofValidator,
 } from './enhanced-authentication.ts'
+import type { TenantRegistry } from './tenants.ts'
 
 /** The credentials of a CONNECT without an authentication method. */
 export interface Credentials {
@@ -124,6 +125,8 @@ export interface UserRegistry {
 export interface AccessRules {
   /** Present with `auth.directory`. A reload keeps the same registry. */
   readonly users?: UserRegistry
+  /** Undefined unless tenants are enforced. That can begin while the node runs, so read it for each use. */
+  readonly tenants?: TenantRegistry | undefined
   /** `own` is the per-client ACL. Returns undefined for an unrestricted client. */
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined
   /** Reads the result of `PerClientAcl.serialize`. Returns undefined if the text is invalid. */

@@ -3,6 +3,7 @@
  *
  * Storage, repair and backup treat all kinds alike. A new kind needs an entry in `DirectoryRecords` and in `directoryLimits.records`.
  */
+import type { TenantRecord } from './tenants.ts'
 
 export interface UserRecord {
   /** Absent if another source authenticates the user. */
@@ -23,6 +24,7 @@ export interface RoleRecord {
 export interface DirectoryRecords {
   readonly users: UserRecord
   readonly roles: RoleRecord
+  readonly tenants: TenantRecord
 }
 
 export type RecordKind = keyof DirectoryRecords
@@ -31,7 +33,7 @@ export type RecordKind = keyof DirectoryRecords
 export type StoredRecord<Kind extends RecordKind> = DirectoryRecords[Kind] & { readonly revision: number }
 
 export const directoryLimits = {
-  records: { users: 100_000, roles: 1000 } satisfies Record<RecordKind, number>,
+  records: { users: 100_000, roles: 1000, tenants: 1000 } satisfies Record<RecordKind, number>,
   nameBytes: 256,
   recordBytes: 16 * 1024,
   totalBytes: 32 * 1024 * 1024,

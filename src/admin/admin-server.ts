@@ -58,6 +58,7 @@ import {
   readinessSchema,
   readinessView,
 } from './routes/status-schemas.ts'
+import { addTenantGateway } from './tenants/tenant-gateway.ts'
 
 /**
  * If any token is configured, every request needs one, except for the dashboard's files, `/health` and the status code
@@ -136,7 +137,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     // Fastify's own 503 response during shutdown would bypass the error handler.
     return503OnClosing: false,
   })
-  const callers = new Callers(options)
+  const callers = new Callers(options, options.users?.tenants)
   const { workers = [], source } = options
   const isListening = workers.length === 0 || workers[0] === source.clusterStatus().nodeId
   const metrics = createMetricsRegistry(source)
@@ -151,6 +152,7 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
     guard(app, callers)
     addErrorResponses(app, options.logger)
     auditRequests(app, options.logger)
+    addTenantGateway(app, callers)
     serveBothNames(app)
     const openApi = describeRoutes(app, {
       info: {

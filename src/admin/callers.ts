@@ -1,4 +1,6 @@
 import { createHash, randomUUID } from 'node:crypto'
+import { TENANT_TOKEN_PREFIX, type TenantControl } from '../../core/ports/operator/tenant-control.ts'
+import { fullName } from '../../core/tenant-names.ts'
 
 /** A viewer has read-only access; an operator can also make changes. */
 export type Role = 'viewer' | 'operator'
@@ -8,6 +10,8 @@ export interface Caller {
   /** The token's name: `admin.token` for the unnamed token, `loopback` if no token is required. */
   readonly name: string
   readonly role: Role
+  /** Set for a tenant's token, whose requests only the tenant gateway serves. */
+  readonly tenant?: string
   /** The caller's IP address. */
   readonly from: string
   /** The node that forwarded the request, if any. */
@@ -27,8 +31,13 @@ export interface AdminTokens {
 export class Callers {
   readonly #known = new Map<string, Pick<Caller, 'name' | 'role'>>()
   readonly #forwarded = new Map<string, Caller>()
+  readonly #tenants: Pick<TenantControl, 'findToken'> | undefined
 
-  constructor({ token, viewers = [], operators = [] }: AdminTokens) {
+  constructor(
+    { token, viewers = [], operators = [] }: AdminTokens,
+    tenants?: Pick<TenantControl, 'findToken'>,
+  ) {
+    this.#tenants = tenants
     if (token !== undefined) this.#known.set(digest(token), { name: 'admin.token', role: 'operator' })
     for (const [role, tokens] of [
       ['viewer', viewers],
@@ -51,6 +60,11 @@ export class Callers {
     const given = /^Bearer +(\S+)$/i.exec(authorization ?? '')?.[1]
     const forwarded = given === undefined ? undefined : this.#forwarded.get(given)
     if (forwarded !== undefined) return forwarded
+    // Before the loopback shortcut, which would make a tenant's token, or a revoked one, an operator's.
+    if (given?.startsWith(TENANT_TOKEN_PREFIX) === true && !this.#known.has(digest(given))) {
+      const token = this.#tenants?.findToken(given)
+      return token && { ...token, name: fullName(token.tenant, token.name), from }
+    }
     if (!this.requiresToken) return { name: 'loopback', role: 'operator', from }
     const known = given === undefined ? undefined : this.#known.get(digest(given))
     return known && { ...known, from }

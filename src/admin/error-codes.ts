@@ -141,6 +141,7 @@ export const adminErrorCodes = {
     'The session has no subscription with that filter.',
     'Copy the filter from `grapevine sessions ID`.',
   ],
+  TENANT_UNKNOWN: [404, 'There is no such tenant, or it has no such token.', 'Check `grapevine tenants`.'],
   TOO_LARGE: [413, 'The message exceeds `mqtt.packetBytesMax`.', 'Send a smaller one, or raise the limit.'],
   TOPIC_INVALID: [
     400,

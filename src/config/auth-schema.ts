@@ -50,6 +50,12 @@ export const authSchema = z.strictObject({
     .describe(
       'use the cluster-wide users and roles of grapevine users and grapevine roles; whatever no ACL allows is then denied',
     ),
+  tenants: z
+    .boolean()
+    .default(false)
+    .describe(
+      'put each user named TENANT:USER into that tenant, which has its own topics and client ids; needs auth.directory',
+    ),
   bindClientIds: z
     .boolean()
     .optional()

@@ -24,6 +24,7 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...webhookFaults(config),
     ...drainFaults(config),
     ...orderFaults(config),
+    ...tenantFaults(config),
     ...postgresFaults(config),
     ...queueFaults(config),
     ...connectorFaults(config),
@@ -266,4 +267,9 @@ function adminTokenFaults({ admin }: NodeConfig): ConfigFault[] {
 
 function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
+}
+
+function tenantFaults({ auth }: NodeConfig): ConfigFault[] {
+  if (!auth.tenants || auth.directory) return []
+  return [{ path: 'auth.tenants', message: 'needs auth.directory, which stores the tenants; set both' }]
 }

@@ -5,6 +5,7 @@ import { queueOptions } from '../schemas/queue-schema.ts'
 import { milliseconds } from '../schemas/schema-values.ts'
 import type { ConnectorType } from '../../core/ports/connectors.ts'
 import { isGroupName, isQueueName } from '../../core/queue-names.ts'
+import { tenantOfName } from '../../core/tenant-names.ts'
 
 /** The name of a file in `node.secretsDir`. Paths are refused, so that the admin API cannot be used to read other files. */
 export const secretFile = z
@@ -29,7 +30,7 @@ export const commonKeys = {
   name: z
     .string()
     .refine(
-      name => isQueueName(name) && !isGroupName(name),
+      name => isQueueName(name) && !isGroupName(name) && tenantOfName(name) === undefined,
       'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first',
     )
     .describe('name of the connector and of its queue'),
@@ -44,9 +45,11 @@ export const commonKeys = {
     'maximum size of the backlog; beyond it the oldest messages are dropped and counted',
   ),
   maxAgeMs: queueOptions.maxAgeMs,
-  deadLetters: queueOptions.deadLetters.describe(
-    'queue for messages that the destination rejects permanently; without it they are dropped and counted',
-  ),
+  deadLetters: queueOptions.deadLetters
+    .refine(name => tenantOfName(name) === undefined, 'expected a queue that belongs to no tenant')
+    .describe(
+      'queue for messages that the destination rejects permanently; without it they are dropped and counted',
+    ),
   includeRemote: z
     .boolean()
     .optional()

@@ -124,12 +124,14 @@ export class MqttBroker {
     this.#reader = new QueueReader(ports)
     this.retained = new RetainedMessages(retainedIndex, retainedJournal, retainedPayloads, {
       ...shared,
+      access: this.#access,
       stats,
       options,
     })
     const { router, journal, queues } = ports
     const { slow, retained } = this
     const ingress = (this.ingress = new PublishIngress({
+      access: this.#access,
       options,
       stats,
       router,
@@ -153,6 +155,7 @@ export class MqttBroker {
     if (options.presenceEvents === true)
       this.presence = new PresenceEvents({
         ...ports,
+        access: this.#access,
         publications: this.publications,
         saveSession: clientId => this.sessions.sessions.get(clientId)?.saveRecord(),
       })

@@ -10,6 +10,7 @@ import type { ClientId } from '../../core/ids.ts'
 import type { EndCause } from '../../core/logging/connection-end-log.ts'
 import type { SessionRecord, StoredSession } from '../../core/ports/storage/session-journal.ts'
 import { queueNameOf } from '../../core/queue-names.ts'
+import { fullTopic, localClientId, localName, tenantOfClientId } from '../../core/tenant-names.ts'
 import type { ConnectRequest } from './connection/connect-request.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import { brokerMessage, type OwnPublications } from './own-publications.ts'
@@ -19,7 +20,7 @@ import type { ClientIdentity } from './connection/connection-roles.ts'
 /** Crash reports (`disconnected` events after a restart) per event loop turn, so that lease renewal is not delayed. */
 const CRASH_REPORTS_PER_TURN = 500
 
-type PresenceServices = Pick<MqttServices, 'clock' | 'router'> & {
+type PresenceServices = Pick<MqttServices, 'access' | 'clock' | 'router'> & {
   readonly publications: Pick<OwnPublications, 'publish'>
   /** Stores the session's current record, if the session is still here. */
   saveSession(clientId: ClientId): void
@@ -30,6 +31,12 @@ interface ConnectedClient {
   readonly clientId: ClientId
   readonly connectedAtMs: number
   readonly localPort: number | null
+}
+
+interface ClientFields {
+  readonly clientid: ClientId
+  readonly username: string | null
+  readonly [field: string]: unknown
 }
 
 export class PresenceEvents {
@@ -64,7 +71,8 @@ export class PresenceEvents {
 
   /** Called before the first CONNECT is served. */
   start(): void {
-    this.#publish('reset', { ts: this.#startedAtMs })
+    const tenants = this.#services.access.policy.rules?.tenants?.active.keys() ?? []
+    for (const tenant of [undefined, ...tenants]) this.#publish(tenant, 'reset', { ts: this.#startedAtMs })
     this.#reportCrashes()
   }
 
@@ -78,7 +86,7 @@ export class PresenceEvents {
     if (this.#unreported.has(clientId)) this.#reportCrash(clientId)
     const client = { clientId, connectedAtMs: this.#now(), localPort: connection.stream.localPort ?? null }
     this.#connected.set(connection, client)
-    this.#publish(clientTopic(clientId, 'connected'), {
+    this.#publishClient('connected', {
       ...connectionFields(connection, client),
       ts: client.connectedAtMs,
       keepalive: request.keepAliveSeconds,
@@ -94,7 +102,7 @@ export class PresenceEvents {
     if (client === undefined) return
     this.#connected.delete(connection)
     const ts = this.#now()
-    this.#publish(clientTopic(client.clientId, 'disconnected'), {
+    this.#publishClient('disconnected', {
       ...connectionFields(connection, client),
       ts,
       disconnected_at: ts,
@@ -115,7 +123,7 @@ export class PresenceEvents {
   #reportCrash(clientId: ClientId): void {
     const username = this.#unreported.get(clientId) || null
     this.#unreported.delete(clientId)
-    this.#publish(clientTopic(clientId, 'disconnected'), {
+    this.#publishClient('disconnected', {
       clientid: clientId,
       username,
       ...UNKNOWN_CONNECTION,
@@ -125,10 +133,22 @@ export class PresenceEvents {
     })
   }
 
-  #publish(subtopic: string, fields: object): void {
+  /** The events of a tenant's client go only to that tenant, with local names. */
+  #publishClient(event: 'connected' | 'disconnected', fields: ClientFields): void {
+    const tenant = this.#services.access.policy.rules?.tenants && tenantOfClientId(fields.clientid)
+    if (tenant === undefined) return this.#publish(undefined, clientTopic(fields.clientid, event), fields)
+    const clientid = localClientId(tenant, fields.clientid) ?? ''
+    const username = localName(tenant, fields.username ?? '') ?? null
+    this.#publish(tenant, clientTopic(clientid, event), { ...fields, clientid, username })
+  }
+
+  #publish(tenant: string | undefined, subtopic: string, fields: object): void {
     const { router, publications } = this.#services
     const text = JSON.stringify({ node: router.self, ...fields })
-    publications.publish(brokerMessage(`$SYS/brokers/${router.self}/${subtopic}`, text, 1, false))
+    const topic = `$SYS/brokers/${router.self}/${subtopic}`
+    publications.publish(
+      brokerMessage(tenant === undefined ? topic : fullTopic(tenant, topic), text, 1, false),
+    )
   }
 
   #now(): number {
@@ -156,7 +176,7 @@ const UNKNOWN_CONNECTION = {
   connected_at: null,
 }
 
-function connectionFields(connection: ClientIdentity, client: ConnectedClient): object {
+function connectionFields(connection: ClientIdentity, client: ConnectedClient): ClientFields {
   return {
     clientid: client.clientId,
     username: connection.username ?? connection.claimedUsername ?? null,

@@ -11,7 +11,8 @@ import type { CompiledRules, RuleOutput } from '../../core/ports/rules.ts'
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
 import { isQueueFilter, topicAckOf } from '../../core/queue-names.ts'
-import { isReservedTopic, topicNameFault } from '../../core/topic.ts'
+import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
+import { isReservedInTenant, tenantOfTopic } from '../../core/tenant-names.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
 import type { MqttServices } from './mqtt-services.ts'
 import type { PublishOrigin, PublishSource } from './publish-origin.ts'
@@ -27,7 +28,10 @@ export interface QueueTopics {
   intercept(origin: PublishOrigin, message: Publication): Refusal | 'handled' | undefined
 }
 
-interface IngressServices extends Pick<MqttServices, 'options' | 'stats' | 'router' | 'journal' | 'slow'> {
+interface IngressServices extends Pick<
+  MqttServices,
+  'access' | 'options' | 'stats' | 'router' | 'journal' | 'slow'
+> {
   readonly retained: RetainedMessages
   readonly queues?: QueueTopics | undefined
 }
@@ -68,10 +72,19 @@ export class PublishIngress {
 
   /** Checks that the origin may publish to the topic. It takes no message, so that a refused packet is never copied. */
   admit(origin: PublishOrigin, topic: string, qos: QoS, retain: boolean): Refusal | undefined {
-    const isReserved = topic.charCodeAt(0) === DOLLAR && isReservedTopic(topic)
-    if (!isReserved && origin.rights?.mayWrite(topic, qos, retain) !== false) return undefined
+    const reserved = topic.charCodeAt(0) === DOLLAR ? this.#reservationOf(topic) : undefined
+    if (reserved === undefined && origin.rights?.mayWrite(topic, qos, retain) !== false) return undefined
     this.#services.stats.publishesDenied++
-    return isReserved ? refusals.reservedTopic : refusals.denied
+    return reserved ?? refusals.denied
+  }
+
+  #reservationOf(topic: string): Refusal | undefined {
+    if (isReservedTopic(topic)) return refusals.reservedTopic
+    const tenants = this.#services.access.policy.rules?.tenants
+    const tenant = tenants && tenantOfTopic(topic)
+    if (tenant === undefined) return undefined
+    if (tenants?.active.has(tenant) !== true || isReservedInTenant(tenant, topic)) return refusals.noTenant
+    return isTooLong(topic) ? refusals.tooLongInTenant : undefined
   }
 
   /**

@@ -13,7 +13,8 @@ export interface PublishSource {
   readonly message: 'new' | 'stored' | 'internal'
   /**
    * When a message that cannot be retained is refused, instead of only being routed. `capacity`: if the node is short of memory or disk.
-   * `update`: also if a configured limit would leave the topic with an older message. Only `always` covers unacknowledged messages.
+   * `update`: also if a configured limit would leave the topic with an older message, or at a tenant's quota.
+   * Only `always` covers unacknowledged messages.
    */
   readonly retainRefusal: 'never' | 'capacity' | 'update' | 'always'
   /** When a full or unknown queue may refuse a message. Otherwise a full queue drops its oldest one. */

@@ -9,6 +9,8 @@ const refusal = (reasonCode: number, detail: string): Refusal => ({ reasonCode, 
 export const refusals = {
   reservedTopic: refusal(reason.notAuthorized, 'the topic is below $SYS, which is reserved for the broker'),
   denied: refusal(reason.notAuthorized, 'the ACL does not allow the topic'),
+  noTenant: refusal(reason.notAuthorized, 'the topic belongs to no tenant, or is reserved for the broker'),
+  tooLongInTenant: refusal(reason.topicNameInvalid, "the topic is too long with its tenant's prefix"),
   notUtf8: refusal(reason.payloadFormatInvalid, 'the payload is declared as UTF-8, but is not'),
   overRateLimit: refusal(reason.quotaExceeded, 'the client exceeds its publish rate limit'),
   retainUnavailable: refusal(

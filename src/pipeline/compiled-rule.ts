@@ -18,6 +18,7 @@ export class CompiledRule {
   readonly where: string | undefined
   readonly counters: RuleCounters
   readonly dependsOnlyOnTopic: boolean = false
+  readonly #tenant: string
   readonly #context: PipelineContext
   readonly #condition: Evaluate<boolean> | undefined
   readonly #act: Action
@@ -32,6 +33,7 @@ export class CompiledRule {
     this.name = name
     this.action = actionOf(definition)
     this.counters = counters ?? { name, matched: 0, applied: 0, errors: 0, lastError: null }
+    this.#tenant = (definition as { tenant?: string }).tenant ?? ''
     this.#context = context
     this.#errorLog = new ThrottledLog(clock, (error, count) =>
       logger.warn('a rule could not be evaluated for some messages', {
@@ -60,6 +62,11 @@ export class CompiledRule {
     this.#skipsErrors = rule.onError === undefined ? rule.republish !== undefined : rule.onError === 'skip'
     this.dependsOnlyOnTopic =
       !this.#readsPayload && [...compiler.reads].every(read => read === 'topic' || read === 'levels')
+  }
+
+  /** `tenant` is empty for the root namespace. */
+  appliesIn(tenant: string): boolean {
+    return this.#tenant === '*' ? tenant !== '' : this.#tenant === tenant
   }
 
   /** Returns undefined if the message goes on to the next rule. With `steps` it is a dry run, which is neither counted nor logged. */

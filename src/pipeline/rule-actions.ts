@@ -17,11 +17,14 @@ import { payloadTemplate, textTemplate, topicTemplate } from './template.ts'
 export class RuleScope extends MessageScope<Publication> {
   readonly user: string
   readonly source: string
+  /** Empty in the root namespace. */
+  readonly tenant: string
   readonly copies: Publication[] = []
 
-  constructor(origin: MessageOrigin, message: Publication, nowMs: number) {
+  constructor(origin: MessageOrigin, message: Publication, nowMs: number, tenant = '') {
     super(message, networkClientId(origin), nowMs)
     this.user = origin.username ?? ''
+    this.tenant = tenant
     this.source = origin.source.kind
   }
 }

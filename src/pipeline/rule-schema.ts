@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
 import { topicFilterFault } from '../../core/topic.ts'
+import { isTenantName } from '../../core/tenant-names.ts'
 import { reason } from '../mqtt/reason-codes.ts'
 import { compiled, expressionKeys } from './expression-keys.ts'
 import { compileSchema } from './json-schema.ts'
@@ -9,7 +10,7 @@ import { MESSAGE_VARIABLES } from './scope.ts'
 export const RULES_MAX = 200
 const LIST_BYTES_MAX = 64 * 1024
 
-export const RULE_VARIABLES = { ...MESSAGE_VARIABLES, user: 'string', source: 'string' }
+export const RULE_VARIABLES = { ...MESSAGE_VARIABLES, user: 'string', source: 'string', tenant: 'string' }
 
 export const REJECTIONS = {
   'not-authorized': reason.notAuthorized,
@@ -31,14 +32,21 @@ export const publishFilter = z
   .refine(
     filter =>
       topicFilterFault(filter, limits.queueFilterLevelsMax) === undefined &&
-      !/^\$(SYS|share)(\/|$)/.test(filter),
-    'expected a topic filter outside $SYS and $share',
+      !/^\$(SYS|share|tenant)(\/|$)/.test(filter),
+    'expected a topic filter outside $SYS, $share and $tenant',
   )
 
 export const ruleSchema = z
   .strictObject({
     name: ruleName.describe('name of the rule, for counters and logs'),
     filters: z.array(publishFilter).min(1).describe('topic filters whose messages the rule applies to'),
+    tenant: z
+      .string()
+      .refine(name => name === '*' || isTenantName(name), 'expected the name of a tenant, or *')
+      .optional()
+      .describe(
+        'tenant whose topics the rule applies to, or * for all tenants (default: the root namespace)',
+      ),
     where: values.condition.optional().describe('CEL condition that a message must meet too'),
     onError: z
       .enum(['reject', 'skip'])

@@ -15,11 +15,13 @@ import type {
   RuleStep,
 } from '../../core/ports/rules.ts'
 import type { Publication } from '../../core/publication.ts'
+import { fullTopic, localTopic, tenantOfTopic } from '../../core/tenant-names.ts'
 import { asBuffer } from '../mqtt/wire/utf8.ts'
 import { CompiledRule } from './compiled-rule.ts'
 import { FilterIndex } from './filter-index.ts'
 import { RuleScope } from './rule-actions.ts'
 import { userPropertiesOf } from './scope.ts'
+import { fullOutput, localMessage, localOrigin } from './tenant-view.ts'
 
 export const compileRules: CompileRules = (rules, context, previous) => new RuleSet(rules, context, previous)
 
@@ -42,14 +44,17 @@ class RuleSet implements CompiledRules {
   }
 
   run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined {
-    const first = this.#index.next(message.topic, 0)
+    const tenant = tenantOfTopic(message.topic)
+    if (tenant !== undefined) return this.#runInTenant(tenant, origin, message)
+    const first = this.#next(message.topic, '', 0)
     if (first === -1) return undefined
     return this.#runFrom(first, new RuleScope(origin, message, this.#context.clock.wallNow()), undefined)
   }
 
   test(sample: RuleSample): DryRun {
     const steps: RuleStep[] = []
-    const output = this.#runFrom(this.#index.next(sample.topic, 0), this.#scopeOf(sample), steps)
+    const scope = this.#scopeOf(sample)
+    const output = this.#runFrom(this.#next(scope.topic, scope.tenant, 0), scope, steps)
     if ('reasonCode' in output)
       return { outcome: 'rejected', reasonCode: output.reasonCode, message: null, copies: [], steps }
     const message = output.message === undefined ? null : viewOf(output.message)
@@ -60,16 +65,45 @@ class RuleSet implements CompiledRules {
   explain(topic: string): RuleExplanation {
     const scope = this.#scopeOf({ topic, payload: '', qos: 0, retain: false, clientId: '', user: '' })
     const rules: RuleExplanation['rules'][number][] = []
-    for (let at = this.#index.next(topic, 0); at !== -1; at = this.#index.next(scope.topic, at + 1)) {
+    for (
+      let at = this.#next(scope.topic, scope.tenant, 0);
+      at !== -1;
+      at = this.#next(scope.topic, scope.tenant, at + 1)
+    ) {
       const rule = this.#rules[at] as CompiledRule
       rules.push({ name: rule.name, action: rule.action, where: rule.where })
       if (rule.dependsOnlyOnTopic && rule.apply(scope, []) !== undefined) break
     }
-    return { routedTopic: scope.topic, rules }
+    return { routedTopic: scope.tenant === '' ? scope.topic : fullTopic(scope.tenant, scope.topic), rules }
+  }
+
+  #runInTenant(
+    tenant: string,
+    origin: MessageOrigin,
+    message: Publication,
+  ): RuleOutput | Refusal | undefined {
+    const first = this.#next(localTopic(tenant, message.topic) ?? '', tenant, 0)
+    if (first === -1) return undefined
+    const scope = new RuleScope(
+      localOrigin(tenant, origin),
+      localMessage(tenant, message),
+      this.#context.clock.wallNow(),
+      tenant,
+    )
+    const output = this.#runFrom(first, scope, undefined)
+    return 'reasonCode' in output ? output : fullOutput(tenant, message, output)
+  }
+
+  /** Returns the first rule from `start` on that matches the local topic and belongs to the namespace, or -1. */
+  #next(topic: string, tenant: string, start: number): number {
+    let at = this.#index.next(topic, start)
+    while (at !== -1 && !(this.#rules[at] as CompiledRule).appliesIn(tenant))
+      at = this.#index.next(topic, at + 1)
+    return at
   }
 
   #runFrom(first: number, scope: RuleScope, steps: RuleStep[] | undefined): RuleOutput | Refusal {
-    for (let at = first; at !== -1; at = this.#index.next(scope.topic, at + 1)) {
+    for (let at = first; at !== -1; at = this.#next(scope.topic, scope.tenant, at + 1)) {
       const end = (this.#rules[at] as CompiledRule).apply(scope, steps)
       if (end !== undefined) return end === 'dropped' ? { message: undefined, copies: scope.copies } : end
     }
@@ -77,10 +111,11 @@ class RuleSet implements CompiledRules {
   }
 
   #scopeOf({ topic, payload, qos, retain, clientId, user }: RuleSample): RuleScope {
+    const tenant = tenantOfTopic(topic) ?? ''
     return new RuleScope(
       { source: { kind: 'client' }, clientId, username: user },
       {
-        topic,
+        topic: localTopic(tenant, topic) ?? topic,
         payload: Buffer.from(payload),
         qos,
         retain,
@@ -89,6 +124,7 @@ class RuleSet implements CompiledRules {
         publisher: clientId,
       },
       this.#context.clock.wallNow(),
+      tenant,
     )
   }
 }

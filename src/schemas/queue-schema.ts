@@ -2,13 +2,14 @@ import { z } from 'zod'
 import { limits } from '../../core/limits.ts'
 import { isGroupName, isQueueName } from '../../core/queue-names.ts'
 import { topicFilterFault } from '../../core/topic.ts'
+import { TENANT_PREFIX, tenantOfName } from '../../core/tenant-names.ts'
 import { integer, milliseconds } from './schema-values.ts'
 
 const queueName = z
   .string()
   .refine(
     isQueueName,
-    'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first; for a consumer group, followed by @ and the group name',
+    'expected 1–64 of A-Z a-z 0-9 . _ -, a letter or digit first; for a consumer group, followed by @ and the group name; for a tenant, preceded by TENANT:',
   )
 
 /** The options of a durable queue, other than its name. */
@@ -19,8 +20,9 @@ export const queueOptions = {
         .string()
         .refine(
           filter =>
-            !filter.startsWith('$') && topicFilterFault(filter, limits.queueFilterLevelsMax) === undefined,
-          'expected a topic filter that does not begin with $',
+            (!filter.startsWith('$') || filter.startsWith(TENANT_PREFIX)) &&
+            topicFilterFault(filter, limits.queueFilterLevelsMax) === undefined,
+          'expected a topic filter that does not begin with $, other than $tenant/',
         ),
     )
     .max(limits.queueFiltersMax)
@@ -78,10 +80,15 @@ const deadLettersCheck = z.refine<{ deliveriesMax?: number | undefined; deadLett
   },
 )
 
+const namespaceCheck = z.refine<{ name: string; deadLetters?: string | undefined }>(
+  queue => tenantOfName(queue.deadLetters ?? queue.name) === tenantOfName(queue.name),
+  { path: ['deadLetters'], message: 'must belong to the same tenant as the queue' },
+)
+
 /** A queue as the cluster stores it, in which the acknowledgement timeout is named `answerMs`. */
-export const queueSchema = z.strictObject({ name, ...queueOptions }).check(deadLettersCheck)
+export const queueSchema = z.strictObject({ name, ...queueOptions }).check(deadLettersCheck, namespaceCheck)
 
 /** An item of `queues.declared`. */
 export const declaredQueueSchema = z
   .strictObject({ name, ...otherOptions, ackTimeoutMs })
-  .check(deadLettersCheck)
+  .check(deadLettersCheck, namespaceCheck)

@@ -1,27 +1,12 @@
 /** Administration of the directory. Every method may fail with a `DirectoryRefusal`, and writes also as `Directory.write` does. */
-import type { Directory, DirectoryHead, RoleRecord, UserRecord } from '../directory.ts'
+import type { Directory, RoleRecord, UserRecord } from '../directory.ts'
+import type { RecordEditor, Written } from './record-editor.ts'
+import type { TenantControl } from './tenant-control.ts'
 
 export interface UserInput extends UserRecord {
   readonly password?: string | undefined
   /** Replaces the password with a random secret, which the write returns. */
   readonly generate?: boolean | undefined
-}
-
-export interface WriteOptions {
-  /** Makes the write conditional on the record's revision; 0 requires that there is no record. */
-  readonly revision?: number | undefined
-  /** Keeps the fields that the input omits. The record must exist. */
-  readonly isPatch?: boolean
-}
-
-export interface Written {
-  readonly head: DirectoryHead | undefined
-  readonly secret?: string | undefined
-}
-
-export interface RecordEditor<Input> {
-  put(name: string, input: Input, options: WriteOptions): Promise<Written>
-  delete(name: string, options: WriteOptions): Promise<Written>
 }
 
 export interface NamedUser extends UserRecord {
@@ -37,6 +22,7 @@ export interface UserControl {
     putAll(users: readonly NamedUser[], overwrite: boolean): Promise<Written & { readonly written: number }>
   }
   readonly roles: RecordEditor<RoleRecord>
+  readonly tenants: TenantControl
   /** Present with `auth.postgres`. Rereads the user's row on this member, and resolves when it is in effect. */
   readonly refresh: ((name: string) => Promise<void>) | undefined
   /** Returns the members that serve clients, with each worker separately. */

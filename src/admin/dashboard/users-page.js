@@ -1,5 +1,6 @@
 // @ts-check
 /** @import { RoleView, UserView } from '../directory/directory-schemas.ts' */
+/** @import { TenantView } from '../tenants/tenant-routes.ts' */
 /** @import { Page } from './page.js' */
 import { operatorControls } from './caller.js'
 import { button, element, untrustedText } from './dom.js'
@@ -37,6 +38,12 @@ export function usersPage(main) {
       roles.deleteButton(role.name, 'Delete this role?'),
     ),
   ])
+  /** @type {RecordList<TenantView>} */
+  const tenants = new RecordList('tenants', ['state', 'sessions', 'retained messages'], tenant => [
+    tenant.deleting ? 'deleting' : 'active',
+    usage(tenant.sessions, tenant.sessionsMax),
+    usage(tenant.retained, tenant.retainedMax),
+  ])
   const disabled = element(
     'p',
     { class: 'warn', hidden: true },
@@ -50,10 +57,12 @@ export function usersPage(main) {
     element('h2', {}, 'Roles'),
     element('p', {}, operatorControls(button('Add a role', () => editRole(roles)))),
     roles.place,
+    element('h2', {}, 'Tenants'),
+    tenants.place,
   )
   return {
     update: async () => {
-      const [{ enabled }] = await Promise.all([users.update(), roles.update()])
+      const [{ enabled }] = await Promise.all([users.update(), roles.update(), tenants.update()])
       disabled.hidden = enabled
     },
   }
@@ -136,4 +145,9 @@ function parseAcl(text) {
   } catch (error) {
     throw new Error(`The ACL rules are not valid JSON: ${String(error)}`, { cause: error })
   }
+}
+
+/** @param {number} count @param {number} max 0 if there is no quota. */
+function usage(count, max) {
+  return max === 0 ? `${count}` : `${count} of ${max}`
 }

@@ -21,6 +21,7 @@ import {
   type PageQuery,
 } from './directory-schemas.ts'
 import { addRecordRoutes, pageOf, writeOptions, type DirectoryApi } from './record-routes.ts'
+import { addTenantRoutes } from '../tenants/tenant-routes.ts'
 
 /** A message from the member that handles an admin request to all members. */
 interface Notice {
@@ -35,7 +36,7 @@ const CONFIRM_TIMEOUT_MS = 2000
 const MEMBER: Caller = { name: 'directory', role: 'operator', from: '', isWorker: true }
 const USER_DEFAULTS = { roles: [], acl: [], clientIds: [], superuser: false, disabled: false }
 
-/** Adds the routes for users and roles. */
+/** Adds the routes for users, roles and tenants. */
 export function addDirectoryRoutes(
   app: FastifyInstance,
   nodeId: () => string,
@@ -76,6 +77,7 @@ export function addDirectoryRoutes(
     }),
   })
   addBulkRoutes(app, api)
+  addTenantRoutes(app, api, control.tenants, ask)
   app.post<{ Params: { name: string } }>(
     '/api/v1/users/:name/refresh',
     routeSpec(

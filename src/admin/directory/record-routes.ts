@@ -8,7 +8,8 @@ import {
   type RecordKind,
   type StoredRecord,
 } from '../../../core/ports/directory.ts'
-import type { RecordEditor, UserControl, Written } from '../../../core/ports/operator/users.ts'
+import type { UserControl } from '../../../core/ports/operator/users.ts'
+import type { RecordEditor, Written } from '../../../core/ports/operator/record-editor.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
 import {
@@ -37,7 +38,7 @@ interface RecordRoutes<Kind extends RecordKind, Input> {
   readonly inputSchema: z.ZodObject
   /** A response has only the fields of this schema. */
   readonly viewSchema: z.ZodObject
-  readonly view: (record: StoredRecord<Kind>) => object
+  readonly view: (record: StoredRecord<Kind>, name: string) => object
 }
 
 type Named = z.output<typeof nameSchema>
@@ -89,7 +90,7 @@ export function addRecordRoutes<Kind extends RecordKind, Input>(
       const record = api.control.directory.cache.get(kind, name)
       if (record === undefined)
         return sendError(reply, unknownCode, `there is no ${noun} ${JSON.stringify(name)}`)
-      return { name, ...view(record) }
+      return { name, ...view(record, name) }
     },
   )
   for (const isPatch of [false, true]) {
@@ -134,14 +135,14 @@ export function pageOf<Kind extends RecordKind>(
   api: DirectoryApi,
   kind: Kind,
   { prefix = '', next = '', limit }: PageQuery,
-  view: (record: StoredRecord<Kind>) => object,
+  view: (record: StoredRecord<Kind>, name: string) => object,
 ): PageView {
   const { directory, isEnabled } = api.control
   const matching = directory.cache.names(kind).filter(name => name.startsWith(prefix))
   const remaining = matching.filter(name => name >= next)
   const views = remaining.slice(0, limit).flatMap(name => {
     const record = directory.cache.get(kind, name)
-    return record === undefined ? [] : [{ name, ...view(record) }]
+    return record === undefined ? [] : [{ name, ...view(record, name) }]
   })
   const [page = []] = batches(views, limit, PAGE_BYTES_MAX)
   return {

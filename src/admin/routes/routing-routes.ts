@@ -3,7 +3,7 @@ import type { Bounded, Explanation, RoutingControl } from '../../../core/ports/o
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import type { RuleControl } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
-import { queueBase, queueNameOf, queuePrefix } from '../../../core/queue-names.ts'
+import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queue-partitions.ts'
 import { topicMatches } from '../../../core/topic.ts'
 import { routeSpec, sendError } from '../route-schemas.ts'
@@ -43,7 +43,9 @@ export function addRoutingRoutes(
       const pipeline = rules?.explain(published)
       const topic = pipeline?.routedTopic ?? published
       const matching = queues.declared().flatMap(({ name, connector, filters }) => {
-        const filter = [...filters, `${queuePrefix(queueBase(name))}#`].find(one => topicMatches(one, topic))
+        const filter = [...routedFilters({ name, filters }), `${queuePrefix(queueBase(name))}#`].find(one =>
+          topicMatches(one, topic),
+        )
         return filter === undefined ? [] : [{ name, type: connector?.type, filter }]
       })
       const explanation = routing.explain({ topic, qos: Number(qos) as QoS, publisher })

@@ -7,11 +7,13 @@ import type {
   PerClientAcl,
   RuleSource,
 } from '../../../core/ports/access-policy.ts'
+import { fullName, tenantOfName } from '../../../core/tenant-names.ts'
 import { ClientAcl } from '../client-acl.ts'
 import { CachedRights } from '../client-rules.ts'
-import { UNREAD, userFault, type DirectoryUsers } from './directory-users.ts'
+import { UNREAD, type DirectoryUsers } from './directory-users.ts'
 import { grantedBySource, restoreGrant } from './listed-user.ts'
 import { SharedAcl } from './shared-acl.ts'
+import { rootRights, tenantRights } from '../tenants/tenant-rights.ts'
 
 const NO_RIGHTS: ClientRights = {
   mayWrite: () => false,
@@ -40,23 +42,34 @@ export class DirectoryRules implements AccessRules {
     this.#sources = sources
   }
 
+  get tenants(): AccessRules['tenants'] {
+    return this.users.tenants.isEnforced ? this.users.tenants : undefined
+  }
+
   rightsOf(client: AccessClient, own: Grant['rules']): ClientRights | undefined {
     const records = this.users.recordsOf(client, own)
-    if (userFault(records, client) !== undefined) return NO_RIGHTS
+    if (this.users.faultIn(records, client) !== undefined) return NO_RIGHTS
     if (records.includes(UNREAD)) return UNVERIFIED
     const granted = grantedBySource(own)
-    if (granted === 'any' || records.some(({ superuser }) => superuser)) return undefined
-    const roles = records.flatMap(record => record.roles ?? []).map(name => this.users.role(name))
+    const { isEnforced } = this.users.tenants
+    const tenant = isEnforced ? tenantOfName(client.username) : undefined
+    if (granted === 'any' || records.some(({ superuser }) => superuser))
+      return tenant === undefined ? undefined : tenantRights(tenant, client, 'any', [])
+    const roles = records
+      .flatMap(record => record.roles ?? [])
+      .map(name => (isEnforced && tenantOfName(name) !== tenant ? undefined : this.users.role(name)))
     // A missing role may have had denials.
     if (roles.includes(undefined)) return NO_RIGHTS
+    const common = client.username === undefined ? 'anonymous' : 'authenticated'
     const sources = [
-      ...this.#sources,
-      this.users.role(client.username === undefined ? 'anonymous' : 'authenticated'),
+      this.users.role(tenant === undefined ? common : fullName(tenant, common)),
       ...roles,
       ...records.map(({ acl }) => acl && new SharedAcl(acl)),
       granted instanceof ClientAcl ? granted : undefined,
     ].filter(source => source !== undefined)
-    return new CachedRights(sources, client)
+    if (tenant !== undefined) return tenantRights(tenant, client, sources, this.#sources)
+    const all = [...this.#sources, ...sources]
+    return isEnforced ? rootRights(client, all) : new CachedRights(all, client)
   }
 
   restoreAcl(text: string): PerClientAcl | undefined {

@@ -8,10 +8,13 @@ import type {
   UserRegistry,
 } from '../../../core/ports/access-policy.ts'
 import type { DirectoryEvent, DirectoryReader, UserRecord } from '../../../core/ports/directory.ts'
+import { tenantOfName } from '../../../core/tenant-names.ts'
 import { DatabaseUser, grantedBySource, LISTED, ListedUser } from './listed-user.ts'
 import { SharedAcl } from './shared-acl.ts'
 import type { UserListeners } from './user-listeners.ts'
 import type { RowCache } from '../postgres/row-cache.ts'
+import type { DirectoryTenants } from '../tenants/directory-tenants.ts'
+import { localClient } from '../tenants/tenant-rights.ts'
 
 /** Takes the place of a record that existed at login and is now missing. */
 const MISSING: UserRecord = { disabled: true }
@@ -21,15 +24,22 @@ export const UNREAD: UserRecord = {}
 const ASSIGNED_ID = /^auto-[0-9a-f]{24}$/
 
 export class DirectoryUsers implements UserRegistry {
+  readonly tenants: DirectoryTenants
   readonly #directory: DirectoryReader
   readonly #roles = new Map<string, SharedAcl>()
   readonly #listeners: UserListeners
   readonly #rows: RowCache | undefined
 
-  constructor(directory: DirectoryReader, listeners: UserListeners, rows: RowCache | undefined) {
+  constructor(
+    directory: DirectoryReader,
+    tenants: DirectoryTenants,
+    listeners: UserListeners,
+    rows: RowCache | undefined,
+  ) {
     this.#listeners = listeners
     this.#rows = rows
     this.#directory = directory
+    this.tenants = tenants
     directory.watch(events => this.#onEvents(events))
   }
 
@@ -39,7 +49,15 @@ export class DirectoryUsers implements UserRegistry {
   }
 
   faultOf(client: AccessClient, own: Grant['rules']): UserFault | undefined {
-    return userFault(this.recordsOf(client, own), client)
+    return this.faultIn(this.recordsOf(client, own), client)
+  }
+
+  /** The user of an unknown or deleted tenant counts as disabled. */
+  faultIn(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
+    const tenant = this.tenants.isEnforced ? tenantOfName(client.username) : undefined
+    if (tenant === undefined) return userFault(records, client)
+    const local = this.tenants.active.has(tenant) ? localClient(tenant, client) : undefined
+    return local === undefined ? 'disabled' : userFault(records, local)
   }
 
   watch(listener: UserListener): () => void {
@@ -80,7 +98,7 @@ export class DirectoryUsers implements UserRegistry {
   }
 }
 
-export function userFault(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
+function userFault(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
   if (records.some(({ disabled }) => disabled)) return 'disabled'
   return records.every(({ clientIds = [] }) => allowsClientId(clientIds, client)) ? undefined : 'client-id'
 }

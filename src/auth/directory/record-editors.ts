@@ -11,13 +11,8 @@ import {
   type StoredRecord,
   type UserRecord,
 } from '../../../core/ports/directory.ts'
-import type {
-  NamedUser,
-  RecordEditor,
-  UserInput,
-  WriteOptions,
-  Written,
-} from '../../../core/ports/operator/users.ts'
+import type { NamedUser, UserInput } from '../../../core/ports/operator/users.ts'
+import type { RecordEditor, WriteOptions, Written } from '../../../core/ports/operator/record-editor.ts'
 import { generateSecret, hashPassword, NEW_HASH_ITERATIONS } from '../password-hash.ts'
 import { nameFault, roleRecordFault, userRecordFault } from './record-faults.ts'
 
@@ -124,7 +119,7 @@ export class RoleEditor implements RecordEditor<RoleRecord> {
 }
 
 /** Checks the preconditions of a write. Returns the current record for a patch, and undefined for a replacement. */
-function recordToPatch<Kind extends RecordKind>(
+export function recordToPatch<Kind extends RecordKind>(
   { cache }: Directory,
   kind: Kind,
   name: string,

@@ -33,6 +33,7 @@ import { traceCommand } from './admin/trace.ts'
 import { statusCommand } from './admin/status.ts'
 import { rolesCommand } from './admin/roles.ts'
 import { usersCommand } from './admin/users.ts'
+import { tenantsCommand } from './admin/tenants.ts'
 
 /** Registers all commands, including the internal ones. */
 export function addCommands<T>(yargs: Argv<T>): Argv<T> {
@@ -59,6 +60,7 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(configCommand)
     .command(usersCommand)
     .command(rolesCommand)
+    .command(tenantsCommand)
     .command(passwdCommand)
     .command(reloadCommand)
     .command(logLevelCommand)

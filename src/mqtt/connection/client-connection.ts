@@ -33,6 +33,7 @@ import { endRefusedExchange } from '../handlers/refused-exchange.ts'
 import { ConnectionOutput } from './connection-output.ts'
 import type { ConnectionTerms, DisconnectOptions } from './connection-roles.ts'
 import { reportEnd } from './end-report.ts'
+import { TenantSender } from '../tenants/tenant-sender.ts'
 
 /** The client has stopped sending. Closing may wait for unprocessed input and pending acknowledgements; see `#closeWhenDrained`. */
 interface InputEnd {
@@ -80,6 +81,8 @@ export class ClientConnection
   will: Will | undefined
   /** The authenticated user name; undefined for an anonymous client. */
   username: string | undefined
+  /** Undefined in the root namespace. Once it is set, `clientId` is the full id. */
+  tenant: string | undefined
   /** What authentication granted, such as ACL rules and an expiry. */
   grant: Grant | undefined
   /** Undefined unless CONNECT named an authentication method. */
@@ -201,7 +204,10 @@ export class ClientConnection
       this.#framer.packetBytesMax = this.services.options.packetBytesMax
     }
     this.throttle = PublishThrottle.of(this)
-    this.sender = new PublishSender(terms, this, this.services)
+    this.sender =
+      this.tenant === undefined
+        ? new PublishSender(terms, this, this.services)
+        : new TenantSender(this.tenant, terms, this, this.services)
     session.client = this.sender
     this.continueReading()
   }

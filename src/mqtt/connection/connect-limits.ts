@@ -18,7 +18,9 @@ import type { ClientIdentity } from './connection-roles.ts'
 export class ConnectLimits {
   readonly backlogTotal: BacklogTotal = { bytes: 0 }
   /** Undefined unless a publish rate limit is configured. */
-  publishAllowances: PublishAllowances | undefined
+  #publishAllowances: PublishAllowances | undefined
+  /** For the tenants that have a rate limit of their own, by that rate. */
+  readonly #tenantAllowances = new Map<number, PublishAllowances>()
   readonly #clock: Clock
   #limits: ClientLimits | undefined
   #addressRates: RecentMap<RateLimit> | undefined
@@ -46,7 +48,8 @@ export class ConnectLimits {
     this.#userRates = rates(given.userConnectsPerSecond)
     this.#flapping = given.flappingBanMs > 0 ? new FlappingClients(clock, given) : undefined
     const isRateLimited = given.publishesPerSecond + given.publishBytesPerSecond > 0
-    this.publishAllowances = isRateLimited ? new PublishAllowances(clock, given) : undefined
+    this.#publishAllowances = isRateLimited ? new PublishAllowances(clock, given) : undefined
+    this.#tenantAllowances.clear()
     this.#addresses.clear()
     this.#users.clear()
     for (const connection of connections) {
@@ -55,6 +58,17 @@ export class ConnectLimits {
       if (given.userConnectionsMax > 0 && username !== undefined)
         this.#addToUser(username, clientId, connection, Infinity)
     }
+  }
+
+  /** `publishesPerSecond` is the rate of the client's tenant, if it has one. Returns undefined if no rate limit applies. */
+  allowancesFor(publishesPerSecond: number | undefined): PublishAllowances | undefined {
+    if (publishesPerSecond === undefined || this.#limits === undefined) return this.#publishAllowances
+    if (!this.#tenantAllowances.has(publishesPerSecond))
+      this.#tenantAllowances.set(
+        publishesPerSecond,
+        new PublishAllowances(this.#clock, { ...this.#limits, publishesPerSecond }),
+      )
+    return this.#tenantAllowances.get(publishesPerSecond)
   }
 
   get refusesExcess(): boolean {
@@ -74,10 +88,14 @@ export class ConnectLimits {
     return true
   }
 
-  /** Returns the reason to refuse a CONNECT before authentication, if any. */
-  faultOf(clientId: ClientId, from: { readonly remote: string }): PacketFault | undefined {
-    if (this.#flapping?.isBanned(clientId) === true) return rateExceeded('flappingBanMs')
-    if (this.#addressRates?.get(addressOf(from.remote)).take(1) === false)
+  /** Returns the reason to refuse a CONNECT for the rate of its client id or address, if any. */
+  faultOf(
+    clientId: ClientId | undefined,
+    from: { readonly remote: string } | undefined,
+  ): PacketFault | undefined {
+    if (clientId !== undefined && this.#flapping?.isBanned(clientId) === true)
+      return rateExceeded('flappingBanMs')
+    if (from !== undefined && this.#addressRates?.get(addressOf(from.remote)).take(1) === false)
       return rateExceeded('addressConnectsPerSecond')
     return undefined
   }

@@ -1,5 +1,6 @@
 import type { ClientId } from '../../../core/ids.ts'
 import type { ClaimRefusal } from '../../../core/ports/session-ownership.ts'
+import { localClientId } from '../../../core/tenant-names.ts'
 import type { MqttOptions } from '../mqtt-services.ts'
 import { reason } from '../reason-codes.ts'
 import type { Will } from '../session/will.ts'
@@ -84,7 +85,8 @@ function encodeAcceptance(
   options: MqttOptions,
   sessionPresent: boolean,
 ): Uint8Array {
-  const { connection, version, clientId, authentication, packetBytesMax } = request
+  const { connection, version, authentication, packetBytesMax } = request
+  const clientId = localClientId(connection.tenant ?? '', request.clientId) ?? request.clientId
   const aliases = options.topicAliasMax > 0 ? { topicAliasMaximum: options.topicAliasMax } : {}
   const offers =
     request.wantsResponseInformation && options.responseTopicPrefix !== ''
@@ -110,7 +112,7 @@ function encodeAcceptance(
 }
 
 /** `full` means that this node lacks the disk or memory for a new session. */
-export type ConnectRefusal = ClaimRefusal | 'full'
+export type ConnectRefusal = ClaimRefusal | 'full' | 'tenant-full'
 
 const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
   suspended: 'the node is suspended',
@@ -120,6 +122,7 @@ const EXPLANATIONS: Readonly<Record<ConnectRefusal, string>> = {
   contended: 'other connections are competing for the session',
   quota: 'the cluster is not accepting new persistent sessions',
   bound: 'the client id belongs to the session of another user',
+  'tenant-full': 'the tenant has reached its session quota (sessionsMax)',
   full: 'this node lacks the disk space or memory for new sessions',
 }
 
@@ -128,7 +131,8 @@ export function refusalOf(
   request: ConnectRequest,
   refusal: ConnectRefusal,
 ): { readonly connack: Uint8Array; readonly code: number; readonly detail: string } {
-  const isQuota = (refusal === 'quota' || refusal === 'full') && request.version === 5
+  const isQuota =
+    (refusal === 'quota' || refusal === 'full' || refusal === 'tenant-full') && request.version === 5
   const retryCode = isQuota ? reason.quotaExceeded : reason.serverUnavailable
   const code = refusal === 'bound' ? reason.clientIdentifierNotValid : retryCode
   const detail = EXPLANATIONS[refusal]

@@ -31,6 +31,7 @@ export interface ClientIdentity {
   clientId: ClientId | undefined
   claimedUsername: string | undefined
   username: string | undefined
+  tenant: string | undefined
   grant: Grant | undefined
 }
 

@@ -9,7 +9,7 @@ import type { Timer } from '../../../core/ports/clock.ts'
 import type { RateLimit } from '../../../core/rate-limit.ts'
 import type { SinkAction } from '../wire/packet-framer.ts'
 import { packetType } from '../wire/packet-types.ts'
-import type { Buckets } from './publish-allowances.ts'
+import type { PublishAllowances } from './publish-allowances.ts'
 import type { ClientIdentity } from './connection-roles.ts'
 import type { ConnectionServices } from './connection-services.ts'
 
@@ -17,7 +17,7 @@ interface ThrottledConnection extends ClientIdentity {
   continueReading(): void
   readonly services: Pick<
     ConnectionServices,
-    'clock' | 'connectLimits' | 'events' | 'overRateLimit' | 'stats'
+    'access' | 'clock' | 'connectLimits' | 'events' | 'overRateLimit' | 'stats'
   >
 }
 
@@ -32,6 +32,7 @@ export class PublishThrottle {
   /** True once the connection is closing: nothing is throttled any more. */
   isStopped = false
   readonly #connection: ThrottledConnection
+  readonly #allowances: PublishAllowances
   readonly #messages: RateLimit | undefined
   readonly #bytes: RateLimit | undefined
   /** True if excess messages are refused instead of delayed. */
@@ -39,14 +40,21 @@ export class PublishThrottle {
   #exceededAtMs = -Infinity
   #pause: Timer | undefined
 
-  /** Returns undefined if no publish rate limit is configured, or the client is in-process. */
-  static of(connection: ThrottledConnection): PublishThrottle | undefined {
-    const { clientId = '', services, stream } = connection
-    const allowances = stream.isInProcess === true ? undefined : services.connectLimits.publishAllowances
-    return allowances && new PublishThrottle(connection, allowances.bucketsOf(clientId))
+  /** Returns undefined if no publish rate limit is configured, or the client is in-process. Keeps `current` if its limit still applies. */
+  static of(connection: ThrottledConnection, current?: PublishThrottle): PublishThrottle | undefined {
+    const { tenant, services, stream } = connection
+    const quotas =
+      tenant === undefined ? undefined : services.access.policy.rules?.tenants?.active.get(tenant)
+    const allowances = services.connectLimits.allowancesFor(quotas?.publishesPerSecond)
+    if (allowances === undefined || stream.isInProcess === true) return undefined
+    return current !== undefined && current.#allowances === allowances
+      ? current
+      : new PublishThrottle(connection, allowances)
   }
 
-  private constructor(connection: ThrottledConnection, { messages, bytes }: Buckets) {
+  private constructor(connection: ThrottledConnection, allowances: PublishAllowances) {
+    const { messages, bytes } = allowances.bucketsOf(connection.clientId ?? '')
+    this.#allowances = allowances
     this.#connection = connection
     this.#messages = messages
     this.#bytes = bytes
@@ -55,8 +63,8 @@ export class PublishThrottle {
 
   /** True if a takeover may publish the client's backlog at once. */
   get mayFlush(): boolean {
-    const { clientId = '', services } = this.#connection
-    return services.connectLimits.publishAllowances?.mayFlush(clientId) !== false
+    const { clientId = '' } = this.#connection
+    return this.#allowances.mayFlush(clientId)
   }
 
   /** True if the client exceeded the limit recently. */
@@ -96,8 +104,8 @@ export class PublishThrottle {
     if (first >> 4 !== packetType.publish || this.isRefusing) return
     this.#spend(1, byteCount)
     if (!this.isStopped) return
-    const { clientId = '', services } = this.#connection
-    services.connectLimits.publishAllowances?.flushed(clientId, byteCount)
+    const { clientId = '' } = this.#connection
+    this.#allowances.flushed(clientId, byteCount)
   }
 
   /** Marks the client as rate-limited and notes it for the log. Records an event unless it was already marked. */
@@ -113,8 +121,8 @@ export class PublishThrottle {
   stop(): void {
     this.isStopped = true
     this.#pause?.cancel()
-    const { clientId = '', services } = this.#connection
-    services.connectLimits.publishAllowances?.keep(clientId, { messages: this.#messages, bytes: this.#bytes })
+    const { clientId = '' } = this.#connection
+    this.#allowances.keep(clientId, { messages: this.#messages, bytes: this.#bytes })
   }
 
   /** Charges both limits and returns the time in ms until neither has a deficit. */

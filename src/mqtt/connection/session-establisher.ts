@@ -149,6 +149,12 @@ export class SessionEstablisher {
     for (const request of deferred) if (request.connection.state !== 'closed') this.connect(request)
   }
 
+  #isTenantFull(tenant: string | undefined): boolean {
+    if (tenant === undefined) return false
+    const quotas = this.#services.access.policy.rules?.tenants?.active.get(tenant)
+    return this.#held.sessionsOf(tenant) >= (quotas?.sessionsMax ?? Infinity)
+  }
+
   #claim(request: ConnectRequest, user: string | undefined): void {
     const { clientId, cleanStart, expiryIntervalSeconds } = request
     const { ownership } = this.#services
@@ -248,8 +254,10 @@ export class SessionEstablisher {
     // A session with expiry interval 0 ends with its old connection [MQTT-3.1.2-23].
     const isPresent = held !== undefined && isResumable && !cleanStart && held.expiryIntervalSeconds > 0
     if (held !== undefined) this.#held.replaceClient(held)
+    // Checked after the claim, which brings an existing session here.
+    else if (this.#isTenantFull(connection.tenant)) this.#refuse(request, 'tenant-full')
     if (connection.state === 'closed') {
-      // The connection closed during the claim.
+      // The connection closed during the claim, or was refused.
       this.#finishClaimWithoutClient(clientId, token, isPresent)
       return
     }

@@ -21,6 +21,7 @@ import type { SinkAction } from '../wire/packet-framer.ts'
 import type { PacketFault } from '../wire/packet-types.ts'
 import type { LinkConnection } from '../bridges/link-receiver.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
+import { enterNamespace } from '../tenants/tenant-connect.ts'
 
 export type ConnectingConnection = ClaimingConnection &
   AuthenticatedConnection &
@@ -85,18 +86,36 @@ export function handleConnect(connection: ConnectingConnection, packet: ConnectP
   }
   if (isInProcessId(request.clientId))
     return refuse(reason.clientIdentifierNotValid, `the prefix ${IN_PROCESS_ID_PREFIX} is reserved`)
-  if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
-  const rateFault = services.connectLimits.faultOf(request.clientId, connection)
+  // With tenants, a client id means nothing until the user is known.
+  const knownId = services.access.policy.rules?.tenants === undefined ? request.clientId : undefined
+  const candidate =
+    knownId === undefined
+      ? {
+          clientId: undefined,
+          username: undefined,
+          claimedUsername: connection.claimedUsername,
+          remote: connection.remote,
+        }
+      : connection
+  if (services.bans?.isBanned(candidate) === true) return refuse(reason.banned, BANNED)
+  const rateFault = services.connectLimits.faultOf(knownId, connection)
   if (rateFault !== undefined) return refuse(rateFault.reasonCode, rateFault.detail)
-  const admit = (username: string | undefined, admitted: Request, grant?: Grant): SinkAction => {
+  const admit = (username: string | undefined, authenticated: Request, grant?: Grant): SinkAction => {
     connection.username = username
     connection.grant = services.access.policy.rules?.users?.mark(username, grant) ?? grant
+    const hasTenants = services.access.policy.rules?.tenants !== undefined
+    const admitted = hasTenants ? enterNamespace(authenticated, packet.link !== undefined) : authenticated
+    if ('reasonCode' in admitted) return refuse(admitted.reasonCode, admitted.detail)
+    const flapping = hasTenants ? services.connectLimits.faultOf(admitted.clientId, undefined) : undefined
+    if (flapping !== undefined) return refuse(flapping.reasonCode, flapping.detail)
     if (services.bans?.isBanned(connection) === true) return refuse(reason.banned, BANNED)
     if (!isStillAuthenticated(connection))
       return refuse(reason.notAuthorized, 'the credentials changed during authentication')
     const userFault = userFaultOf(connection)
     if (userFault === 'disabled')
-      return refuse(reason.notAuthorized, 'authentication failed', { inLog: 'the user is disabled' })
+      return refuse(reason.notAuthorized, 'authentication failed', {
+        inLog: 'the user is disabled, or its tenant does not exist',
+      })
     if (userFault === 'client-id')
       return refuse(reason.clientIdentifierNotValid, 'the user may not use this client id')
     if (services.sessions.isDraining) {
@@ -108,7 +127,7 @@ export function handleConnect(connection: ConnectingConnection, packet: ConnectP
     }
     const linkFault = packet.link === undefined ? undefined : services.links?.accept(connection, packet.link)
     if (linkFault !== undefined) return refuse(linkFault.reasonCode, linkFault.detail)
-    const countFault = services.connectLimits.admit(connection, request.clientId)
+    const countFault = services.connectLimits.admit(connection, admitted.clientId)
     if (countFault !== undefined) return refuse(countFault.reasonCode, countFault.detail)
     return connect(withPermittedWill(admitted))
   }

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { Publication } from '../../../core/publication.ts'
 import type { TopicFault } from '../../../core/topic.ts'
+import { fullTopic } from '../../../core/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
@@ -30,7 +31,7 @@ export interface PublishingConnection
 /**
  * Handles PUBLISH:
  *
- * 1. Decodes the packet in place and resolves its topic alias.
+ * 1. Decodes the packet in place and resolves its topic alias. A tenant's topic gets its prefix.
  * 2. Refuses a message that the client may not publish (`refusalOf`). QoS 1 and 2 may have to wait (`holdOf`).
  * 3. Opens a slot for the PUBACK or PUBREC (`takeAcknowledged`) and detects QoS 2 duplicates.
  * 4. `PublishIngress.publish` retains the message and routes it to local sessions and subscribed nodes.
@@ -51,9 +52,9 @@ export function handlePublish(
   if (decoder.topicFault !== undefined && !(decoder.topic === '' && decoder.topicAlias !== undefined)) {
     return topicFaultOf(decoder.topicFault)
   }
-  const topic =
-    decoder.topicAlias === undefined ? decoder.topic : resolveAlias(connection, decoder.topicAlias)
-  if (typeof topic !== 'string') return topic
+  const sent = decoder.topicAlias === undefined ? decoder.topic : resolveAlias(connection, decoder.topicAlias)
+  if (typeof sent !== 'string') return sent
+  const topic = connection.tenant === undefined ? sent : fullTopic(connection.tenant, sent)
   if (decoder.retain && !options.retainAvailable) {
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-14]
   }
@@ -151,7 +152,7 @@ function routeUnacknowledged(
   const { decoder } = services
   const { bytes, payloadStart, payloadEnd, properties } = decoder
   const publication =
-    decoder.isPlain && !isPadded(bytes, start, bodyStart)
+    decoder.isPlain && connection.tenant === undefined && !isPadded(bytes, start, bodyStart)
       ? new PlainPublication(
           topic,
           session?.clientId ?? '',

@@ -3,7 +3,8 @@ import type { LocalSubscription } from '../../../core/ports/routing.ts'
 import type { SubscriptionRecord } from '../../../core/ports/storage/session-journal.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { isQueueFilter } from '../../../core/queue-names.ts'
-import { hasWildcard, isSharedFilter, topicFilterFault } from '../../../core/topic.ts'
+import { hasWildcard, isSharedFilter, isTooLong, topicFilterFault } from '../../../core/topic.ts'
+import { fullFilter } from '../../../core/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
 import { BARRIER_PROPERTY, barrierLevelOf, type BarrierLevel } from '../connection/barrier-level.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
@@ -80,7 +81,12 @@ export function handleSubscribe(
   if (fault !== undefined) return fault
   // Undefined unless the packet has a queue filter.
   const queues = packet.subscriptions.some(({ topic }) => isQueueFilter(topic)) ? services.queues : undefined
-  const subscriptions = queues?.storedForm(packet) ?? packet.subscriptions
+  const { tenant } = connection
+  const given = queues?.storedForm(packet) ?? packet.subscriptions
+  const subscriptions =
+    tenant === undefined
+      ? given
+      : given.map(requested => ({ ...requested, topic: fullFilter(tenant, requested.topic) }))
   if (subscriptions.some(({ topic, nl }) => nl && topic.startsWith('$share/'))) {
     return protocolError('No Local on a shared subscription') // [MQTT-3.8.3-4]
   }
@@ -199,7 +205,13 @@ function refusalOf(connection: SubscribingConnection, session: Session, text: st
   const { filter, group } = parsed
   // A queue filter reaches this point only inside `$share/…` or if `services.queues` is absent. Both are refused.
   if (isQueueFilter(filter)) return reason.topicFilterInvalid
-  if (topicFilterFault(filter, options.topicLevelsMax) !== undefined) return reason.topicFilterInvalid
+  // A tenant's prefix adds two levels, and may make the filter too long to store.
+  const isTenant = connection.tenant !== undefined
+  if (
+    topicFilterFault(filter, options.topicLevelsMax + (isTenant ? 2 : 0)) !== undefined ||
+    (isTenant && isTooLong(text))
+  )
+    return reason.topicFilterInvalid
   if (group !== undefined && !options.sharedAvailable) return reason.sharedSubscriptionsNotSupported
   if (hasWildcard(filter) && !options.wildcardAvailable) return reason.wildcardSubscriptionsNotSupported
   if (!session.rights.maySubscribe(filter)) return reason.notAuthorized
@@ -257,7 +269,8 @@ export function handleUnsubscribe(
   }
   const fault = faultOfFilters(connection, unsubscriptions)
   if (fault !== undefined) return fault
-  const codes = unsubscriptions.map(filter => {
+  const codes = unsubscriptions.map(given => {
+    const filter = connection.tenant === undefined ? given : fullFilter(connection.tenant, given)
     if (!session.subscriptions.remove(filter) && services.queues?.unsubscribe(session, filter) !== true)
       return reason.noSubscriptionExisted
     connection.pendingRetained?.unsubscribed(filter)

@@ -15,7 +15,13 @@ import type {
   QueueDeclarations,
   QueueStatus,
 } from '../../../core/ports/queues.ts'
-import { resizeMarkerTopic, queueClientId, queueFeeds, queueNameOf } from '../../../core/queue-names.ts'
+import {
+  resizeMarkerTopic,
+  queueClientId,
+  queueFeeds,
+  routedFilters,
+  queueNameOf,
+} from '../../../core/queue-names.ts'
 import { queueOfPartition, sumCounters } from '../../../core/queue-partitions.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import { deadLetterOf, lateMessageOf } from './dead-letter.ts'
@@ -274,7 +280,7 @@ export class OwnedQueues {
   /** Makes the session's subscriptions match the declaration. */
   #subscribe({ session: { subscriptions }, declaration }: OwnedPartition): void {
     const queue = queueOfPartition(declaration.name)
-    const filters = [...declaration.filters, ...queueFeeds(queue)]
+    const filters = [...routedFilters(declaration), ...queueFeeds(queue)]
     const wanted = new Set([...filters, resizeMarkerTopic(queue)])
     for (const filter of filters)
       // In a partitioned queue, add existing subscriptions again: they may have been restored before the `partitionRoute` was known.

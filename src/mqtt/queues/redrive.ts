@@ -1,7 +1,8 @@
 /** Redrives or republishes a queue's messages. Each is removed only once it is stored on, or in the outbox for, each destination node. */
 import type { Delivery, QueueConsumer, RedriveResult } from '../../../core/ports/queues.ts'
 import type { Publication } from '../../../core/publication.ts'
-import { publishedTopic } from '../../../core/queue-names.ts'
+import { deliveredTopic } from '../../../core/queue-names.ts'
+import { tenantOfName, tenantOfTopic } from '../../../core/tenant-names.ts'
 import { originOf, redriveOf, withoutOrigin } from './dead-letter.ts'
 import type { QueueConnections } from './queue-connections.ts'
 import { sources, type PublishSource } from '../publish-origin.ts'
@@ -51,11 +52,12 @@ export async function redrive(
 /** Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished. */
 export function putBack(name: string, count: number, ports: RedrivePorts): Promise<number> {
   const { consumer, finish } = mover('put-back', count, ports, async ({ queueId, position, publication }) => {
-    const topic = publishedTopic(publication.topic, name)
+    const topic = deliveredTopic(publication.topic, { name })
     const reset = { topic, id: undefined, publisher: '', growth: undefined, expiresAtMs: undefined }
-    const isStored = await ports
-      .publish({ ...withoutOrigin(publication), ...reset }, sources.republish)
-      .catch(() => false)
+    // The publisher of a direct message chose this topic, so it must not lead into a tenant.
+    const isStored =
+      tenantOfTopic(topic) === tenantOfName(name) &&
+      (await ports.publish({ ...withoutOrigin(publication), ...reset }, sources.republish).catch(() => false))
     attachment.settle({ queueId, position }, isStored ? 'done' : 'again')
     return isStored
   })

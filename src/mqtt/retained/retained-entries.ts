@@ -5,13 +5,12 @@ import type { Publication, RetainedStamp } from '../../../core/publication.ts'
 import { isAbsent } from '../../../core/retained-entry.ts'
 import type { SessionJournal } from '../../../core/ports/storage/session-journal.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import type { LimitServices } from './retained-limits.ts'
 
-export type RetainedServices = Pick<
-  MqttServices,
-  'clock' | 'timeline' | 'room' | 'stats' | 'options' | 'logger'
-> & {
-  readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
-}
+export type RetainedServices = LimitServices &
+  Pick<MqttServices, 'timeline'> & {
+    readonly journal: Pick<SessionJournal, 'appended' | 'committed' | 'onCommitted'>
+  }
 
 const NO_PAYLOAD = Buffer.alloc(0)
 

@@ -3,15 +3,19 @@ import { limits } from '../../../core/limits.ts'
 import { printable } from '../../../core/logging/printable.ts'
 import { ThrottledLog } from '../../../core/logging/throttled-log.ts'
 import type { RetainedEntry, RetainedIndex } from '../../../core/ports/retained.ts'
-import { payloadBytesOf } from '../../../core/retained-entry.ts'
+import { isTombstone, payloadBytesOf } from '../../../core/retained-entry.ts'
+import { tenantOfTopic } from '../../../core/tenant-names.ts'
 import type { MqttServices } from '../mqtt-services.ts'
+import { TenantCounter } from '../tenants/tenant-counter.ts'
 
-type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'>
+export type LimitServices = Pick<MqttServices, 'clock' | 'room' | 'stats' | 'options' | 'logger'> &
+  Partial<Pick<MqttServices, 'access'>>
 
 /** While the node's heap or disk is nearly full, a message may exceed the one it replaces by at most this many bytes. */
 const GROWTH_BYTES = 4096
 
 export class RetainedLimits {
+  readonly tenantMessages = new TenantCounter()
   readonly #index: RetainedIndex
   readonly #services: LimitServices
   readonly #log: ThrottledLog
@@ -21,7 +25,7 @@ export class RetainedLimits {
     this.#services = services
     this.#log = new ThrottledLog(services.clock, (topic, count) =>
       services.logger.warn(
-        'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk; raise the limit or delete retained messages',
+        'retained messages were not stored: this node is at retained.messagesMax or retained.bytesMax, or short of memory or disk, or a tenant is at its retainedMax; raise the limit or delete retained messages',
         { event: 'retained.limit-reached', topic: printable(topic, limits.loggedNameLengthMax), count },
       ),
     )
@@ -30,7 +34,7 @@ export class RetainedLimits {
   /** True if a message from this node can be retained. The configured limits never prevent a deletion, or an update that is no larger. */
   hasRoomFor(topic: string, payloadBytes: number, propertyBytes: number): boolean {
     if (payloadBytes === 0) return true
-    if (this.exceedsCapacity(topic, payloadBytes)) return false
+    if (this.exceedsCapacity(topic, payloadBytes) || this.#exceedsTenantQuota(topic)) return false
     const { retainedMessagesMax, retainedBytesMax } = this.#services.options
     const hasBytes = this.#index.byteCount < retainedBytesMax
     if (hasBytes && this.#index.size < retainedMessagesMax) return true
@@ -46,9 +50,26 @@ export class RetainedLimits {
     return known === undefined || payloadBytes > payloadBytesOf(known as RetainedEntry) + GROWTH_BYTES
   }
 
-  /** True if the message cannot be retained, and its topic would therefore keep an older one. */
+  /** True if the message cannot be retained, and either its topic would keep an older one or its tenant is at its quota. */
   blocksUpdate(topic: string, payloadBytes: number, propertyBytes: number): boolean {
-    return !this.hasRoomFor(topic, payloadBytes, propertyBytes) && this.#index.get(topic) !== undefined
+    if (this.hasRoomFor(topic, payloadBytes, propertyBytes)) return false
+    return this.#index.get(topic) !== undefined || this.#exceedsTenantQuota(topic)
+  }
+
+  /** Called when a topic's entry changes. */
+  changed(topic: string, before: RetainedEntry | undefined, after: RetainedEntry | undefined): void {
+    const tenant = tenantOfTopic(topic)
+    if (tenant !== undefined) this.tenantMessages.add(tenant, messageCount(after) - messageCount(before))
+  }
+
+  #exceedsTenantQuota(topic: string): boolean {
+    const tenant = tenantOfTopic(topic)
+    if (tenant === undefined) return false
+    const quotas = this.#services.access?.policy.rules?.tenants?.active.get(tenant)
+    return (
+      this.tenantMessages.of(tenant) >= (quotas?.retainedMax ?? Infinity) &&
+      this.#index.get(topic) === undefined
+    )
   }
 
   /** Counts and logs a message that was not retained. */
@@ -56,4 +77,8 @@ export class RetainedLimits {
     this.#services.stats.retainedRefused++
     this.#log.note(topic)
   }
+}
+
+function messageCount(entry: RetainedEntry | undefined): number {
+  return entry === undefined || isTombstone(entry) ? 0 : 1
 }

@@ -141,10 +141,13 @@ export class RetainedMessages implements RetainedReplica {
       count: () => this.entryCount,
       reserve: count => this.#index.reserve(count),
       entries: () => this.#entries(),
-      delete: topic => this.#unset(topic),
+      delete: topic => this.#set(topic, undefined),
       set: entry => {
         onEntry()
-        this.#set(isTombstone(entry) ? withTombstoneExpiry(this.#services, entry, entry.expiresAtMs) : entry)
+        this.#set(
+          entry.topic,
+          isTombstone(entry) ? withTombstoneExpiry(this.#services, entry, entry.expiresAtMs) : entry,
+        )
       },
     }
     if (!(await this.#journal.loadCheckpoint(state)))
@@ -403,7 +406,7 @@ export class RetainedMessages implements RetainedReplica {
     this.coverage.changing()
     const isLargeStore = this.count >= limits.retainedLargeStoreEntries
     const entry = this.#stored.keep(whole, this.#journal.put(whole), isLargeStore || !mayCache)
-    this.#set(entry)
+    this.#set(entry.topic, entry)
     if (isLargeStore) this.#stored.evictOldestWrite()
     if (!isTombstone(entry)) this.#payloads.changed(entry)
     if (this.#tombstones.size <= limits.retainedDeletionsMax) return
@@ -412,31 +415,23 @@ export class RetainedMessages implements RetainedReplica {
     this.#forgetTombstones(this.#tombstones.oldest(count))
   }
 
-  #set(entry: RetainedEntry): void {
-    const { topic, stamp } = entry
+  #set(topic: string, entry: RetainedEntry | undefined): void {
     const before = this.entryOf(topic)
     if (before !== undefined) this.#stored.forget(before)
-    this.checksums.change(topic, before?.stamp, stamp)
+    this.checksums.change(topic, before?.stamp, entry?.stamp)
+    this.limits.changed(topic, before, entry)
     this.#tombstones.delete(topic)
-    if (isTombstone(entry)) {
+    if (entry === undefined || isTombstone(entry)) {
       this.#index.delete(topic)
-      this.#tombstones.add(entry)
+      if (entry !== undefined) this.#tombstones.add(entry)
     } else {
       this.#index.set(entry)
     }
   }
 
   discard(topic: string): void {
-    this.#unset(topic)
+    this.#set(topic, undefined)
     this.#journal.delete(topic)
-  }
-
-  #unset(topic: string): void {
-    const before = this.entryOf(topic)
-    if (before !== undefined) this.#stored.forget(before)
-    this.checksums.change(topic, before?.stamp, undefined)
-    this.#index.delete(topic)
-    this.#tombstones.delete(topic)
   }
 
   isCurrent({ topic, stamp }: RetainedEntry): boolean {

@@ -6,6 +6,7 @@
 import type { ClientId, FencingToken } from '../../../core/ids.ts'
 import type { SessionEnded } from '../../../core/ports/operator/client-events.ts'
 import type { StoredWill, LeavingSession, SessionHolder } from '../../../core/ports/session-ownership.ts'
+import { tenantOfClientId } from '../../../core/tenant-names.ts'
 import type { PendingEstablishments } from '../connection/pending-establishments.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { OrphanedMessages } from './orphaned-messages.ts'
@@ -13,6 +14,7 @@ import type { Session } from './session.ts'
 import { SessionExpiry } from './session-expiry.ts'
 import type { WillScheduler } from './will-scheduler.ts'
 import type { Will } from './will.ts'
+import { TenantCounter } from '../tenants/tenant-counter.ts'
 
 /** How long after a session's expiry `endIfOverdue` ends it. `endExpired` normally ends it within a second. */
 const OVERDUE_MS = 2000
@@ -32,6 +34,9 @@ export class HeldSessions implements SessionHolder {
   #isServing = false
   #isStopped = false
   queueCount = 0
+  readonly tenantSessions = new TenantCounter()
+  /** Sessions on the other members by tenant, as the leader last reported them. */
+  tenantSessionsElsewhere: ReadonlyMap<string, number> = new Map()
 
   constructor(
     services: HeldServices,
@@ -69,8 +74,18 @@ export class HeldSessions implements SessionHolder {
 
   /** Adds the session. It replaces any other session with the same client id, which the caller must have removed from routing. */
   put(session: Session): void {
-    if (!session.isClient && !this.#byId.has(session.clientId)) this.queueCount++
-    this.#byId.set(session.clientId, session)
+    const { size } = this.#byId
+    if (this.#byId.set(session.clientId, session).size > size) this.#count(session, 1)
+  }
+
+  /** Returns the number of the tenant's sessions in the cluster. */
+  sessionsOf(tenant: string): number {
+    return this.tenantSessions.of(tenant) + (this.tenantSessionsElsewhere.get(tenant) ?? 0)
+  }
+
+  #count({ isClient, clientId }: Session, change: 1 | -1): void {
+    if (isClient) this.tenantSessions.add(tenantOfClientId(clientId), change)
+    else this.queueCount += change
   }
 
   /** False until the node has joined and synchronized with its peers. Until then CONNECTs wait, and so do its sessions' wills. */
@@ -146,7 +161,7 @@ export class HeldSessions implements SessionHolder {
    */
   end(session: Session, why?: SessionEnded['why']): void {
     const orphaned = session.orphanedMessages()
-    if (this.#byId.delete(session.clientId) && !session.isClient) this.queueCount--
+    if (this.#byId.delete(session.clientId)) this.#count(session, -1)
     session.withdraw()
     this.#wills.sessionEnded(session.clientId)
     this.#orphans.add(session, orphaned)

@@ -8,6 +8,7 @@ import { reason } from '../reason-codes.ts'
 import type { HeldSessions } from './held-sessions.ts'
 import type { Session } from './session.ts'
 import type { WillScheduler } from './will-scheduler.ts'
+import { PublishThrottle } from '../connection/publish-throttle.ts'
 
 type Services = Pick<MqttServices, 'clock' | 'index' | 'access'>
 
@@ -122,6 +123,8 @@ export class Reauthorization implements UserListener {
   /** Returns false if the client was disconnected. */
   #recheck(connection: ClientConnection): boolean {
     const { session, will } = connection
+    if (connection.tenant !== undefined && connection.state === 'connected')
+      connection.throttle = PublishThrottle.of(connection, connection.throttle)
     if (will !== undefined && session !== undefined && this.#discardDeniedWill(session))
       connection.will = undefined
     if (isStillAuthenticated(connection) && userFaultOf(connection) === undefined) return true

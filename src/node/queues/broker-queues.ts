@@ -32,6 +32,7 @@ import type { Timeline } from '../../../core/timeline.ts'
 import type { MqttServices } from '../../mqtt/mqtt-services.ts'
 import type { MqttBroker } from '../../mqtt/mqtt-broker.ts'
 import { pause } from '../../../core/backoff.ts'
+import { tenantOfName } from '../../../core/tenant-names.ts'
 import { ClientQueues } from '../../mqtt/queues/client-queues.ts'
 import { PartitionConnections } from '../../mqtt/queues/partition-connections.ts'
 import { OwnedQueues } from '../../mqtt/queues/owned-queues.ts'
@@ -361,7 +362,9 @@ export class BrokerQueues implements QueueControl {
     return isDeleted
   }
 
-  #incompatibleMembers({ partitions = 1, connector }: QueueOptions): readonly NodeId[] {
+  #incompatibleMembers({ name, partitions = 1, connector }: QueueOptions): readonly NodeId[] {
+    // An older owner would subscribe a tenant's queue to topics of the root namespace.
+    if (tenantOfName(name) !== undefined) return this.lacking(peerFeatures.directory)
     if (connector !== undefined) return this.lacking(connectorFeature(connector))
     return partitions === 1 ? [] : this.lacking(peerFeatures.partitions)
   }

@@ -1,6 +1,7 @@
 /** Decides which changes to an existing queue are safe. */
 import type { NodeId } from '../../../core/ids.ts'
 import type { QueueChanges, QueueDeclaration, QueueUpdateRefusal } from '../../../core/ports/queues.ts'
+import { tenantOfName } from '../../../core/tenant-names.ts'
 
 type Option = keyof QueueChanges
 
@@ -41,6 +42,8 @@ export function updatedDeclaration(
   const updated: QueueDeclaration = { ...current, ...values, revision: (current.revision ?? 0) + 1 }
   if (updated.deadLetters === current.name)
     return { refusal: 'invalid', message: 'deadLetters: a queue cannot be its own dead-letter queue' }
+  if (tenantOfName(updated.deadLetters ?? current.name) !== tenantOfName(current.name))
+    return { refusal: 'invalid', message: 'deadLetters: must belong to the same tenant as the queue' }
   if (updated.deliveriesMax !== undefined && updated.deadLetters === undefined)
     return { refusal: 'invalid', message: 'deliveriesMax requires deadLetters; set both, or remove both' }
 

@@ -98,7 +98,12 @@ export async function loadAccess(
 function comparedSettings(auth: NodeConfig['auth']): unknown[] {
   const { anonymous, order, refuseUnreadable, directory, postgres, bindClientIds = directory } = auth
   if (directory || bindClientIds)
-    return [anonymous, order, refuseUnreadable, { directory, bindClientIds, query: postgres.query }]
+    return [
+      anonymous,
+      order,
+      refuseUnreadable,
+      { directory, bindClientIds, tenants: auth.tenants, query: postgres.query },
+    ]
   return [anonymous, order.filter(name => name !== 'directory' && name !== 'postgres'), refuseUnreadable]
 }
 

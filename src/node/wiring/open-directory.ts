@@ -8,14 +8,17 @@ import type { OpenBroker } from './open-broker.ts'
 import type { NodeMembership } from './open-membership.ts'
 import type { Startup } from './startup.ts'
 import type { UserStores } from './user-stores.ts'
+import { TenantEditor } from '../../auth/tenants/tenant-editor.ts'
+import { ClusterCensus } from '../tenants/cluster-census.ts'
 
 /** Reads the directory and keeps following it. Call it before the broker starts, because restored sessions need their users' rights. */
 export async function openDirectory(
   { config, ports, closers }: Startup,
   stores: UserStores,
   { coordination: { coordinationStore: store } }: NodeMembership,
-  { broker: { coordinator }, mesh }: OpenBroker,
+  { broker, mesh }: OpenBroker,
 ): Promise<UserControl> {
+  const { coordinator } = broker
   const outdated = new Set<NodeId>()
   mesh.transport.addPeerListener({
     onPeerUp: ({ nodeId }, features) => {
@@ -33,11 +36,19 @@ export async function openDirectory(
   const { rows } = stores
   rows?.start()
   closers.add(() => rows?.close())
+  const { tenants } = stores
+  const census = new ClusterCensus({ ...ports, broker, directory, tenants })
+  closers.add(() => census.stop())
   return {
     directory,
     isEnabled: config.auth.directory,
     users: new UserEditor(directory),
     roles: new RoleEditor(directory),
+    tenants: {
+      editor: new TenantEditor(directory, tenants),
+      census,
+      findToken: text => tenants.findToken(text),
+    },
     refresh: rows && (name => rows.refresh(name)),
     memberIds: () =>
       coordinator.members.filter(({ standIn }) => standIn === undefined).map(({ nodeId }) => nodeId),

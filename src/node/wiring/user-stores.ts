@@ -12,11 +12,14 @@ import type { BasePorts } from '../broker-ports.ts'
 import type { Metric } from '../../../core/ports/operator/node-status.ts'
 import { metricBuilders } from '../metrics/metric-builders.ts'
 import { openUserLookup } from './open-postgres-users.ts'
+import { DirectoryTenants } from '../../auth/tenants/directory-tenants.ts'
+import { assertWithinTenants } from '../../auth/tenants/tenant-constraints.ts'
 
 /** The parts of access control that outlive a reload. Creating them does no I/O. */
 export class UserStores {
   /** Kept current even without `auth.directory`, so that users can be imported before the key is set. */
   readonly cache = new DirectoryCache()
+  readonly tenants: DirectoryTenants
   readonly verifier: PasswordVerifier
   /** Present with `auth.postgres`. */
   readonly rows: RowCache | undefined
@@ -26,6 +29,8 @@ export class UserStores {
   constructor(config: NodeConfig, ports: BasePorts) {
     const { directory, postgres } = config.auth
     const listeners = new UserListeners()
+    this.tenants = new DirectoryTenants(this.cache, config.auth.tenants)
+    this.cache.constraint = changes => assertWithinTenants(this.cache, this.tenants, changes)
     this.verifier = new PasswordVerifier(ports.random)
     if (postgres.url !== undefined) {
       const openLookup = () => openUserLookup(config)
@@ -33,7 +38,7 @@ export class UserStores {
       const parts = { ...ports, rows: this.rows, directory: this.cache, verifier: this.verifier }
       this.postgres = new PostgresCredentials(parts, postgres)
     }
-    this.#users = directory ? new DirectoryUsers(this.cache, listeners, this.rows) : undefined
+    this.#users = directory ? new DirectoryUsers(this.cache, this.tenants, listeners, this.rows) : undefined
   }
 
   get metrics(): Metric[] {

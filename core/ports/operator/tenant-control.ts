@@ -1,0 +1,32 @@
+import type { TenantCounts, TenantQuotas, TenantReport, TenantToken } from '../tenants.ts'
+import type { RecordEditor, Written } from './record-editor.ts'
+
+/** Resolves with undefined if the member does not respond. */
+export type AskForReport = (
+  member: string,
+  sessionsElsewhere: TenantCounts,
+) => Promise<TenantReport | undefined>
+
+/** The periodic exchange that counts the tenants' sessions and completes deletions. The admin API carries its requests. */
+export interface TenantCensus {
+  start(ask: AskForReport): void
+  /** Handles the leader's request. */
+  report(sessionsElsewhere: TenantCounts): TenantReport
+  usageOf(tenant: string): { readonly sessions: number; readonly retained: number }
+}
+
+/** A quota of 0 removes the limit. `delete` only marks the tenant; its data is removed in the background. */
+export interface TenantEditing extends RecordEditor<TenantQuotas> {
+  /** Creates or replaces a token, and returns it as `secret`. */
+  putToken(tenant: string, name: string, role: TenantToken['role']): Promise<Written>
+  deleteToken(tenant: string, name: string): Promise<Written>
+}
+
+export interface TenantControl {
+  readonly editor: TenantEditing
+  readonly census: TenantCensus
+  /** Returns undefined if the text is not a current token of an active tenant. */
+  findToken(text: string): (Omit<TenantToken, 'hash'> & { readonly tenant: string }) | undefined
+}
+
+export const TENANT_TOKEN_PREFIX = 'gvt_'

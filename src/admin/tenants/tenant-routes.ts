@@ -1,0 +1,110 @@
+import type { FastifyInstance } from 'fastify'
+import { z } from 'zod'
+import type { TenantControl } from '../../../core/ports/operator/tenant-control.ts'
+import type { TenantCounts, TenantReport } from '../../../core/ports/tenants.ts'
+import type { Caller } from '../callers.ts'
+import { confirmationSchema, roleSchema } from '../directory/directory-schemas.ts'
+import { addRecordRoutes, writeOptions, type DirectoryApi } from '../directory/record-routes.ts'
+import type { AskMember } from '../member-proxy.ts'
+import { routeSpec, sendError } from '../route-schemas.ts'
+
+const quota = (what: string) => z.int().min(0).max(1_000_000_000).describe(`${what}; 0 sets no quota.`)
+const role = z.enum(['viewer', 'operator'])
+
+const quotasSchema = z.strictObject({
+  sessionsMax: quota('Connected and offline sessions in the cluster'),
+  usersMax: quota('Users in the directory'),
+  retainedMax: quota('Retained messages'),
+  publishesPerSecond: quota('Replaces limits.publishesPerSecond for each client'),
+})
+
+const tenantSchema = roleSchema.pick({ name: true, revision: true }).extend({
+  ...quotasSchema.shape,
+  deleting: z.boolean().describe('The tenant has been deleted, and some node may still have its data.'),
+  sessions: z.number().describe('Sessions in the cluster, up to four seconds ago.'),
+  retained: z.number().describe('Retained messages.'),
+  tokens: z.array(z.object({ name: z.string(), role })),
+})
+
+const tokenPathSchema = z.object({ tenant: z.string(), name: z.string() })
+const tokenSchema = confirmationSchema.extend({
+  name: z.string(),
+  token: z.string().optional().describe('The new token. It is not shown again.'),
+})
+
+export type TenantView = z.output<typeof tenantSchema>
+export type TokenView = z.output<typeof tokenSchema>
+type TokenPath = z.output<typeof tokenPathSchema>
+
+const DEFAULTS = { sessionsMax: 0, usersMax: 0, retainedMax: 0, publishesPerSecond: 0, deleting: false }
+const TOKEN_URL = '/api/v1/tenants/:tenant/tokens/:name'
+const CENSUS_URL = '/api/v1/directory/census'
+const LEADER: Caller = { name: 'leader', role: 'operator', from: '', isWorker: true }
+
+/** Adds the routes for tenants and their tokens, and starts the census. */
+export function addTenantRoutes(
+  app: FastifyInstance,
+  api: DirectoryApi,
+  { editor, census }: TenantControl,
+  ask: AskMember,
+): void {
+  addRecordRoutes(app, api, {
+    kind: 'tenants',
+    unknownCode: 'TENANT_UNKNOWN',
+    editor,
+    inputSchema: quotasSchema.partial(),
+    viewSchema: tenantSchema,
+    view: ({ tokens = [], ...tenant }, name) => ({
+      ...DEFAULTS,
+      ...tenant,
+      ...census.usageOf(name),
+      tokens: tokens.map(token => ({ name: token.name, role: token.role })),
+    }),
+  })
+
+  const params = tokenPathSchema
+  const options = writeOptions(params.extend({ role }), 'TENANT_UNKNOWN')
+  const body = z.strictObject({ role: role.default('operator') })
+  app.put<{ Params: TokenPath; Body: z.output<typeof body> }>(
+    TOKEN_URL,
+    {
+      ...routeSpec(
+        'Create or replace an admin token that is limited to a tenant',
+        { 200: tokenSchema },
+        { params, body },
+      ),
+      ...options,
+    },
+    async request => {
+      const { tenant, name } = request.params
+      const { head, secret } = await editor.putToken(tenant, name, request.body.role)
+      return { ...(await api.confirm(head)), name, token: secret }
+    },
+  )
+  app.delete<{ Params: TokenPath }>(
+    TOKEN_URL,
+    { ...routeSpec('Revoke a token of a tenant', { 200: tokenSchema }, { params }), ...options },
+    async ({ params: { tenant, name } }) => {
+      const { head } = await editor.deleteToken(tenant, name)
+      return { ...(await api.confirm(head)), name }
+    },
+  )
+
+  app.post<{ Body: { readonly sessions: TenantCounts } }>(
+    CENSUS_URL,
+    { config: { isReadOnly: true } },
+    (request, reply) =>
+      request.caller?.isWorker === true
+        ? census.report(request.body.sessions)
+        : sendError(reply, 'FORBIDDEN', 'only members may use this route'),
+  )
+  census.start(async (member, sessions) => {
+    const response = await ask(member, {
+      method: 'POST',
+      url: CENSUS_URL,
+      body: { sessions },
+      caller: LEADER,
+    })
+    return response?.status === 200 ? (JSON.parse(response.body) as TenantReport) : undefined
+  })
+}

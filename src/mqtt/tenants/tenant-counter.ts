@@ -1,0 +1,17 @@
+/** Counts sessions or retained messages by tenant. */
+export class TenantCounter {
+  /** Has no entry with a count of 0. */
+  readonly counts = new Map<string, number>()
+
+  of(tenant: string): number {
+    return this.counts.get(tenant) ?? 0
+  }
+
+  /** Ignores the root namespace. */
+  add(tenant: string | undefined, change: number): void {
+    if (tenant === undefined) return
+    const count = this.of(tenant) + change
+    if (count === 0) this.counts.delete(tenant)
+    else this.counts.set(tenant, count)
+  }
+}

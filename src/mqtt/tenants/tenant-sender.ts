@@ -1,0 +1,32 @@
+import type { LocalMatch } from '../../../core/ports/routing.ts'
+import type { Publication } from '../../../core/publication.ts'
+import { localTopic } from '../../../core/tenant-names.ts'
+import { PublishSender } from '../connection/publish-sender.ts'
+import type { QueuedMessage } from '../session/delivery-queue.ts'
+
+/** Sends messages under the tenant's local topics. It never sends one from outside the tenant, whatever the session holds. */
+export class TenantSender extends PublishSender {
+  readonly #tenant: string
+
+  constructor(tenant: string, ...rest: ConstructorParameters<typeof PublishSender>) {
+    super(...rest)
+    this.#tenant = tenant
+  }
+
+  override sendUnacknowledged(publication: Publication, retain: boolean, match: LocalMatch): boolean {
+    const local = this.#localize(publication)
+    return local !== undefined && super.sendUnacknowledged(local, retain, match)
+  }
+
+  override sendAcknowledged(message: QueuedMessage, publication: Publication): boolean {
+    const local = this.#localize(publication)
+    return local !== undefined && super.sendAcknowledged(message, local)
+  }
+
+  #localize(publication: Publication): Publication | undefined {
+    const topic = localTopic(this.#tenant, publication.topic)
+    if (topic === undefined) return undefined
+    const { payload, qos, retain, properties, expiresAtMs, publisher, id } = publication
+    return { topic, payload, qos, retain, properties, expiresAtMs, publisher, id }
+  }
+}

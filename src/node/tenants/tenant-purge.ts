@@ -1,0 +1,123 @@
+/** Removes the data of deleted tenants. Every step can be repeated, so a new leader continues where the last one stopped. */
+import { pause } from '../../../core/backoff.ts'
+import type { Clock } from '../../../core/ports/clock.ts'
+import { directoryLimits, type Directory, type DirectoryChange } from '../../../core/ports/directory.ts'
+import {
+  dollarPrefix,
+  fullTopic,
+  tenantOfClientId,
+  tenantOfName,
+  tenantOfTopic,
+} from '../../../core/tenant-names.ts'
+import type { DirectoryTenants } from '../../auth/tenants/directory-tenants.ts'
+import { namesIn } from '../../auth/tenants/tenant-constraints.ts'
+import { brokerMessage } from '../../mqtt/own-publications.ts'
+import { sources } from '../../mqtt/publish-origin.ts'
+import type { BrokerNode } from '../broker-node.ts'
+
+export interface PurgeContext {
+  readonly clock: Clock
+  readonly broker: Pick<BrokerNode, 'coordinator' | 'forwarder' | 'mqtt' | 'queues'>
+  readonly directory: Directory
+  readonly tenants: DirectoryTenants
+}
+
+/** Bounds the time for which one round of the census blocks the event loop. */
+const SESSIONS_PER_ROUND = 2000
+const RETAINED_PER_BATCH = 500
+
+export class TenantPurge {
+  readonly #context: PurgeContext
+  readonly #onError: (error: unknown) => void
+  readonly #running = new Set<string>()
+  /** The tenants that all members reported as purged in the previous round. */
+  #purged: readonly string[] = []
+
+  constructor(context: PurgeContext, onError: (error: unknown) => void) {
+    this.#context = context
+    this.#onError = onError
+  }
+
+  /** Ends some of this member's sessions. Returns the deleted tenants of which it had nothing left. */
+  purgeMember(): readonly string[] {
+    const { sessions, retained } = this.#context.broker.mqtt
+    const { held } = sessions
+    const { deleting } = this.#context.tenants
+    if (!held.mayExpire) return []
+    const withoutSessions = [...deleting].filter(tenant => held.tenantSessions.of(tenant) === 0)
+    let left = withoutSessions.length < deleting.size ? SESSIONS_PER_ROUND : 0
+    for (const session of held.byId.values()) {
+      if (left === 0) break
+      if (session.disconnectedAtMs === undefined || session.departure !== undefined) continue
+      if (!deleting.has(tenantOfClientId(session.clientId) ?? '')) continue
+      held.endOwned(session, 'deleted')
+      left--
+    }
+    return withoutSessions.filter(tenant => retained.limits.tenantMessages.of(tenant) === 0)
+  }
+
+  /** The leader's part, which continues in the background. `isPurged` is true if no node has any of the tenant's data. */
+  purgeCluster(isPurged: (tenant: string) => boolean): void {
+    const deleting = [...this.#context.tenants.deleting]
+    // Two rounds must agree, because one can miss a session that migrates between two members' reports.
+    const finished = this.#purged.filter(isPurged)
+    this.#purged = deleting.filter(isPurged)
+    for (const tenant of deleting) {
+      if (this.#running.has(tenant)) continue
+      this.#running.add(tenant)
+      void this.#remove(tenant, finished.includes(tenant))
+        .catch(this.#onError)
+        .finally(() => this.#running.delete(tenant))
+    }
+  }
+
+  async #remove(tenant: string, releasesName: boolean): Promise<void> {
+    const { broker, directory } = this.#context
+    const write = (plan: () => DirectoryChange[]) =>
+      directory.write(() => (this.#mayRemove(tenant) ? plan() : []))
+    for (const { name } of broker.queues.declared())
+      if (tenantOfName(name) === tenant && this.#mayRemove(tenant)) await broker.queues.delete(name)
+    for (const kind of ['users', 'roles'] as const) {
+      const batch = () =>
+        namesIn(directory.cache, kind, tenant)
+          .slice(0, directoryLimits.writeRecords)
+          .map(name => ({ kind, name }))
+      while (this.#mayRemove(tenant) && batch().length > 0) await write(batch)
+    }
+    await this.#removeRetained(tenant)
+    if (
+      releasesName &&
+      namesIn(directory.cache, 'users', tenant).length + namesIn(directory.cache, 'roles', tenant).length ===
+        0
+    )
+      await write(() => [{ kind: 'tenants', name: tenant }])
+  }
+
+  async #removeRetained(tenant: string): Promise<void> {
+    const { retained, publications } = this.#context.broker.mqtt
+    let steps = 0
+    const batch: Promise<unknown>[] = []
+    for (const filter of [fullTopic(tenant, '#'), `${dollarPrefix(tenant)}#`, '$queue/#', '$stream/#'])
+      for (const message of retained.walk(filter)) {
+        if (!this.#mayRemove(tenant) || retained.limits.tenantMessages.of(tenant) === 0) return
+        if (message !== undefined && tenantOfTopic(message.topic) === tenant)
+          batch.push(
+            publications.publishAndWait(brokerMessage(message.topic, '', 1, true), {
+              source: sources.broker,
+            }),
+          )
+        if (++steps % RETAINED_PER_BATCH === 0)
+          await Promise.all([...batch.splice(0), pause(this.#context.clock, 0)])
+      }
+  }
+
+  /** Checked before each step: under another leader, the name may already belong to a new tenant. */
+  #mayRemove(tenant: string): boolean {
+    const { broker, tenants } = this.#context
+    return (
+      tenants.deleting.has(tenant) &&
+      broker.coordinator.leadership.isLeading &&
+      broker.mqtt.sessions.held.mayExpire
+    )
+  }
+}

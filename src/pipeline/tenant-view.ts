@@ -1,0 +1,40 @@
+/** Shows the pipeline a tenant's message under local names, and keeps its results inside that tenant. */
+import type { Refusal } from '../../core/ports/local-publisher.ts'
+import type { MessageOrigin, RuleOutput } from '../../core/ports/rules.ts'
+import type { Publication } from '../../core/publication.ts'
+import { fullTopic, localClientId, localName, localTopic } from '../../core/tenant-names.ts'
+import { isTooLong } from '../../core/topic.ts'
+import { withMarkersFor } from '../mqtt/bridges/loop-marker.ts'
+import { refusals } from '../mqtt/publish-refusals.ts'
+
+/** A publisher from outside the tenant has no names here, so that it cannot pass for one of the tenant's users. */
+export function localOrigin(
+  tenant: string,
+  { source, clientId = '', username = '' }: MessageOrigin,
+): MessageOrigin {
+  return { source, clientId: localClientId(tenant, clientId), username: localName(tenant, username) }
+}
+
+export function localMessage(tenant: string, message: Publication): Publication {
+  return withTopic(message, localTopic(tenant, message.topic) ?? '', true)
+}
+
+export function fullOutput(tenant: string, original: Publication, output: RuleOutput): RuleOutput | Refusal {
+  // This cluster's bridges bind loop markers to the full topic. Those of a remote bridge that logs in to the tenant stay with the local one.
+  const isMarked = withMarkersFor(original, original) !== original.properties
+  const inTenant = (local: Publication): Publication =>
+    withTopic(local, fullTopic(tenant, local.topic), isMarked)
+  const message = output.message && inTenant(output.message)
+  const copies = output.copies.map(inTenant)
+  return [message, ...copies].some(one => isTooLong(one?.topic ?? ''))
+    ? refusals.tooLongInTenant
+    : { message, copies }
+}
+
+function withTopic(message: Publication, topic: string, renewsMarkers: boolean): Publication {
+  const { payload, qos, retain, expiresAtMs, publisher, id } = message
+  const properties = renewsMarkers
+    ? withMarkersFor(message, { topic, properties: message.properties })
+    : message.properties
+  return { topic, payload, qos, retain, properties, expiresAtMs, publisher, id }
+}
