@@ -4,7 +4,7 @@
  * Only the head is watched, because a watch lists its whole prefix whenever its stream breaks. Invariant: the cache's sequence number
  * never decreases.
  */
-import { Backoff } from '../../core/backoff.ts'
+import { Backoff, pause } from '../../core/backoff.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import type { CoordinationWatch } from '../../core/ports/coordination-store.ts'
@@ -19,6 +19,7 @@ export interface FollowerContext extends Omit<CoordinationContext, 'nodeId'> {
 }
 
 const FIRST_READ_TIMEOUT_MS = 30_000
+const WATCH_LAG_MS = 250
 
 export class DirectoryFollower {
   readonly #context: FollowerContext
@@ -89,8 +90,15 @@ export class DirectoryFollower {
       // If the cache advanced during the read, an older head is no evidence of lost data.
       if (this.#cache.head !== before) continue
       if ((stored?.sequence ?? 0) < this.#cache.sequence) await this.#repair(revision)
-      else await this.#reload()
+      else if (!(await this.#isCatchingUp())) await this.#reload()
     }
+  }
+
+  /** During a burst of writes the watch lags behind the store. Waiting for it is much cheaper than a full read. */
+  async #isCatchingUp(): Promise<boolean> {
+    const before = this.#cache.head
+    if (this.#watch !== undefined) await pause(this.#context.clock, WATCH_LAG_MS)
+    return this.#cache.head !== before
   }
 
   /** Reads the whole directory. Heads that arrive meanwhile are applied afterwards, or a stream of writes would cause read after read. */

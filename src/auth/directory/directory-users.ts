@@ -68,7 +68,8 @@ export class DirectoryUsers implements UserRegistry {
   recordsOf({ username }: AccessClient, own: Grant['rules']): readonly UserRecord[] {
     if (username === undefined) return []
     const record = this.#directory.get('users', username) ?? (own instanceof ListedUser ? MISSING : undefined)
-    const row = grantedBySource(own) instanceof DatabaseUser ? this.#rowOf(username) : undefined
+    const granted = grantedBySource(own)
+    const row = granted instanceof DatabaseUser ? this.#rowOf(username, granted) : undefined
     return [record, row].filter(found => found !== undefined)
   }
 
@@ -81,11 +82,10 @@ export class DirectoryUsers implements UserRegistry {
     return this.#roles.get(name)
   }
 
-  #rowOf(username: string): UserRecord {
-    const row = this.#rows?.get(username)
-    if (row !== undefined) return typeof row.user === 'object' ? row.user : MISSING
-    this.#rows?.request(username)
-    return UNREAD
+  #rowOf(username: string, grant: DatabaseUser): UserRecord {
+    const row = this.#rows?.forSession(username, grant)
+    if (row === undefined) return UNREAD
+    return typeof row.user === 'object' ? row.user : MISSING
   }
 
   #onEvents(events: readonly DirectoryEvent[]): Promise<void> {

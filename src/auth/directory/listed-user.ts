@@ -30,6 +30,8 @@ export class ListedUser implements PerClientAcl {
 export class DatabaseUser implements PerClientAcl {
   /** The row at login; undefined for a restored session. Comparing it makes a login with a newer row recompute the session's rights. */
   readonly row: UserRecord | undefined
+  /** When a restored session first needed its row on this member, by `Clock.now`. */
+  restoredAtMs: number | undefined
 
   constructor(row?: UserRecord) {
     this.row = row
@@ -46,14 +48,13 @@ export class DatabaseUser implements PerClientAcl {
 
 const PREFIX = 'directory:'
 const DATABASE = 'postgres'
-const RESTORED_DATABASE_USER = new DatabaseUser()
 
 /** Shared by the users whose source granted no rules. */
 export const LISTED = new ListedUser(undefined)
 
 /** Reads the result of any `PerClientAcl.serialize`. Returns undefined if the text is invalid. */
 export function restoreGrant(text: string): PerClientAcl | undefined {
-  if (text === DATABASE) return RESTORED_DATABASE_USER
+  if (text === DATABASE) return new DatabaseUser()
   if (!text.startsWith(PREFIX)) return ClientAcl.restore(text)
   const granted = text.slice(PREFIX.length)
   if (granted === '') return LISTED

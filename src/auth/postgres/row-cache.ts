@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { UserRecord } from '../../../core/ports/directory.ts'
+import type { DatabaseUser } from '../directory/listed-user.ts'
 import { userRecordFault } from '../directory/record-faults.ts'
 import type { UserListeners } from '../directory/user-listeners.ts'
 import { NAMES_PER_QUERY, RowReader, type ReaderPorts, type Row } from './row-reader.ts'
@@ -49,11 +50,17 @@ export class RowCache {
     return this.#rows.get(name)
   }
 
-  /** Reads a row that is not cached, and then notifies the listeners. */
-  request(name: string): void {
-    if (this.#awaited.has(name)) return
+  /**
+   * Returns the row that decides a session's rights, or else reads it and then notifies the listeners. A row that was cached before the
+   * session arrived does not count: unused rows are not refreshed, and an outdated one could make the session drop messages.
+   */
+  forSession(name: string, grant: DatabaseUser): CachedRow | undefined {
+    if (grant.row === undefined) grant.restoredAtMs ??= this.#ports.clock.now()
+    const row = this.#rows.get(name)
+    if (row !== undefined && row.readAtMs >= (grant.restoredAtMs ?? -Infinity)) return row
+    if (!this.#awaited.has(name)) void this.reader.readEventually(name)
     this.#awaited.add(name)
-    void this.reader.readEventually(name)
+    return undefined
   }
 
   /** Resolves when the user's current row is in effect. Until then, the cached row serves no login. */

@@ -104,7 +104,7 @@ export class Reauthorization implements UserListener {
       this.#components.redistributeDenied(session)
       if (session.disconnectedAtMs === undefined || session.departure !== undefined) return
       this.#discardDeniedWill(session)
-      if (deleted.has(session.rights.username ?? '') && held.mayExpire) held.endOwned(session, 'expired')
+      if (deleted.has(session.rights.username ?? '') && held.mayExpire) held.endOwned(session, 'deleted')
     })
   }
 
