@@ -1,7 +1,13 @@
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { Logger } from '../../core/ports/logger.ts'
-import { planSettings, readSettings, writeSettings, type SettingsPlan } from '../backup/cluster-settings.ts'
+import {
+  importDirectory,
+  planSettings,
+  readSettings,
+  writeSettings,
+  type SettingsPlan,
+} from '../backup/cluster-settings.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { Closers } from '../node/wiring/closers.ts'
 import { connectEtcd } from '../node/wiring/open-coordination.ts'
@@ -37,7 +43,11 @@ export async function copySettings(from: NodeConfig, to: NodeConfig, logger: Log
       )
     if ((await target.range(keys.incarnations)).entries.length > 0)
       throw conflict(`a cluster named ${cluster} has already used the new etcd; use an empty one`)
-    const plan = await planSettings(target, keys, await readSettings(source, keys))
+    const settings = await readSettings(source, keys)
+    const plan = await planSettings(target, keys, settings)
+    if (plan.hasConflictingDirectory)
+      throw conflict('the new etcd has the users of another cluster; use an empty one')
+    await importDirectory(target, keys, settings)
     await writeSettings(target, plan)
     return plan
   } finally {

@@ -4,6 +4,7 @@ import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
+import { etcdEnvironment } from '../system/etcd-environment.ts'
 import { bindHost } from './voter-ports.ts'
 
 /** How a member without data finds its cluster. etcd ignores this once the member has data. */
@@ -60,11 +61,6 @@ export function etcdCommand(
   }
   const given = Object.entries(flags).filter(([, value]) => value !== undefined)
   return [managed.program, ...given.map(([flag, value]) => `--${flag}=${String(value)}`)]
-}
-
-/** Leaves out the node's secrets, proxy settings, and `ETCD_` variables, which could reconfigure the member. */
-export function etcdEnvironment(): NodeJS.ProcessEnv {
-  return { PATH: process.env['PATH'], ...(process.arch !== 'x64' && { ETCD_UNSUPPORTED_ARCH: process.arch }) }
 }
 
 /** One run of etcd, whose output goes to the node's log. */

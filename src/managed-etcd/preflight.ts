@@ -8,7 +8,7 @@ import { isSupportedVersion } from '../../coordination/etcd/etcd-versions.ts'
 import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
 import { votersOf } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { etcdEnvironment } from './etcd-process.ts'
+import { etcdEnvironment } from '../system/etcd-environment.ts'
 
 const VERSION_TIMEOUT_MS = 30_000
 const HOW_TO_INSTALL =

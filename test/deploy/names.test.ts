@@ -73,6 +73,12 @@ describe('the files in deploy/', () => {
     const env = { GRAPEVINE_ADMIN__TOKEN: 'a-token-of-the-test' }
     const { config } = await loadConfig({ file, env, flags: {} })
     assert.equal(config.coordination.etcd.endpoints.length, 3)
+    const managed = await loadConfig({
+      file: join(root, 'deploy/container/node.managed.yaml'),
+      env,
+      flags: {},
+    })
+    assert.equal(managed.config.coordination.etcd.endpoints[0], 'https://node-0:2379')
 
     const { config: values } = parse(await read('deploy/helm/grapevine/values.yaml')) as ChartValues
     parseConfig({

@@ -33,7 +33,7 @@ interface Running extends LabNode {
 }
 
 export interface LabOptions {
-  /** Number of etcd members, on hosts `etcd`, `etcd1` and so on. Default: 1. */
+  /** Number of etcd members, on hosts `etcd`, `etcd1` and so on. Default: 1. With 0, the nodes are the voters of a managed etcd. */
   readonly etcdMembers?: number
   /** Disk size in bytes for selected nodes, by node id. */
   readonly smallDisks?: Readonly<Record<string, number>>
@@ -94,7 +94,8 @@ export class ClusterLab {
       for (const [nodeId, bytes] of Object.entries(smallDisks)) await lab.#mountDisk(nodeId, bytes)
       for (const { host, proxy } of lab.#etcd) await lab.#openProxy(host, [proxy, String(ETCD_PORT)])
       await lab.startEtcd()
-      for (const nodeId of nodeIds) await lab.#prepare(nodeId, software)
+      for (const nodeId of nodeIds) await lab.#prepare(nodeId, software, nodeIds)
+      if (etcdMembers === 0) await lab.#initManagedEtcd()
       await Promise.all(nodeIds.map(nodeId => lab.startNode(nodeId)))
       return lab
     } catch (error) {
@@ -293,7 +294,7 @@ export class ClusterLab {
     }
   }
 
-  async #prepare(nodeId: string, software: string): Promise<void> {
+  async #prepare(nodeId: string, software: string, nodeIds: readonly string[]): Promise<void> {
     const mqtt = join(this.#directory, `${nodeId}.mqtt`)
     const admin = join(this.#directory, `${nodeId}.admin`)
     this.#nodes.set(nodeId, { nodeId, mqtt, admin, child: undefined, output: [], software })
@@ -305,7 +306,7 @@ export class ClusterLab {
       mesh: { host: address, port: labPorts.mesh },
       coordination: {
         store: 'etcd',
-        etcd: { endpoints: this.#etcd.map(({ host }) => this.#etcdUrl(host)) },
+        etcd: this.#etcdSettings(nodeId, nodeIds),
         ...coordination,
       },
       admin: { host: '127.0.0.1', port: labPorts.admin },
@@ -319,6 +320,25 @@ export class ClusterLab {
     }
     await writeFile(this.#configFile(nodeId), stringify(config))
     await this.#openProxy(nodeId, [mqtt, String(labPorts.mqtt), admin, String(labPorts.admin)])
+  }
+
+  #etcdSettings(nodeId: string, nodeIds: readonly string[]): object {
+    if (this.#etcd.length > 0) return { endpoints: this.#etcd.map(({ host }) => this.#etcdUrl(host)) }
+    const certs = join(this.#directory, 'certs/voters', nodeId)
+    return {
+      managed: { voters: nodeIds.map(id => `${id}=${this.network.address(id)}`) },
+      caFile: join(certs, 'ca.pem'),
+      certFile: join(certs, 'node.pem'),
+      keyFile: join(certs, 'node.key'),
+    }
+  }
+
+  async #initManagedEtcd(): Promise<void> {
+    const etcd = [process.execPath, join(here, 'bin/grapevine.js'), 'etcd']
+    for (const args of [['certs', join(this.#directory, 'certs')], ['init']]) {
+      const code = await this.run('n0', [...etcd, ...args, '--config', this.#configFile('n0')])
+      if (code !== 0) throw new Error(this.output)
+    }
   }
 
   /** `pairs` alternates a local Unix socket path with the loopback port on `host` that it forwards to. */

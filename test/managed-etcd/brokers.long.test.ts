@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict'
 import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { adminRequest, assertSample, writeSample } from '../data-tools/sample-data.ts'
+import {
+  adminRequest,
+  assertSample,
+  assertSession,
+  publish,
+  resume,
+  SAMPLE_SESSIONS,
+  tryResume,
+  writeSample,
+} from '../data-tools/sample-data.ts'
 import { startPrivateEtcd } from '../support/private-etcd.ts'
 import { eachWithCluster, eventually, VOTERS, type ManagedCluster } from './managed-cluster.ts'
 
@@ -63,18 +72,18 @@ describe('brokers with a managed etcd', function () {
   })
 
   it('create no cluster after two voters are wiped, and keep the data of the survivor after init --force', async () => {
-    // Only `a` runs a broker at first, so that it owns every queue partition.
-    await cluster.request('a', 'init')
-    await cluster.supervise('b', 'c')
-    await cluster.start('a')
-    await cluster.healthy()
+    await startCluster()
     const survivor = await cluster.ready('a')
     await writeSample(survivor, 'sample')
     await cluster.destroy('b', 'c')
+    const pids = ['b', 'c'].map(id => cluster.etcdPid(id))
     await assert.rejects(cluster.request('b', 'init'), /a cluster may exist|already running/)
     for (const id of ['b', 'c']) await cluster.launch(id)
-    for (const id of ['b', 'c']) await cluster.logged(id, /launched[^]*etcd has no quorum/)
-    for (const id of ['b', 'c']) assert.doesNotMatch(cluster.log(id), /launched[^]*etcd.member-started/)
+    for (const id of ['b', 'c']) await cluster.logged(id, /launched[^]*launched[^]*etcd has no quorum/)
+    assert.deepEqual(
+      ['b', 'c'].map(id => cluster.etcdPid(id)),
+      pids,
+    )
     assert.match(
       (await runCli(['status', '--admin', survivor.adminUrl])).stdout,
       /grapevine etcd init --force/,
@@ -82,8 +91,18 @@ describe('brokers with a managed etcd', function () {
 
     await cluster.cli('a', 'etcd', 'init', '--force')
     await cluster.healthy()
-    await cluster.ready('a')
-    await assertSample(await cluster.ready('b'), 'sample')
+    for (const id of VOTERS) await cluster.ready(id)
+    const replaced = await cluster.ready('b')
+    for (let index = 0; index < SAMPLE_SESSIONS; index++)
+      await assertSession(replaced, `sample-${index}`, [`for sample-${index}`])
+    await eventually(async () => assert.equal((await tryResume(replaced, 'sample-banned')).reasonCode, 0x8a))
+    // The queue's partitions may have been on the lost disks, so only new messages are certain.
+    const { client } = await resume(replaced, 'consumer')
+    await client.subscribe('$queue/sample', { qos: 1 })
+    await eventually(async () => {
+      await publish(replaced, [['jobs/sample/new', 'new']])
+      assert((await client.drainPayloads()).includes('new'))
+    })
   })
 
   it('move from an external etcd and back with all their data', async () => {

@@ -11,10 +11,18 @@ const all = readdirSync(import.meta.dirname).filter(
     readFileSync(join(import.meta.dirname, name), 'utf8').includes('startPrivateEtcd'),
 )
 
+const managed = [
+  'supervisor',
+  'membership.long',
+  'brokers.long',
+  'machine-loss.long',
+  'cluster-backup.long',
+].map(name => `../../managed-etcd/${name}.test.ts`)
+
 /** Test files to run per release. 3.4 is Debian's build on PATH; it cannot be built like the others. */
 const runs: readonly (readonly [version: string, files: readonly string[]])[] = [
   ['3.4', all],
-  ...Object.values(etcdReleases).map(version => [version, all] as const),
+  ...Object.values(etcdReleases).map(version => [version, [...all, ...managed]] as const),
   // This release allows only root to read the etcd status. The test checks that `store.status()` does not throw for another user.
   ['3.6.9', ['documented-user.test.ts']],
 ]
