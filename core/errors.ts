@@ -20,7 +20,7 @@ export const errorCodes = {
   STORE_FAILED: 'a write to the local store failed; the node stops',
   BACKUP_FAILED: 'a backup could not be taken or saved',
   BACKUP_INVALID: 'a backup file is unreadable, truncated, corrupt or from another node',
-  CLUSTER_CONFLICT: 'a migration or restore conflicts with the state of the cluster',
+  CLUSTER_CONFLICT: 'a migration, restore or etcd command conflicts with the state of the cluster',
   ETCD_UNREACHABLE: 'no configured etcd endpoint responded in time',
   ETCD_FILES_UNUSABLE: 'a file needed to connect to etcd is missing, unreadable or invalid',
   ETCD_REFUSED: 'the etcd endpoint rejected this node, or this node does not trust the endpoint',
