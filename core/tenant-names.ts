@@ -32,6 +32,11 @@ export function localName(tenant: string, name: string): string | undefined {
   return withoutPrefix(fullName(tenant, ''), name)
 }
 
+export function namesIn(tenant: string, names: readonly string[]): string[] {
+  const prefix = fullName(tenant, '')
+  return names.filter(name => name.startsWith(prefix))
+}
+
 export function tenantOfClientId(clientId: ClientId): string | undefined {
   return clientId.startsWith(TENANT_PREFIX) ? clientId.split('/', 2)[1] : undefined
 }

@@ -26,6 +26,7 @@ export interface TenantRecord extends TenantQuotas {
 export interface TenantRegistry {
   /** The tenants by name, without those that are being deleted. */
   readonly active: ReadonlyMap<string, TenantRecord>
+  readonly deleting: ReadonlySet<string>
 }
 
 export type TenantCounts = readonly (readonly [tenant: string, count: number])[]

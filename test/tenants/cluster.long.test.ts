@@ -35,7 +35,7 @@ describe('tenants in a cluster', function () {
     start(configOf(id, { etcd: etcd.url, ...SECTIONS, ...sections }))
 
   before(async () => (etcd = await startPrivateEtcd()))
-  afterEach(() => child?.kill())
+  afterEach(() => child?.stop())
   after(() => etcd.close())
 
   it('stay isolated when their node is killed and fails over', async () => {
@@ -58,6 +58,27 @@ describe('tenants in a cluster', function () {
     const owner = async (id: string) => (await api(b, 'GET', `session?clientId=${id}`))['local']
     await eventually(async () => (await owner('$tenant/acme/all')) !== null)
     await assertIsolated(b)
+  })
+
+  it('stay isolated on a node with workers, whose sessions a token lists together', async () => {
+    await mkdir(path('process'))
+    child = await BrokerProcess.start(path('process'), {
+      ...SECTIONS,
+      node: { id: 'a', dataDir: path('a'), workers: 2 },
+      routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 },
+    })
+    const node = { mqttPort: child.port, adminUrl: child.adminUrl }
+    await addNamespaces(node)
+    await subscribeEverywhere(node)
+    const { token } = await change(node, 'PUT', 'tenants/acme/tokens/ops', {})
+    const response = await fetch(`${node.adminUrl}/api/v1/sessions`, {
+      headers: { authorization: `Bearer ${String(token)}` },
+    })
+    const { sessions } = (await response.json()) as { sessions: { clientId: string }[] }
+    assert.deepEqual(sessions.map(({ clientId }) => clientId).sort(), ['all', 'outside', 'queue', 'shared'])
+    await eventually(async () => (await api(node, 'GET', 'tenants/acme'))['sessions'] === 4)
+    for (const publisher of await publishEverywhere(node)) await publisher.drop()
+    await assertIsolated(node)
   })
 
   it('share their session quota among the nodes, which still resume existing sessions', async () => {

@@ -2,7 +2,7 @@
  * Serves tenant tokens. Their requests never reach a route handler: the gateway sends an equivalent request with full names, and maps the
  * response back. A new route or request field is therefore closed to tenants until tenant-scopes.ts lists it.
  */
-import type { FastifyInstance, FastifyRequest, InjectOptions } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { Callers } from '../callers.ts'
 import { sendError } from '../route-schemas.ts'
 import type { SessionDetailsView } from '../routes/control-schemas.ts'
@@ -33,7 +33,7 @@ export function addTenantGateway(app: FastifyInstance, callers: Callers): void {
     const refused = fields.find(field => !Object.hasOwn(scope.names, field) && !scope.others.includes(field))
     if (refused !== undefined)
       return await sendError(reply, 'FORBIDDEN', `a tenant token cannot use ${refused}`)
-    const method = request.method as NonNullable<InjectOptions['method']>
+    const method = request.method as 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
     const send = (url: string) =>
       callers.as(caller, authorization =>
         app.inject({

@@ -4,7 +4,7 @@ import {
   type DirectoryReader,
   type UserRecord,
 } from '../../../core/ports/directory.ts'
-import { fullName, localName, tenantOfName } from '../../../core/tenant-names.ts'
+import { localName, namesIn, tenantOfName } from '../../../core/tenant-names.ts'
 import type { DirectoryTenants } from './directory-tenants.ts'
 
 /** Throws a `DirectoryRefusal` unless each written user and role belongs to an active tenant or to the root, and stays within it. */
@@ -32,14 +32,9 @@ export function assertWithinTenants(
       )
     if (localName(tenant, name) === '') throw refusal('invalid', 'the name after the colon is empty')
     if (kind !== 'users' || quotas.usersMax === undefined || directory.get(kind, name) !== undefined) continue
-    const count = (userCounts.get(tenant) ?? namesIn(directory, kind, tenant).length) + 1
+    const count = (userCounts.get(tenant) ?? namesIn(tenant, directory.names(kind)).length) + 1
     if (count > quotas.usersMax)
       throw refusal('full', `the tenant may have at most ${quotas.usersMax} users (usersMax)`)
     userCounts.set(tenant, count)
   }
-}
-
-export function namesIn(directory: DirectoryReader, kind: 'users' | 'roles', tenant: string): string[] {
-  const prefix = fullName(tenant, '')
-  return directory.names(kind).filter(name => name.startsWith(prefix))
 }

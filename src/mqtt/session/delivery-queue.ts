@@ -2,10 +2,9 @@
  * One session's outgoing messages at QoS ≥ 1: those in flight, in the order sent, and those waiting. Messages that the client consumes
  * from durable queues bypass it.
  *
- * The session does the sending, journaling and statistics. The packet identifier is derived from
- * the position, so it survives a restart without being stored, and is unique while the positions in flight span fewer
- * than 65,535. Invariants: a message is either in flight, waiting in memory or on disk only; a packet identifier in
- * flight is never reused [MQTT-2.2.1-4].
+ * The session does the sending, journaling and statistics. The packet identifier is derived from the position, so it survives a restart
+ * without being stored, and is unique while the positions in flight span fewer than 65,535. Invariants: a message is either in flight,
+ * waiting in memory or on disk only; a packet identifier in flight is never reused [MQTT-2.2.1-4].
  */
 import { BULK_SLOTS_MAX, InflightTable } from './inflight-table.ts'
 import { bytesOf, WaitingMessages, type QueuedMessage, type QueueTotals } from './waiting-messages.ts'

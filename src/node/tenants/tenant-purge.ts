@@ -5,12 +5,12 @@ import { directoryLimits, type Directory, type DirectoryChange } from '../../../
 import {
   dollarPrefix,
   fullTopic,
+  namesIn,
   tenantOfClientId,
   tenantOfName,
   tenantOfTopic,
 } from '../../../core/tenant-names.ts'
-import type { DirectoryTenants } from '../../auth/tenants/directory-tenants.ts'
-import { namesIn } from '../../auth/tenants/tenant-constraints.ts'
+import type { TenantRegistry } from '../../../core/ports/tenants.ts'
 import { brokerMessage } from '../../mqtt/own-publications.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
 import type { BrokerNode } from '../broker-node.ts'
@@ -19,7 +19,7 @@ export interface PurgeContext {
   readonly clock: Clock
   readonly broker: Pick<BrokerNode, 'coordinator' | 'forwarder' | 'mqtt' | 'queues'>
   readonly directory: Directory
-  readonly tenants: DirectoryTenants
+  readonly tenants: TenantRegistry
 }
 
 /** Bounds the time for which one round of the census blocks the event loop. */
@@ -73,23 +73,20 @@ export class TenantPurge {
 
   async #remove(tenant: string, releasesName: boolean): Promise<void> {
     const { broker, directory } = this.#context
+    const namesOf = (kind: 'users' | 'roles') => namesIn(tenant, directory.cache.names(kind))
     const write = (plan: () => DirectoryChange[]) =>
       directory.write(() => (this.#mayRemove(tenant) ? plan() : []))
     for (const { name } of broker.queues.declared())
       if (tenantOfName(name) === tenant && this.#mayRemove(tenant)) await broker.queues.delete(name)
     for (const kind of ['users', 'roles'] as const) {
       const batch = () =>
-        namesIn(directory.cache, kind, tenant)
+        namesOf(kind)
           .slice(0, directoryLimits.writeRecords)
           .map(name => ({ kind, name }))
       while (this.#mayRemove(tenant) && batch().length > 0) await write(batch)
     }
     await this.#removeRetained(tenant)
-    if (
-      releasesName &&
-      namesIn(directory.cache, 'users', tenant).length + namesIn(directory.cache, 'roles', tenant).length ===
-        0
-    )
+    if (releasesName && namesOf('users').length + namesOf('roles').length === 0)
       await write(() => [{ kind: 'tenants', name: tenant }])
   }
 
