@@ -12,7 +12,9 @@ import { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectionServices } from './connection/connection-services.ts'
 import { ConnectLimits } from './connection/connect-limits.ts'
 import { ConnectMemory } from './connection/connect-memory.ts'
-import type { CurrentAccess, MqttOptions, MqttStats } from './mqtt-services.ts'
+import type { CurrentAccess } from './mqtt-services.ts'
+import { newMqttStats } from './mqtt-stats.ts'
+import type { MqttOptions } from './mqtt-options.ts'
 import { OwnPublications } from './own-publications.ts'
 import { PresenceEvents } from './presence-events.ts'
 import { QueueReader } from './session/queue-reader.ts'
@@ -67,7 +69,7 @@ export class MqttBroker {
   readonly publications: OwnPublications
   /** Undefined unless `mqtt.presenceEvents` is set. */
   readonly presence: PresenceEvents | undefined
-  readonly stats: MqttStats
+  readonly stats = newMqttStats()
   readonly slow: SlowSubscribers
   readonly ended: ConnectionEndLog
   readonly #ports: MqttPorts
@@ -83,40 +85,6 @@ export class MqttBroker {
     this.#ports = ports
     this.#options = options
     this.#access = { policy: access }
-    this.stats = {
-      connectionsAccepted: 0,
-      connectionsClosed: 0,
-      connectsRefused: 0,
-      connectsReceived: 0,
-      packetFaults: 0,
-      packetsReceived: 0,
-      answersSent: 0,
-      publishesReceived: 0,
-      publishesSent: 0,
-      payloadBytesReceived: 0,
-      payloadBytesSent: 0,
-      bytesReceived: 0,
-      bytesSent: 0,
-      droppedSlowConsumer: 0,
-      droppedQueueFull: 0,
-      droppedTooLarge: 0,
-      droppedExpired: 0,
-      sessionsTakenOver: 0,
-      sessionsExpired: 0,
-      willsPublished: 0,
-      tailsLate: 0,
-      retainedRefused: 0,
-      retainedFromFuture: 0,
-      barriersMissed: 0,
-      subacksUnsettled: 0,
-      subscriptionsOverQuota: 0,
-      publishersSlowed: 0,
-      publishesOverLimit: 0,
-      publishesUnqueued: 0,
-      publishesDenied: 0,
-      droppedDenied: 0,
-      queued: { messages: 0, bytes: 0 },
-    }
     this.ended = new ConnectionEndLog(ports.clock, ports.logger)
     const { stats, ended } = this
     this.#scheduler = new OutputScheduler(ports.clock)

@@ -28,7 +28,7 @@ import type { PromotedReplicas, StoreReplication } from '../../core/ports/replic
 import type { TimelineMemory } from '../../core/ports/storage/timeline-memory.ts'
 import type { SpanExporter } from '../../core/ports/tracing.ts'
 import type { SubscriptionMode } from '../../core/ports/subscription-mode.ts'
-import type { MqttOptions } from '../mqtt/mqtt-services.ts'
+import type { MqttOptions } from '../mqtt/mqtt-options.ts'
 
 export interface BrokerPorts {
   readonly clock: Clock

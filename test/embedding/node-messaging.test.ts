@@ -4,7 +4,7 @@ import { limits } from '../../core/limits.ts'
 import { NodeMessaging } from '../../src/embedding/node-messaging.ts'
 import type { OutgoingMessage, ReceivedMessage, SubscribeOptions, Subscription } from '../../src/grapevine.ts'
 import { ClientDirectory } from '../../src/mqtt/connection/client-directory.ts'
-import type { MqttOptions } from '../../src/mqtt/mqtt-services.ts'
+import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
 import { MemoryLogger } from '../listeners/support/components.ts'
 import { defaultOptions, MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { MqttOptions } from '../../src/mqtt/mqtt-services.ts'
+import type { MqttOptions } from '../../src/mqtt/mqtt-options.ts'
 import { MqttHarness } from './support/mqtt-harness.ts'
 
 /** A way to end a connection, and the expected log entry: level, reason, client id, user and detail text. */

@@ -10,7 +10,7 @@ import { limits } from '../../../core/limits.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { RateLimit } from '../../../core/rate-limit.ts'
 import { RecentMap } from '../../../core/collections/recent-map.ts'
-import type { ClientLimits } from '../mqtt-services.ts'
+import type { ClientLimits } from '../mqtt-options.ts'
 
 /** After a connection that ended without DISCONNECT, a connect at least this long after the previous one is not counted as flapping. */
 const PAUSE_MS_MIN = 500

@@ -4,7 +4,7 @@ import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { RateLimit } from '../../../core/rate-limit.ts'
-import type { ClientLimits } from '../mqtt-services.ts'
+import type { ClientLimits } from '../mqtt-options.ts'
 
 /** A client's token buckets; undefined for a limit that is not configured. */
 export interface Buckets {

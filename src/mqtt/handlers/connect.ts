@@ -11,7 +11,7 @@ import {
   userFaultOf,
   type AuthenticatedConnection,
 } from '../connection/credential-check.ts'
-import type { MqttOptions } from '../mqtt-services.ts'
+import type { MqttOptions } from '../mqtt-options.ts'
 import { protocolError, reason } from '../reason-codes.ts'
 import type { ClaimingConnection, ConnectRequest } from '../connection/connect-request.ts'
 import type { Will } from '../session/will.ts'
