@@ -41,7 +41,7 @@ export async function deleteRetained(
     const outcomes = dryRun
       ? []
       : await Promise.all(
-          batch.map(({ topic }) => messages.publish({ topic, payload: EMPTY, qos: 1, retain: true })),
+          batch.map(({ topic }) => messages.publish({ topic, payload: EMPTY, qos: 1, retain: true }, true)),
         )
     const refusals = outcomes.filter(outcome => outcome !== 'accepted' && outcome !== 'under-way')
     const outcome = refusals[0] ?? (outcomes.includes('under-way') ? 'under-way' : 'accepted')

@@ -11,7 +11,7 @@ export interface ConfigOrigin {
 }
 
 /** Changed keys: `applied` since the last reload, and `needsRestart` since the start. */
-export interface ConfigChanges {
+interface ConfigChanges {
   readonly applied: string[]
   readonly needsRestart: string[]
 }

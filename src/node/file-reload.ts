@@ -1,7 +1,8 @@
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import { errorMessage } from '../../core/errors.ts'
-import type { ConfigChanges, ConfigReload } from '../config/config-reload.ts'
+
+type ConfigChanges = Record<'applied' | 'needsRestart', string[]>
 
 interface Reloaded extends Partial<ConfigChanges> {
   /** Clients whose credentials are no longer valid. */
@@ -14,7 +15,7 @@ interface Reloadable {
 }
 
 export interface FileReloadParts {
-  readonly configFile: ConfigReload | undefined
+  readonly configFile: { reload(): Promise<() => ConfigChanges> } | undefined
   readonly loadAccess: () => Promise<AccessPolicy>
   readonly listeners: readonly Reloadable[]
   readonly webhooks: Reloadable

@@ -13,7 +13,8 @@ describe('deleting an endless retained subtree', () => {
 
   it('publishes one batch per event loop turn, and responds with a cursor', async () => {
     let inTurn = 0
-    const progress = await deleteWith(() => {
+    const progress = await deleteWith((_message, isDeletion) => {
+      assert.ok(isDeletion, 'a rule could redirect the deletion to another topic')
       assert.ok(++inTurn <= 2)
       setImmediate(() => (inTurn = 0))
       return Promise.resolve('accepted')

@@ -23,6 +23,8 @@ export function nodeSettings() {
     element('option', { value: 3600 }, '1 hour'),
     element('option', { value: '' }, 'until a restart'),
   )
+  /** @type {Promise<void> | undefined} */
+  let refreshing
   const levels = element('div')
   const outcome = element('div', { 'aria-live': 'polite' })
 
@@ -70,9 +72,10 @@ export function nodeSettings() {
   return {
     place: element('div', {}, form, levels, outcome),
     /** @param {NodeStatusView} status */
-    async update(status) {
+    update(status) {
       choice.update(status)
-      await showLevels()
+      // Not awaited, so that an unresponsive node does not hold up the rest of the page.
+      refreshing ??= showLevels().finally(() => (refreshing = undefined))
     },
   }
 }

@@ -74,7 +74,8 @@ export function operationsPage(main) {
   return {
     update: async status => {
       choice.update(status)
-      await Promise.all([refresh(), bans.update(), settings.update(status)])
+      settings.update(status)
+      await Promise.all([refresh(), bans.update()])
     },
   }
 }

@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { SessionPageView } from '../../src/admin/routes/control-schemas.ts'
+import { startPrivateEtcd } from '../support/private-etcd.ts'
+import { RawClient } from '../support/raw-client.ts'
+import { NodeProcess } from '../workers/node-process.ts'
+import { releasedSoftware } from './released-software.ts'
+import { readRelease } from './released.ts'
+
+describe('operator tasks in a cluster where one node runs release 114a115', function () {
+  this.timeout(600_000)
+
+  it('list the sessions and history of the old node, and name it where it cannot take part', async () => {
+    const program = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
+    const directory = await mkdtemp(join(tmpdir(), 'grapevine-mixed-'))
+    const etcd = await startPrivateEtcd()
+    const flags = {
+      'coordination.store': 'etcd',
+      'coordination.etcd.endpoints': etcd.url,
+      'mesh.host': '127.0.0.1',
+      'mesh.port': '0',
+      'sessions.copies': '1',
+      'sessions.drainTimeoutMs': '0',
+    }
+    const old = new NodeProcess(join(directory, 'old'), { ...flags, 'node.id': 'old' }, { program })
+    const node = new NodeProcess(join(directory, 'new'), flags)
+    try {
+      await Promise.all([old.untilReady(), node.untilReady()])
+      const client = await RawClient.open(old.mqttPort, 5)
+      await client.connect({ clientId: 'pump' })
+      while ((await node.ask<SessionPageView>('/api/v1/sessions?all=true')).sessions[0]?.nodeId !== 'old')
+        await delay(100)
+      assert.partialDeepStrictEqual(await node.ask('/api/v1/history?clientId=pump'), {
+        events: [{ nodeId: 'old' }],
+      })
+      for (const path of ['sessions?all=true&user=ann', 'subscribers?topic=a'])
+        assert.partialDeepStrictEqual(await node.ask(`/api/v1/${path}`), { outdated: ['old'] })
+      const response = await fetch(`${node.adminUrl}/api/v1/session?clientId=pump`, { method: 'DELETE' })
+      assert.match(await response.text(), /old, which owns the session, must be upgraded/)
+      await client.settle()
+    } finally {
+      await Promise.all([old.stop(), node.stop()])
+      await etcd.close()
+      await rm(directory, { recursive: true })
+    }
+  })
+})
