@@ -37,7 +37,7 @@ export function fromStoredConnector(stored: ConnectorDefinition): ConnectorDefin
 
 /** Returns the `peerFeatures` bit that a node needs to run the connector as it is defined. */
 export function connectorFeature(connector: ConnectorDefinition): number {
-  if (needsPipeline(connector)) return peerFeatures.pipeline
+  if (needsPipeline(connector) || connector.type === 'kafka-source') return peerFeatures.pipeline
   if (!isBridge(connector)) return peerFeatures.connectors
   const { relay, queueWhileOffline, preferFirstUrl, notifications } = connector
   const hasOptions = [relay, queueWhileOffline, preferFirstUrl, notifications].some(key => key !== undefined)

@@ -7,6 +7,7 @@ export type { MessageProperties, OutgoingMessage, ReceivedMessage } from './mqtt
 export type { NodeEvent, NodeEventListener, NodeEventName } from './embedding/event-api.ts'
 export type { DrainStatus } from '../core/ports/operator/node-control.ts'
 export type { AccessHooks, Admission } from './auth/access-hooks.ts'
+export type { Hooks, HookServices, PublishContext, PublishResult } from './embedding/hooks-api.ts'
 export type { ClientRule } from './auth/client-acl.ts'
 export { parseConfig } from './config/parse-config.ts'
 export type { ParsedConfig as NodeConfig, ConfigInput as NodeConfigInput } from './config/parse-config.ts'

@@ -15,6 +15,7 @@ import { deviceScenarios } from '../devices/device-scenarios.ts'
 import { bridgeScenarios } from './bridge-scenarios.ts'
 import { flowScenarios } from './flow-scenarios.ts'
 import { idleMemoryScenarios } from './idle-memory-scenario.ts'
+import { pipelineScenarios } from './pipeline-scenarios.ts'
 import { queueScenarios } from './queue-scenarios.ts'
 import type { Scenario } from './scenario.ts'
 import { sinkScenarios } from './sink-scenarios.ts'
@@ -30,6 +31,7 @@ export const allScenarios: readonly Scenario[] = [
   ...idleMemoryScenarios,
   ...backlogScenarios,
   ...accessScenarios,
+  ...pipelineScenarios,
   ...userStoreScenarios,
   ...workerScenarios,
   ...queueScenarios,

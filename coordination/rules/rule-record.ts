@@ -20,7 +20,10 @@ const REPAIR_RETRY_MS = 1000
 /** Replaces a corrupt record. A rule without an action cannot be compiled, so it rejects messages instead of passing them unchecked. */
 const UNREADABLE: RuleList = {
   revision: 0,
-  rules: [{ name: 'unreadable-record', filters: ['#', '$queue/#'] }],
+  rules: [
+    { name: 'unreadable-record', filters: ['#', '$queue/#'] },
+    { name: 'unreadable-record.tenants', filters: ['#', '$queue/#'], tenant: '*' },
+  ],
 }
 
 interface RuleRecordContext {

@@ -165,7 +165,7 @@ export interface DriverContext {
   /** Size of the partition, and the number of messages that it has dropped for lack of space since this node loaded it. */
   backlog(): { readonly messages: number; readonly bytes: number; readonly dropped: number }
   /** Returns a publisher for inbound messages, which the driver must close. */
-  openPublisher(): LocalPublisher
+  openPublisher(source?: 'bridge' | 'kafka'): LocalPublisher
   readonly broker: LocalBroker
 }
 

@@ -9,6 +9,8 @@ import type { Logger } from './logger.ts'
 export interface RuleDefinition {
   readonly name: string
   readonly filters: readonly string[]
+  /** A tenant's name, or `*` for all tenants; undefined for the root namespace. */
+  readonly tenant?: string | undefined
 }
 
 export interface RuleList {
@@ -121,7 +123,8 @@ export interface RuleControl {
   /** The list that this node applies. */
   readonly list: RuleList
   readonly compiled: Pick<CompiledRules, 'counters' | 'test'>
-  explain(topic: string): RuleExplanation
+  /** `hook` is true if the `onPublish` hook gets the message first. */
+  explain(topic: string): RuleExplanation & { readonly hook: boolean }
   /** Replaces the list with valid rules. With `revision`, only if the stored list has that revision. */
   apply(rules: readonly RuleDefinition[], revision?: number): Promise<RuleList | RuleRefusal>
   delete(name: string): Promise<RuleList | RuleRefusal>

@@ -44,6 +44,9 @@ export interface AccessHooks {
   readonly authorize?: (client: AccessClient, access: Access, topic: string) => Answer
 }
 
+/** A hook has timed out, or has too many calls pending. */
+export class HookBusyError extends Error {}
+
 export class HookCredentials implements CredentialSource {
   readonly #authenticate: NonNullable<AccessHooks['authenticate']>
 
@@ -80,7 +83,7 @@ export class HookCredentials implements CredentialSource {
     } catch (error) {
       return {
         type: 'refused',
-        reasonCode: 0x80,
+        reasonCode: error instanceof HookBusyError ? 0x89 : 0x80,
         detail: `the authenticate hook failed: ${errorMessage(error)}`,
       }
     }

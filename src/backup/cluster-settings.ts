@@ -1,4 +1,4 @@
-/** The records of the coordination store that a backup or a migration copies: the directory, bans, queues, connectors and the subscription mode. */
+/** The coordination records that a backup or a migration copies: the directory, bans, queues, connectors, rules and the subscription mode. */
 import {
   decodeDirectory,
   decodeHead,
@@ -8,6 +8,7 @@ import type { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { parseRecord } from '../../coordination/records/json-record.ts'
 import { decodeMode, encodeMode } from '../../coordination/records/mode-record.ts'
 import { isAtRevision, resultOf } from '../../coordination/store/store-calls.ts'
+import { fromStoredConnector } from '../../core/connector-queue.ts'
 import { GrapevineError } from '../../core/errors.ts'
 import type { CoordinationEntry, CoordinationStore } from '../../core/ports/coordination-store.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
@@ -41,12 +42,13 @@ export async function readSettings(store: CoordinationStore, keys: CoordinationK
 }
 
 async function readEntries(store: CoordinationStore, keys: CoordinationKeys): Promise<CoordinationEntry[]> {
-  const [bans, queues, mode] = await Promise.all([
+  const [bans, queues, ...single] = await Promise.all([
     store.range(keys.bans),
     store.range(keys.queues),
     store.get(keys.mode),
+    store.get(keys.rules),
   ])
-  return [...bans.entries, ...queues.entries, ...(mode.entry === undefined ? [] : [mode.entry])]
+  return [...bans.entries, ...queues.entries, ...single.flatMap(({ entry }) => entry ?? [])]
 }
 
 /** Returns the names of the declared queues, each with its connector if it is a connector's backlog. */
@@ -76,6 +78,7 @@ export async function planSettings(
   for (const [key, value] of settings) {
     const theirs = stored.get(key)
     let isWritten = theirs === undefined
+    if (key === keys.rules && isWritten) writes.push({ key, value, atRevision: 0 })
     if (key.startsWith(keys.bans)) bans++
     else if (!key.startsWith(keys.queues)) continue
     else if (key === keys.queues + GROWTH) isWritten ||= counterOf(value) > counterOf(theirs?.value)
@@ -152,7 +155,7 @@ function queueOf(value: Uint8Array | undefined): {
   return {
     id,
     former: Array.isArray(former) ? former : [],
-    connector: connector as ConnectorDefinition | undefined,
+    connector: connector === undefined ? undefined : fromStoredConnector(connector as ConnectorDefinition),
   }
 }
 

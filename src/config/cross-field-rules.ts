@@ -30,7 +30,10 @@ export function crossFieldFaults(config: NodeConfig, hasNoOtherFaults = true): C
     ...connectorFaults(config),
     ...tokenFaults(config),
   ]
-  return faults.length === 0 && hasNoOtherFaults ? entryFaults(config) : faults
+  // The hooks may authenticate clients; `loadAccess` checks that once they are imported.
+  return faults.length === 0 && hasNoOtherFaults && config.hooks.file === undefined
+    ? entryFaults(config)
+    : faults
 }
 
 /** Checks that `node.id` leaves room for the suffix of a worker id (`edge.w1`) within the id length limit. */

@@ -8,6 +8,7 @@ import { adminSchema } from './admin-schema.ts'
 import { authSchema } from './auth-schema.ts'
 import { managedEtcdSchema, withVoterEndpoints } from './etcd-voters.ts'
 import { toHttpUrl, toMultiaddr } from './host-port.ts'
+import { hooksSchema } from './hooks-schema.ts'
 import { limitsSchema } from './limits-schema.ts'
 import { host, path, port } from './listener-schema.ts'
 import { mqttSchema } from './mqtt-schema.ts'
@@ -368,6 +369,7 @@ export const configSchema = z.strictObject({
     .describe(
       'message rules to store if the cluster has never had any; use `grapevine rules apply` to change them',
     ),
+  hooks: hooksSchema,
   observability: z
     .strictObject({
       otlpEndpoint: z

@@ -4,7 +4,7 @@ import type { LocalPublisher, Refusal } from '../../core/ports/local-publisher.t
 import { invalidMessage, publicationOf, type OutgoingMessage } from '../mqtt/in-process/messages.ts'
 import { nodeUnavailable } from '../mqtt/in-process/ordered-publisher.ts'
 import { describeReason } from '../mqtt/bridges/remote-error.ts'
-import { sources } from '../mqtt/publish-origin.ts'
+import { sources, type PublishSource } from '../mqtt/publish-origin.ts'
 import type { MqttBroker } from '../mqtt/mqtt-broker.ts'
 import { reason } from '../mqtt/reason-codes.ts'
 import { isMalformedFilter, parseFilter } from '../mqtt/session/shared-filter.ts'
@@ -27,13 +27,14 @@ type Broker = Pick<MqttBroker, 'sessions' | 'slow' | 'ingress' | 'publications' 
 export class NodeMessaging implements Messaging {
   readonly #ports: SubscriptionPorts
   readonly #broker: Broker
+  readonly #source: PublishSource
   /** Resolves when the node is ready or stopped. */
   readonly #started = Promise.withResolvers<void>()
   readonly #subscriptions = new Set<HandlerSubscription>()
   #publisher: LocalPublisher | undefined
   #isClosed = false
 
-  constructor(broker: Broker, { ready, ...ports }: MessagingPorts) {
+  constructor(broker: Broker, { ready, ...ports }: MessagingPorts, source: PublishSource = sources.embedded) {
     const { sessions, slow } = broker
     this.#ports = {
       ...ports,
@@ -45,6 +46,7 @@ export class NodeMessaging implements Messaging {
       },
     }
     this.#broker = broker
+    this.#source = source
     void ready.then(this.#started.resolve)
   }
 
@@ -55,7 +57,7 @@ export class NodeMessaging implements Messaging {
     if (fault !== undefined) throw errorOf(fault)
     await this.#started.promise
     if (this.#isClosed) throw nodeUnavailable(STOPPED)
-    if (this.#publisher?.isClosed !== false) this.#publisher = publications.open(sources.embedded)
+    if (this.#publisher?.isClosed !== false) this.#publisher = publications.open(this.#source)
     const refusal = await this.#publisher.publish(publication)
     if (refusal === undefined) return
     const detail = `${describeReason(refusal.reasonCode)}: ${refusal.detail}`

@@ -1,6 +1,7 @@
 /** The ways to `PublishIngress` for messages that do not arrive on a connection. Each validates the message as its source requires. */
 import { inProcessId } from '../../core/in-process.ts'
 import type { LocalPublisher, Refusal } from '../../core/ports/local-publisher.ts'
+import { isPublication, type HookVerdict } from '../../core/ports/publish-hook.ts'
 import type { Random } from '../../core/ports/random.ts'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -10,6 +11,9 @@ import { sources, type PublishOrigin, type PublishSource } from './publish-origi
 
 type OwnServices = PublisherServices & { readonly random: Random }
 
+type OnOutcome = (refusal: Refusal | undefined) => void
+
+const ignore: OnOutcome = () => {}
 const BROKER: PublishOrigin = { source: sources.broker }
 const STOPPED = 'it has been stopped'
 
@@ -28,19 +32,38 @@ export class OwnPublications {
     this.#services = services
   }
 
-  /** Publishes at once, without waiting for the message to be stored or accepted. */
-  publish(message: Publication, origin = BROKER): Refusal | undefined {
-    const { ingress } = this.#services
-    return ingress.validate(origin, message) ?? ingress.publish(origin, message)
+  /** Publishes without waiting for the message to be stored or accepted. Calls `done` at once, unless the hook is asynchronous. */
+  publish(message: Publication, origin = BROKER, done: OnOutcome = ignore): void {
+    this.#screen(message, origin, done, passed => done(this.#services.ingress.publish(origin, passed)))
   }
 
-  /** Publishes at once. Resolves when a client would be acknowledged, and at any QoS only after the journal has committed. */
+  /** Resolves when a client would be acknowledged, and at any QoS only after the journal has committed. */
   publishAndWait(message: Publication, origin: PublishOrigin): Promise<Refusal | undefined> {
-    return new Promise(resolve => {
-      const refusal = this.#services.ingress.validate(origin, message)
-      if (refusal === undefined) new PendingPublishes(origin, this.#services).add(message, true, resolve)
-      else resolve(refusal)
-    })
+    return new Promise(resolve =>
+      this.#screen(message, origin, resolve, passed =>
+        new PendingPublishes(origin, this.#services).add(passed, true, resolve),
+      ),
+    )
+  }
+
+  /** Validates a message and passes it through the hook. Calls either `onPassed` or `onStopped`. */
+  #screen(
+    message: Publication,
+    origin: PublishOrigin,
+    onStopped: OnOutcome,
+    onPassed: (message: Publication) => void,
+  ): void {
+    const { ingress } = this.#services
+    const proceed = (verdict: HookVerdict): void => {
+      if (isPublication(verdict)) onPassed(verdict)
+      else onStopped(verdict === 'dropped' ? undefined : verdict)
+    }
+    const result =
+      ingress.validate(origin, message) ??
+      ingress.hookFor(origin, message.topic)?.call(origin, message) ??
+      message
+    if (result instanceof Promise) void result.then(proceed)
+    else proceed(result)
   }
 
   /** Returns a publisher for a stream of messages, with a client id of its own. The caller must close it. */

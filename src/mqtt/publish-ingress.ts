@@ -7,6 +7,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { RetainedEntry } from '../../core/ports/retained.ts'
 import type { Acceptance } from '../../core/ports/routing.ts'
+import type { PublishHook } from '../../core/ports/publish-hook.ts'
 import type { CompiledRules, RuleOutput } from '../../core/ports/rules.ts'
 import type { Publication, RetainedStamp } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -15,7 +16,7 @@ import { isReservedTopic, isTooLong, topicNameFault } from '../../core/topic.ts'
 import { isReservedInTenant, tenantOfTopic } from '../../core/tenant-names.ts'
 import type { AcknowledgementSlot } from './connection/acknowledgement-queue.ts'
 import type { MqttServices } from './mqtt-services.ts'
-import type { PublishOrigin, PublishSource } from './publish-origin.ts'
+import { sources, type PublishOrigin, type PublishSource } from './publish-origin.ts'
 import { refusals, type Refusal } from './publish-refusals.ts'
 import { reason } from './reason-codes.ts'
 import type { RetainedMessages } from './retained/retained-messages.ts'
@@ -43,6 +44,7 @@ const unobserved: Acceptance = { expect() {}, settle() {}, requireCommitted() {}
 export class PublishIngress {
   /** Undefined while there are no rules. */
   rules: CompiledRules | undefined
+  hook: PublishHook | undefined
   readonly #services: IngressServices
   readonly #encoder = new PublishEncoder()
 
@@ -85,6 +87,12 @@ export class PublishIngress {
     if (tenant === undefined) return undefined
     if (tenants?.active.has(tenant) !== true || isReservedInTenant(tenant, topic)) return refusals.noTenant
     return isTooLong(topic) ? refusals.tooLongInTenant : undefined
+  }
+
+  /** Returns the hook that an admitted message must pass before `publish`. The publisher calls it, because only it can wait in order. */
+  hookFor(origin: PublishOrigin, topic: string): PublishHook | undefined {
+    if (this.hook?.matches(topic) !== true) return undefined
+    return origin.source !== sources.hook && passesPipeline(origin, topic) ? this.hook : undefined
   }
 
   /**

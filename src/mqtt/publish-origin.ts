@@ -5,7 +5,7 @@ import type { QueueDeliveries } from './session/session-client.ts'
 import type { Subscriber } from './session/slow-subscribers.ts'
 
 export interface PublishSource {
-  readonly kind: 'client' | 'link' | 'will' | 'admin' | 'bridge' | 'embedded' | 'queue' | 'broker'
+  readonly kind: 'client' | 'link' | 'will' | 'admin' | 'bridge' | 'kafka' | 'embedded' | 'queue' | 'broker'
   /**
    * `new`: the message is arriving now, so it is counted, validated and subject to the configured limits. `stored`: it met the limits when
    * it arrived, and is only validated. `internal`: the broker built it, and may use `$SYS` and the topics of connectors' queues.
@@ -38,7 +38,10 @@ export const sources = {
     queueRefusal: 'unretained',
   },
   bridge: { kind: 'bridge', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  kafka: { kind: 'kafka', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
   embedded: { kind: 'embedded', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
+  /** The `publish` that the hooks are given. Its messages pass the rules, but not `onPublish`. */
+  hook: { kind: 'embedded', message: 'new', retainRefusal: 'capacity', queueRefusal: 'unretained' },
   admin: { kind: 'admin', message: 'new', retainRefusal: 'always', queueRefusal: 'always' },
   /** An operator deletes a retained message by the topic under which it is stored. */
   adminDeletion: {

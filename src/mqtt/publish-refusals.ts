@@ -25,4 +25,12 @@ export const refusals = {
     reason.implementationSpecificError,
     'the topic is for acknowledgements, and the message does not name a delivery that it can settle',
   ),
+  hookFailed: {
+    ...refusal(reason.implementationSpecificError, "the onPublish hook failed; see the node's log"),
+    isPolicy: true,
+  },
+  hookBusy: {
+    ...refusal(reason.quotaExceeded, 'the onPublish hook is too slow; retry later'),
+    isPolicy: true,
+  },
 } as const

@@ -333,6 +333,7 @@ export class BrokerNode implements NodeStatusSource {
     this.#timeline.stop()
     this.#loadReports?.cancel()
     this.mqtt.stop()
+    if (this.mqtt.ingress.hook !== undefined) await this.mqtt.ingress.hook.whenWillsSettled()
     this.#nodeEvents.leaving()
     this.interest.stop()
     this.retainedBatches.stop()

@@ -33,7 +33,7 @@ export class CompiledRule {
     this.name = name
     this.action = actionOf(definition)
     this.counters = counters ?? { name, matched: 0, applied: 0, errors: 0, lastError: null }
-    this.#tenant = (definition as { tenant?: string }).tenant ?? ''
+    this.#tenant = definition.tenant ?? ''
     this.#context = context
     this.#errorLog = new ThrottledLog(clock, (error, count) =>
       logger.warn('a rule could not be evaluated for some messages', {

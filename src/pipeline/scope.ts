@@ -1,9 +1,8 @@
 /** The variables that expressions read. Each is computed on first use, so a condition on the topic never parses the payload. */
 import { isUtf8 } from 'node:buffer'
 import type { Publication } from '../../core/publication.ts'
-import { packetType } from '../mqtt/wire/packet-types.ts'
-import { property, uint16, walkProperties } from '../mqtt/wire/properties.ts'
-import { asBuffer, decodeUtf8 } from '../mqtt/wire/utf8.ts'
+import { propertiesOf } from '../mqtt/wire/message-properties.ts'
+import { asBuffer } from '../mqtt/wire/utf8.ts'
 
 /** Parsing blocks the event loop, so a larger payload is not read as text or JSON. */
 const READABLE_BYTES_MAX = 1024 * 1024
@@ -130,14 +129,7 @@ export function isDeletion({ retain, payload }: Message): boolean {
 }
 
 export function userPropertiesOf(properties: Uint8Array | undefined): [name: string, value: string][] {
-  const pairs: [string, string][] = []
-  if (properties === undefined) return pairs
-  walkProperties(properties, 0, properties.length, packetType.publish, (id, bytes, _start, start, end) => {
-    if (id !== property.userProperty) return
-    const nameEnd = start + 2 + uint16(bytes, start)
-    pairs.push([decodeUtf8(bytes, start + 2, nameEnd), decodeUtf8(bytes, nameEnd + 2, end)])
-  })
-  return pairs
+  return propertiesOf({ properties })?.userProperties ?? []
 }
 
 function parseJson(text: string): unknown {

@@ -370,6 +370,25 @@ describe('the dashboard in Chromium', function () {
         assert.ok((await fetch(url, { method: 'DELETE' })).ok)
       })
 
+      it('lists the rules, and tests a message against them', async () => {
+        const url = `${mesh.node(0).adminUrl}/api/v1/rules`
+        const body = JSON.stringify({
+          rules: [{ name: 'move', filters: ['old/#'], rewrite: 'new/${json.id}' }],
+        })
+        assert.ok(
+          (await fetch(url, { method: 'PUT', headers: { 'content-type': 'application/json' }, body })).ok,
+        )
+        await assert.rejects(mesh.node(0).publish({ topic: 'old/1', payload: '{}' }))
+        await goTo('Rules')
+        await row('move', 'No such key: id').waitFor()
+        await page.getByLabel('Topic', { exact: true }).fill('old/1')
+        await page.getByLabel('Payload').fill('{"id":"oven"}')
+        await press('Test without publishing')
+        await row('new/oven').waitFor()
+        await screenshot('dry run of the rules')
+        assert.ok((await fetch(`${url}/move`, { method: 'DELETE' })).ok)
+      })
+
       it('tells apart client ids that differ only in spaces', async () => {
         for (const clientId of ['s p', 's  p', ' s p', 's p ', 's\u00a0p']) await mesh.connect(0, clientId)
         await goTo('Clients')

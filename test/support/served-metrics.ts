@@ -45,7 +45,11 @@ export async function served(...paths: readonly string[]): Promise<string[]> {
         },
       ],
     }),
-    { logger: silentLogger, coordinationStore },
+    {
+      logger: silentLogger,
+      hooks: { publishFilters: ['unused'], onPublish: () => undefined },
+      coordinationStore,
+    },
   )
   try {
     // A connector reports metrics only once its queue partition is open.

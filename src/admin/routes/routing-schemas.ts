@@ -85,6 +85,7 @@ export const explanationSchema = z
     nodeId: z.string().describe('The responding node, where the message would be published.'),
     topic: z.string(),
     qos: qosSchema,
+    hook: z.boolean().optional().describe('Whether the onPublish hook gets the message, before the rules.'),
     rules: z
       .array(z.object({ name: z.string(), action: z.string(), where: z.string().optional() }))
       .optional()

@@ -9,6 +9,7 @@ export function renderExplanation(view: ExplanationView, nowMs: number): string 
   const lines = [
     `a message published on ${nodeId} to ${printableName(topic)} with QoS ${qos} would go to`,
     '',
+    ...(view.hook === true ? ['the onPublish hook, which may change or stop it', ''] : []),
     ...ruleLines(view),
   ]
   lines.push(`clients of ${nodeId}: ${local.total}`)

@@ -9,10 +9,11 @@ import type {
   DriverContext,
   SendFailure,
 } from '../../../core/ports/connectors.ts'
+import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import { signatureHeaders, signingKey } from '../../webhooks/signature.ts'
 import { readTls } from '../read-tls.ts'
-import { clientIdOf, propertiesOf } from './message-fields.ts'
+import { clientIdOf } from './message-fields.ts'
 import { HEADER_VALUE, type HttpSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical request body stays below 1 MiB after base64 and JSON encoding. */

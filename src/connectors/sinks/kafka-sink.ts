@@ -5,13 +5,14 @@ import type {
   DriverContext,
   SendVerdict,
 } from '../../../core/ports/connectors.ts'
+import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
 import type { MappedMessage } from '../mapping.ts'
 import { KafkaCluster } from './kafka-cluster.ts'
 import { connectionOptions } from './kafka-connection.ts'
 import { describeError } from './kafka-errors.ts'
 import { KafkaProducer, type KafkaRecord } from './kafka-producer.ts'
-import { clientIdOf, propertiesOf } from './message-fields.ts'
+import { clientIdOf } from './message-fields.ts'
 import type { KafkaSink } from './sink-schemas.ts'
 
 /** Batch limits, chosen so that a typical batch with its headers fits Kafka's default `message.max.bytes`. */

@@ -6,8 +6,9 @@
  */
 import pg from 'pg'
 import type { ConnectorMessage } from '../../../core/ports/connectors.ts'
+import { propertiesOf } from '../../mqtt/wire/message-properties.ts'
 import { asBuffer } from '../../mqtt/wire/utf8.ts'
-import { clientIdOf, propertiesOf } from './message-fields.ts'
+import { clientIdOf } from './message-fields.ts'
 import { isIdKey, readTable, replayKeyOf, type Layout, type Table } from './postgres-table.ts'
 
 const BYTEA_OID = 17

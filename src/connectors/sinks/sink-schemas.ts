@@ -1,7 +1,9 @@
 import { z } from 'zod'
+import { expressionKeys } from '../../pipeline/expression-keys.ts'
 import { POSTGRES_URL_FORMAT, postgresUrlFault } from '../../postgres/postgres-url.ts'
 import { tlsFiles, commonKeys, passwordFile, secretFile } from '../common-keys.ts'
 import { mappingKeys, mappingValues } from '../mapping.ts'
+import { RECORD_VARIABLES } from '../source-mapping.ts'
 
 /** The `tls` key of the Kafka and PostgreSQL sinks. Its presence, even as `tls: {}`, turns TLS on. */
 const tls = tlsFiles.optional()
@@ -57,6 +59,41 @@ export const kafkaSchema = z
   .refine(({ topic, topics }) => topic.includes('${') === (topics !== undefined), {
     path: ['topics'],
     error: 'topics and a template in topic go together',
+  })
+
+const { brokers, username, saslMechanism } = kafkaSchema.shape
+const DEFAULT_MAX_BYTES = commonKeys.maxBytes.parse(undefined)
+
+export const kafkaSourceSchema = z
+  .strictObject({
+    name: commonKeys.name,
+    type: z.literal('kafka-source'),
+    // Every connector has a queue, which places its partitions on nodes. A source's queue stays empty.
+    filters: z.array(z.string()).max(0, 'a source has no filters').default([]).describe('cannot be set'),
+    maxBytes: z
+      .literal(DEFAULT_MAX_BYTES, 'a source has no backlog')
+      .default(DEFAULT_MAX_BYTES)
+      .describe('cannot be set'),
+    partitions: commonKeys.partitions,
+    timeoutMs: commonKeys.timeoutMs,
+    brokers,
+    username,
+    passwordFile,
+    saslMechanism,
+    tls,
+    topics: kafkaTopics.describe('the Kafka topics to read'),
+    groupId: kafkaTopic.optional().describe('consumer group (default: grapevine-CLUSTER-NAME)'),
+    start: z
+      .enum(['latest', 'earliest'])
+      .default('latest')
+      .describe('where to begin in a topic that the group has never read'),
+    mqttTopic: expressionKeys(RECORD_VARIABLES).topic.describe('template for the MQTT topic'),
+    qos: z.int().min(0).max(1).default(1).describe('QoS of the messages'),
+    retain: z.boolean().default(false).describe('true retains the messages'),
+  })
+  .refine(source => (source.username === undefined) === (source.passwordFile === undefined), {
+    path: ['passwordFile'],
+    error: 'username and passwordFile go together',
   })
 
 export const postgresSchema = z
@@ -115,6 +152,8 @@ export const httpSchema = z.strictObject({
 })
 
 export type KafkaSink = z.output<typeof kafkaSchema>
+
+export type KafkaSourceDefinition = z.output<typeof kafkaSourceSchema>
 
 export type PostgresSink = z.output<typeof postgresSchema>
 

@@ -1,4 +1,4 @@
-/** The connector types `kafka`, `postgres` and `http`. Each driver is imported when a connector first needs it. */
+/** The connector types `kafka`, `postgres`, `http` and `kafka-source`. Each driver is imported when a connector first needs it. */
 import type {
   ConnectorType,
   Destination,
@@ -9,6 +9,7 @@ import { defineConnectorType } from '../common-keys.ts'
 import { withMapping } from '../mapped-driver.ts'
 import {
   kafkaSchema,
+  kafkaSourceSchema,
   postgresSchema,
   httpSchema,
   type KafkaSink,
@@ -20,8 +21,7 @@ export const sinkTypes = [
   defineConnectorType(
     kafkaSchema,
     sink(() => {
-      // eslint-disable-next-line no-restricted-globals -- the version of the runtime is a constant, not configuration
-      checkKafkaRuntime(process.versions.node)
+      checkKafkaRuntime()
       return import('./kafka-sink.ts')
     }),
   ),
@@ -33,6 +33,12 @@ export const sinkTypes = [
     httpSchema,
     sink(() => import('./http-sink.ts')),
   ),
+  defineConnectorType(kafkaSourceSchema, {
+    async createDriver(definition, context) {
+      checkKafkaRuntime()
+      return new (await import('./kafka-source.ts')).KafkaSource(definition, context)
+    },
+  }),
 ] as const
 
 interface SinkModule<Definition> {
@@ -52,10 +58,11 @@ function sink<Definition extends KafkaSink | PostgresSink | HttpSink>(
 }
 
 /** Throws if this Node.js version is too old for the Kafka client, which needs a later one than the broker does. */
-export function checkKafkaRuntime(version: string): void {
+// eslint-disable-next-line no-restricted-globals -- the version of the runtime is a constant, not configuration
+export function checkKafkaRuntime(version = process.versions.node): void {
   const [major = 0, minor = 0] = version.split('.').map(Number)
   if (major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 22)) return
   throw new Error(
-    `the Kafka sink needs Node.js 22.22 or 24.6 or later, but this node runs ${version}; upgrade Node.js on every node`,
+    `the Kafka client needs Node.js 22.22 or 24.6 or later, but this node runs ${version}; upgrade Node.js on every node`,
   )
 }

@@ -47,7 +47,7 @@ export class BridgeImporter {
     this.#owner = owner
     this.#local = context.openPublisher()
     this.#dropped = new ThrottledLog(context.clock, (detail, count) =>
-      context.logger.warn('inbound messages of a bridge were dropped', {
+      context.logger.warn('inbound messages of a bridge or Kafka source were dropped', {
         event: 'bridge.import-dropped',
         detail,
         count,
@@ -103,7 +103,11 @@ export class BridgeImporter {
         this.#addWaiting(-byteCount)
         if (this.#waitingValues.get(localTopic) === message) this.#waitingValues.delete(localTopic)
         if (refusal?.reasonCode === reason.quotaExceeded && qos > 0)
-          return this.#lose('this node lacks the disk space or memory for an inbound message')
+          return this.#lose(
+            refusal.isPolicy === true
+              ? refusal.detail
+              : 'this node lacks the disk space or memory for an inbound message',
+          )
         if (refusal === undefined) this.#owner.counters.imported++
         else if (refusal !== refusals.reservedTopic) this.#drop(describe(message, refusal.detail))
         else this.#drop(describe(message, 'the local topic is below $SYS; set a localPrefix'))

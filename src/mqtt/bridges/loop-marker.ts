@@ -1,5 +1,6 @@
 /**
  * Marks a message that has crossed a bridge or a link, so that it does not cross another of the same kind.
+ * A Kafka source marks its messages too, which only Kafka sinks honour.
  *
  * The marker is a user property such as `grapevine-imported: link 1a2b3c4d`. It holds a hash of the topic, because responders often copy a
  * request's properties into their reply, which must still cross.
@@ -12,7 +13,7 @@ import { retainedHash } from '../../../core/retained-buckets.ts'
 import { packetType } from '../wire/packet-types.ts'
 import { encodeUserProperty, userPropertiesNamed, withoutUserProperty } from '../wire/properties.ts'
 
-const CROSSINGS = ['bridge', 'link'] as const
+const CROSSINGS = ['bridge', 'link', 'kafka'] as const
 
 type Crossing = (typeof CROSSINGS)[number]
 type Message = Pick<Publication, 'topic' | 'properties'>
@@ -25,6 +26,7 @@ const HASH_DIGITS = 8
 const HEX = '0123456789abcdef'
 const TEMPLATES = {
   bridge: encodeUserProperty(NAME, `bridge ${'0'.repeat(HASH_DIGITS)}`),
+  kafka: encodeUserProperty(NAME, `kafka ${'0'.repeat(HASH_DIGITS)}`),
   link: encodeUserProperty(NAME, `link ${'0'.repeat(HASH_DIGITS)}`),
 }
 

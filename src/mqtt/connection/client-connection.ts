@@ -10,6 +10,7 @@ import type { ClientId } from '../../../core/ids.ts'
 import { limits } from '../../../core/limits.ts'
 import type { Grant } from '../../../core/ports/access-policy.ts'
 import type { ByteStream, ByteStreamListener } from '../../../core/ports/byte-stream.ts'
+import type { HookVerdict } from '../../../core/ports/publish-hook.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
 import type { AcknowledgementSlot } from './acknowledgement-queue.ts'
@@ -93,6 +94,8 @@ export class ClientConnection
   topicAliases: Map<number, string> | undefined
   /** Set only if publish rate limits are configured and the client is not in-process. */
   throttle: PublishThrottle | undefined
+  /** The outcome of an asynchronous `onPublish` call, for the PUBLISH at which processing is paused. */
+  hookVerdict: HookVerdict | 'pending' | undefined
   /** Input that was read ahead while processing was paused (read-ahead.ts). Dropped once processing has caught up. */
   backlog: InputBacklog | undefined
   /** Exists only while a packet is incomplete or processing is paused. */
@@ -371,6 +374,8 @@ export class ClientConnection
    */
   #flushBacklog(mayPublish: boolean): void {
     const backlog = this.backlog
+    if (this.hookVerdict === 'pending' && backlog?.hasNormalDisconnect === true && this.state !== 'closed')
+      return this.leave(false)
     if (backlog === undefined || this.throttle?.isStopped !== false) return
     this.throttle.stop()
     if (mayPublish) this.continueReading()

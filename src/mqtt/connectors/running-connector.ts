@@ -106,12 +106,13 @@ export class RunningConnector {
     this.dispatcher.detach(this.#consumer)
   }
 
-  /** Prevents loops. False if the message crossed a link (unless `includeRemote`), or if this is a bridge that must not relay it. */
+  /** Prevents loops. False if the message crossed a link (unless `includeRemote`), would return to Kafka, or must not cross this bridge. */
   #exports({ topic, properties }: Publication): boolean {
     const { definition } = this
     const { name, includeRemote = false } = definition
     const message = { topic: publishedTopic(topic, name), properties }
     if (!includeRemote && hasCrossed('link', message)) return false
+    if (definition.type === 'kafka') return !hasCrossed('kafka', message)
     return !isBridge(definition) || mayBridge(this.#bridgeId, definition.relay === true, message)
   }
 

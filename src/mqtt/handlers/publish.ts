@@ -1,8 +1,10 @@
 import { isUtf8 } from 'node:buffer'
+import { isPublication, type HookVerdict, type PublishHook } from '../../../core/ports/publish-hook.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { TopicFault } from '../../../core/topic.ts'
 import { fullTopic } from '../../../core/tenant-names.ts'
 import type { AcknowledgementSlot } from '../connection/acknowledgement-queue.ts'
+import type { Receipt } from '../connection/client-publications.ts'
 import { PlainPublication } from '../connection/plain-publication.ts'
 import { malformed, protocolError, reason } from '../reason-codes.ts'
 import { isPadded, type SinkAction } from '../wire/packet-framer.ts'
@@ -10,21 +12,22 @@ import { packetType, type PacketFault } from '../wire/packet-types.ts'
 import type { PublishDecoder } from '../wire/publish-decoder.ts'
 import type { Session } from '../session/session.ts'
 import { refusals, type Refusal } from '../publish-refusals.ts'
-import type { ClientIdentity, SessionConnection } from '../connection/connection-roles.ts'
+import type { ClientIdentity, Closable, SessionConnection } from '../connection/connection-roles.ts'
 import type { ConnectionServices } from '../connection/connection-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
 import type { PublishThrottle } from '../connection/publish-throttle.ts'
 import type { LinkReceiver } from '../bridges/link-receiver.ts'
 
 export interface PublishingConnection
-  extends SessionConnection, ClientIdentity, Pick<PublishOrigin, 'source' | 'rights'> {
+  extends SessionConnection, Closable, ClientIdentity, Pick<PublishOrigin, 'source' | 'rights'> {
   readonly link: LinkReceiver | undefined
   readonly throttle: PublishThrottle | undefined
   readonly isHeld: boolean
+  hookVerdict: HookVerdict | 'pending' | undefined
   topicAliases: Map<number, string> | undefined
   readonly services: Pick<
     ConnectionServices,
-    'decoder' | 'ingress' | 'journal' | 'options' | 'refused' | 'stats' | 'timeline'
+    'decoder' | 'ingress' | 'journal' | 'options' | 'ownership' | 'refused' | 'stats' | 'timeline'
   >
 }
 
@@ -59,6 +62,9 @@ export function handlePublish(
     return { reasonCode: reason.retainNotSupported, detail: 'retained messages are not available' } // [MQTT-3.2.2-14]
   }
   const refusal = refusalOf(connection, topic)
+  const hook = services.ingress.hookFor(connection, topic)
+  if (hook !== undefined && refusal !== refusals.notUtf8)
+    return publishThroughHook(connection, hook, topic, refusal)
   if (decoder.qos === 0) {
     if (refusal === refusals.notUtf8) return refusal
     services.stats.publishesReceived++
@@ -76,6 +82,78 @@ export function handlePublish(
     }
   }
   return 'continue'
+}
+
+/** Handles a message for the `onPublish` hook. After an asynchronous call the packet is retried, which checks the ACL and the lease again. */
+function publishThroughHook(
+  connection: PublishingConnection,
+  hook: PublishHook,
+  topic: string,
+  refusal: Refusal | undefined,
+): SinkAction | PacketFault {
+  const { decoder, ingress, stats } = connection.services
+  const { qos, packetId, payloadStart, payloadEnd } = decoder
+  if (connection.hookVerdict === 'pending') return 'retry'
+  const hold = qos === 0 ? undefined : holdOf(connection)
+  if (hold !== undefined) return hold
+  const receipt = qos === 2 ? connection.session?.publications.receipt(packetId) : undefined
+  const isSettled = receipt !== undefined && !mustRepeat(receipt)
+  let verdict =
+    refusal ?? connection.hookVerdict ?? (isSettled ? 'dropped' : callHook(connection, hook, topic))
+  if (verdict === 'pending') return 'retry'
+  connection.hookVerdict = undefined
+  stats.publishesReceived++
+  stats.payloadBytesReceived += payloadEnd - payloadStart
+  if (qos === 0) {
+    if (isPublication(verdict)) ingress.publish(connection, verdict)
+    return 'continue'
+  }
+  // A retransmission cannot be refused, because some subscribers may have the message. Disconnecting makes the client try again.
+  const isRepeat = receipt !== undefined
+  if (
+    (verdict === refusals.hookBusy && (isRepeat || connection.version < 5)) ||
+    (verdict === refusals.hookFailed && isRepeat)
+  ) {
+    connection.disconnect(reason.serverBusy, 'the onPublish hook did not process a message')
+    return 'closed'
+  }
+  if (isRepeat && !isPublication(verdict)) verdict = 'dropped'
+  const slot = connection.openSlot(qos === 1 ? packetType.puback : packetType.pubrec, packetId)
+  slot.countPayload(payloadEnd - payloadStart)
+  if (verdict !== 'dropped' && !isPublication(verdict)) slot.fail(verdict.reasonCode)
+  else if (qos === 2) routeExactlyOnce(connection, verdict === 'dropped' ? undefined : verdict, slot)
+  else if (verdict !== 'dropped') route(connection, verdict, slot)
+  connection.slotReady()
+  if (!slot.isFull) return 'continue'
+  connection.awaitWake()
+  return 'pause'
+}
+
+function callHook(
+  connection: PublishingConnection,
+  hook: PublishHook,
+  topic: string,
+): HookVerdict | 'pending' {
+  const { decoder, ingress, ownership } = connection.services
+  const { properties, qos, retain } = decoder
+  const result = hook.call(
+    connection,
+    publicationOf(connection, topic, decoder.copyPayload(), properties && Buffer.from(properties)),
+  )
+  if (!(result instanceof Promise)) return result
+  void result.then(verdict => {
+    connection.hookVerdict = verdict
+    if (connection.state !== 'closed') return connection.continueReading()
+    // The client will not send a QoS 0 message again.
+    if (qos > 0 || !isPublication(verdict) || !ownership.mayAcknowledge()) return
+    if (ingress.admit(connection, topic, qos, retain) === undefined) ingress.publish(connection, verdict)
+  })
+  return (connection.hookVerdict = 'pending')
+}
+
+/** True if some peers may not have accepted the QoS 2 message. */
+function mustRepeat({ id, acceptance }: Receipt): boolean {
+  return id !== undefined && acceptance.outstanding > 0
 }
 
 /** Uses 0x90 Topic Name invalid for too many levels, a limit of this broker. Other faults are malformed packets or protocol errors. */
@@ -187,10 +265,10 @@ function takeAcknowledged(
   return slot.isFull
 }
 
-/** Routes a QoS 2 message. Its packet identifier and every local recipient's copy are committed atomically. */
+/** Routes a QoS 2 message, unless the hook dropped it. Its packet identifier and every local recipient's copy are committed atomically. */
 function routeExactlyOnce(
   connection: PublishingConnection,
-  publication: Publication,
+  publication: Publication | undefined,
   slot: AcknowledgementSlot,
 ): void {
   const { services, session } = connection
@@ -203,11 +281,11 @@ function routeExactlyOnce(
     // Forward only after the local commit; otherwise a resend after a crash would reach peers under a new id.
     if (session.isJournaled) slot.sendAfter = Infinity
     journal.atomically(() => {
-      route(connection, publication, slot)
-      if (slot.reasonCode === 0) session.publications.receive(packetId, publication.id, slot)
+      if (publication !== undefined) route(connection, publication, slot)
+      if (slot.reasonCode === 0) session.publications.receive(packetId, publication?.id, slot)
     })
     if (session.isJournaled) slot.sendAfter = journal.appended
-  } else if (receipt.id !== undefined && receipt.acceptance.outstanding > 0) {
+  } else if (publication !== undefined && mustRepeat(receipt)) {
     // A duplicate [MQTT-4.3.3-10] that some peers have not accepted yet.
     const { id, isFromElsewhere = false } = receipt
     if (session.isJournaled) slot.sendAfter = journal.appended

@@ -1,9 +1,11 @@
 import { GrapevineError } from '../../../core/errors.ts'
 import type { Timer } from '../../../core/ports/clock.ts'
 import type { LocalPublisher, Refusal } from '../../../core/ports/local-publisher.ts'
+import { isPublication, type HookVerdict } from '../../../core/ports/publish-hook.ts'
 import { queuedBytes, type Publication } from '../../../core/publication.ts'
 import type { MqttServices } from '../mqtt-services.ts'
 import type { PublishOrigin } from '../publish-origin.ts'
+import { refusals } from '../publish-refusals.ts'
 import { PendingPublishes, type PendingServices } from './pending-publishes.ts'
 
 export interface PublisherServices extends PendingServices, Pick<MqttServices, 'clock' | 'options'> {
@@ -28,6 +30,8 @@ export class OrderedPublisher implements LocalPublisher {
   /** Messages that wait for flow control, from index `#next` on. */
   #waiting: { readonly message: Publication; readonly outcome: Outcome }[] = []
   #next = 0
+  /** The outcome of an asynchronous `onPublish` call for the message at `#next`. */
+  #hookVerdict: HookVerdict | 'pending' | undefined
   #suspension: Timer | undefined
   #error: GrapevineError | undefined
 
@@ -98,6 +102,17 @@ export class OrderedPublisher implements LocalPublisher {
     }
   }
 
+  #callHook(message: Publication): HookVerdict | 'pending' {
+    const result =
+      this.#services.ingress.hookFor(this.#origin, message.topic)?.call(this.#origin, message) ?? message
+    if (!(result instanceof Promise)) return result
+    void result.then(verdict => {
+      this.#hookVerdict = verdict
+      this.#pending.scheduleFlush()
+    })
+    return (this.#hookVerdict = 'pending')
+  }
+
   #publishWaiting(isSuspended: boolean): void {
     const { journal, options } = this.#services
     const pending = this.#pending
@@ -109,12 +124,19 @@ export class OrderedPublisher implements LocalPublisher {
       const { message, outcome } = next
       if (message.qos > 0 && (isSuspended || slots.isHeld(journal) || slots.length >= options.receiveMax))
         break
+      const verdict = this.#hookVerdict ?? this.#callHook(message)
+      if (verdict === 'pending') break
+      this.#hookVerdict = undefined
       this.#next++
       byteCount += queuedBytes(message)
-      pending.add(message, false, refusal => {
+      const settle = (refusal: Refusal | undefined): void => {
         this.#unsettled.delete(outcome)
         outcome.resolve(refusal)
-      })
+      }
+      if (isPublication(verdict)) pending.add(verdict, false, settle)
+      else settle(verdict === 'dropped' ? undefined : verdict)
+      // End the turn, so that a bridge can close this publisher before a later message overtakes the one that it will retry.
+      if (verdict === refusals.hookBusy) byteCount = BYTES_PER_TURN
     }
     if (byteCount >= BYTES_PER_TURN) pending.scheduleFlush()
     // Remove published entries in bulk, because `shift` would copy a long array for every message.

@@ -133,9 +133,8 @@ export class WillScheduler {
   }
 
   #publishOf({ clientId, rights }: WillOwner, will: Will): void {
-    this.#report(
-      clientId,
-      this.#services.publications.publish(this.#messageOf(will), originOf(clientId, rights)),
+    this.#services.publications.publish(this.#messageOf(will), originOf(clientId, rights), refusal =>
+      this.#report(clientId, refusal),
     )
   }
 

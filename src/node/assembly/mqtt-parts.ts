@@ -117,7 +117,7 @@ export function assembleMqtt(
     context: {
       ...{ nodeId, cluster, clock, random, logger },
       isOwner: () => coordinator.mayAcknowledge(),
-      openPublisher: () => mqtt.publications.open(sources.bridge),
+      openPublisher: (source = 'bridge') => mqtt.publications.open(sources[source]),
       broker: { options: options.mqtt, timeline, retained: mqtt.retained },
     },
   })

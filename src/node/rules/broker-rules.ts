@@ -97,7 +97,7 @@ export class BrokerRules implements RuleControl {
   }
 
   explain(topic: string): ReturnType<RuleControl['explain']> {
-    return this.compiled.explain(topic)
+    return { ...this.compiled.explain(topic), hook: this.#ports.ingress.hook?.matches(topic) === true }
   }
 
   warnings(): string[] {
@@ -108,7 +108,7 @@ export class BrokerRules implements RuleControl {
   }
 
   metrics(): Metric[] {
-    return this.compiled.counters.flatMap(rule =>
+    const ofRules = this.compiled.counters.flatMap(rule =>
       COUNTERS.map(([counter, help]): Metric => ({
         name: `rule_${counter}_total`,
         type: 'counter',
@@ -117,6 +117,7 @@ export class BrokerRules implements RuleControl {
         read: () => rule[counter],
       })),
     )
+    return [...ofRules, ...(this.#ports.ingress.hook?.metrics ?? [])]
   }
 
   #adopt(list: RuleList): void {

@@ -27,6 +27,7 @@ import { Closers } from './closers.ts'
 import { isFailedOver } from './joining-name.ts'
 import { listenerOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
+import { NodeHooks } from './node-hooks.ts'
 import { watchWarnings } from './node-warnings.ts'
 import { openBroker, type OpenBroker } from './open-broker.ts'
 import { managedEtcdStatus } from './open-coordination.ts'
@@ -56,16 +57,20 @@ async function openNode(config: NodeConfig, components: NodeComponents): Promise
   const logger: Logger = (components.logger ?? createLogger(config.log)).child({ node: config.node.id })
   const ports = { clock: new SystemClock(), random: new SystemRandom(), logger }
   const closers = new Closers(logger)
-  const startup = { config, components, ports, closers }
+  const hooks = await NodeHooks.load(config, ports, components)
+  hooks.stopWith(closers)
+  const startup = { config, components, ports, closers, hooks }
   let membership: NodeMembership | undefined
   try {
     const stores = new UserStores(config, ports)
-    const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, components.access, stores)
+    const readAccess = (): Promise<AccessPolicy> => loadAccess(config, ports, hooks.access, stores)
     const access = await readAccess()
     const storage = await openStorage(startup)
     membership = await openMembership(startup, storage)
     const opened = await openBroker(startup, access, storage, membership, stores.metrics)
     const users = await openDirectory(startup, stores, membership, opened)
+    await hooks.attach(opened.broker, closers)
+    hooks.listenTo(opened.events)
     await openListeners(startup, opened)
     const { broker, listeners, webhooks } = opened
     const configFile = await openConfigReload(startup, broker)

@@ -12,6 +12,7 @@ import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { tlsOptions } from './listener-options.ts'
 import { loadAccess } from './load-access.ts'
+import { NodeHooks } from './node-hooks.ts'
 
 /**
  * Returns a message per `file` or `*File` setting that names an unreadable file or, if there are none, the first problem that each loader
@@ -38,7 +39,8 @@ export async function fileFaults(config: NodeConfig, logger: Logger): Promise<st
   if (certFile !== undefined && keyFile !== undefined)
     uses.push(readTlsFiles({ ...tls, certFile, keyFile }, { clock, logger }))
   for (const tls of mqtt.listeners.map(tlsOptions)) if (tls) uses.push(readTlsFiles(tls, { clock, logger }))
-  uses.push(loadAccess(config, { clock, random: new SystemRandom(), logger }))
+  const ports = { clock, random: new SystemRandom(), logger }
+  uses.push(NodeHooks.load(config, ports).then(hooks => loadAccess(config, ports, hooks.access)))
   uses.push(readCaFile(config.auth.caFile))
   if (coordination.store === 'etcd') uses.push(readEtcdAccess(coordination.etcd, coordination.etcd.endpoints))
   const problems = (await Promise.allSettled(uses)).flatMap(use =>

@@ -33,7 +33,7 @@ import { UserStores } from './user-stores.ts'
 export async function loadAccess(
   config: NodeConfig,
   ports: BasePorts,
-  hooks: AccessHooks = {},
+  hooks: AccessHooks & { readonly digest?: string | undefined } = {},
   stores = new UserStores(config, ports),
 ): Promise<AccessPolicy> {
   const faults = hooks.authenticate === undefined ? entryFaults(config) : []
@@ -45,6 +45,7 @@ export async function loadAccess(
   const { logger } = ports
   const { anonymous, order } = auth
   const digest = createHash('sha256').update(JSON.stringify(comparedSettings(auth)))
+  digest.update(hooks.digest ?? '')
   const methods: AuthenticationMethod[] = []
   const rules: RuleSource[] = []
   const sources: Partial<Record<CredentialSourceName, CredentialSource | undefined>> = {

@@ -67,7 +67,7 @@ export async function openBroker(
       config,
       options,
       mesh,
-      { ...shared, store: replicated, accessRules: () => broker.mqtt.access.rules },
+      { ...shared, store: replicated, hooks: startup.hooks, accessRules: () => broker.mqtt.access.rules },
       promotionCommand,
     )
     closers.add(() => replication?.close())

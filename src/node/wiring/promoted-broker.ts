@@ -17,6 +17,7 @@ import type { BrokerOptions, BrokerPorts } from '../broker-ports.ts'
 import { continuedTimeline, drainPromotedReplica, noReplicaStores } from '../replication/promoted-replica.ts'
 import type { ResourceMonitor } from '../resource-monitor.ts'
 import { Closers } from './closers.ts'
+import type { NodeHooks } from './node-hooks.ts'
 import { openMesh } from './open-mesh.ts'
 import { replicationOptions } from './replication-options.ts'
 
@@ -25,6 +26,8 @@ export type PromotionPorts = Pick<
   'clock' | 'random' | 'logger' | 'shedding' | 'coordinationStore' | 'storeSize' | 'storeRefusal'
 > & {
   readonly room: ResourceMonitor
+  /** For the wills that the promoted replica publishes. */
+  readonly hooks?: NodeHooks
   /** Returns the host's ACLs, which decide what the offline sessions queue. Without them, the sessions' next owners decide. */
   readonly accessRules: () => AccessRules | undefined
 }
@@ -145,6 +148,7 @@ async function openBroker(
     },
   )
   closers.add(() => broker.stop())
+  await ports.hooks?.attach(broker, closers)
   return broker
 }
 

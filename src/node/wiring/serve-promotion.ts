@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import '../../../coordination/etcd/etcd-coordination-store.ts'
 import { DirectoryFollower } from '../../../coordination/directory/directory-follower.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { HookRules, type AccessHooks } from '../../auth/access-hooks.ts'
 import { loadAclFile } from '../../auth/acl-file.ts'
 import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
@@ -15,6 +16,7 @@ import { SystemResources } from '../../system/system-resources.ts'
 import { LoadShedder } from '../load-shedder.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
 import { Closers } from './closers.ts'
+import { NodeHooks } from './node-hooks.ts'
 import { connectEtcd, guardCoordination } from './open-coordination.ts'
 import { PromotedBroker } from './promoted-broker.ts'
 import type { FromPromotionProcess, PromoteMessage } from './promotion-processes.ts'
@@ -85,11 +87,13 @@ async function run(
     closers.add(() => follower.close())
     await follower.start()
   }
-  const rules = await loadRules(config.auth.aclFile, stores, logger)
+  const hooks = await NodeHooks.loadForFailover(config, ports)
+  hooks.stopWith(closers)
+  const rules = await loadRules(config.auth.aclFile, hooks.access, stores, logger)
   const broker = new PromotedBroker(
     { config, options },
     { ...replica, line },
-    { ...ports, ...coordination, room, shedding, accessRules: () => rules },
+    { ...ports, ...coordination, room, shedding, hooks, accessRules: () => rules },
   )
   const progress = clock.repeat(PROGRESS_INTERVAL_MS, () => {
     void host.send({ type: 'progress', sessionCount: broker.sessionCount })
@@ -102,11 +106,13 @@ async function run(
 /** An invalid ACL file must not prevent a failover. A promoted replica serves no client, so nothing is delivered unchecked. */
 async function loadRules(
   aclFile: string | undefined,
+  { authorize }: AccessHooks,
   stores: UserStores,
   logger: Logger,
 ): Promise<AccessRules | undefined> {
   try {
-    return stores.rulesWith(aclFile === undefined ? [] : [await loadAclFile(aclFile)])
+    const hooked = authorize === undefined ? [] : [new HookRules(authorize, logger)]
+    return stores.rulesWith(aclFile === undefined ? hooked : [...hooked, await loadAclFile(aclFile)])
   } catch (error) {
     logger.warn(
       'cannot read auth.aclFile; the failover continues, and the ACL applies to each session once it has migrated',

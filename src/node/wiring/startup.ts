@@ -4,10 +4,12 @@ import type { NodeConfig } from '../../config/schema.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { CoordinationStore } from '../../../core/ports/coordination-store.ts'
 import type { ApplicationLogger } from '../../../core/ports/logger.ts'
+import type { Hooks } from '../../embedding/hooks-api.ts'
 import type { HandedSockets } from '../../listeners/listener.ts'
 import type { SiblingOptions } from '../../mesh/sibling-sockets.ts'
 import type { BasePorts } from '../broker-ports.ts'
 import type { Closers } from './closers.ts'
+import type { NodeHooks } from './node-hooks.ts'
 
 /** The input of the phases of `createNode`. Each phase adds the components that it opens to `closers`. */
 export interface Startup {
@@ -15,6 +17,7 @@ export interface Startup {
   readonly components: NodeComponents
   readonly ports: BasePorts
   readonly closers: Closers
+  readonly hooks: NodeHooks
 }
 
 /** Optional components that supplement or replace the configured ones. The caller remains responsible for closing them. */
@@ -22,7 +25,9 @@ export interface NodeComponents {
   /** Replaces the configured coordination store, so that several nodes can share one. */
   readonly coordinationStore?: CoordinationStore
   readonly logger?: ApplicationLogger
-  /** Authentication and authorization hooks, used in addition to the configured sources. */
+  /** An alternative to `hooks.file`. */
+  readonly hooks?: Hooks
+  /** Like `hooks` with only `authenticate` and `authorize`, and without a timeout. */
   readonly access?: AccessHooks
   /** Lets cluster nodes on this machine that have the same `SiblingOptions` connect over Unix sockets. */
   readonly siblings?: SiblingOptions

@@ -1,0 +1,125 @@
+import assert from 'node:assert/strict'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as pause } from 'node:timers/promises'
+import mqtt, { type IClientOptions, type IPublishPacket } from 'mqtt'
+import { parse } from 'yaml'
+import { PostgresServer } from '../../bench/peers/postgres-server.ts'
+import type { RulesView } from '../../src/admin/routes/rule-schemas.ts'
+import { runCli } from '../cli/run-cli.ts'
+import { BrokerProcess, type ExtraConfig } from '../durability/broker-process.ts'
+import { startPrivateEtcd } from '../support/private-etcd.ts'
+import { codeBlock } from './code-block.ts'
+
+const HOOKS = `export default {
+  authenticate: () => true,
+  publishFilters: ['#'],
+  onPublish: async (_message, { source }) => ({ payload: source + ' ' + process.pid }),
+}`
+const rules = [{ name: 'origin', filters: ['#'], stamp: { user: '${user}' } }]
+
+describe('rules and hooks in broker processes', function () {
+  this.timeout(600_000)
+  const cleanups: (() => Promise<unknown>)[] = []
+  let directory: string
+  let hooks: object
+
+  const start = async (id: string, config: ExtraConfig, workers = 1): Promise<BrokerProcess> => {
+    await mkdir(join(directory, id), { recursive: true })
+    const node = { id, dataDir: join(directory, id, 'data'), workers }
+    const broker = await BrokerProcess.start(join(directory, id), { ...config, node })
+    cleanups.push(() => (workers > 1 ? broker.stop() : broker.kill()))
+    return broker
+  }
+  const connect = async ({ port }: BrokerProcess, options: IClientOptions = {}) => {
+    const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${port}`, {
+      protocolVersion: 5,
+      reconnectPeriod: 0,
+      ...options,
+    })
+    cleanups.push(() => client.endAsync(true))
+    return client.on('error', () => {})
+  }
+  const subscribe = async (broker: BrokerProcess): Promise<IPublishPacket[]> => {
+    const packets: IPublishPacket[] = []
+    const reader = (await connect(broker)).on('message', (_topic, _payload, packet) => packets.push(packet))
+    await reader.subscribeAsync('#', { qos: 1 })
+    return packets
+  }
+  const rulesOf = async ({ adminUrl }: BrokerProcess) =>
+    (await (await fetch(`${adminUrl}/api/v1/rules`)).json()) as RulesView
+  const cli = async (...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await runCli(args)
+    assert.equal(code, 0, stderr)
+    return stdout
+  }
+
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'grapevine-pipeline-'))
+    hooks = { file: join(directory, 'hooks.mjs'), timeoutMs: 60_000 }
+    await writeFile(join(directory, 'hooks.mjs'), HOOKS)
+  })
+  afterEach(async () => {
+    for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp()
+    await rm(directory, { recursive: true, force: true, maxRetries: 5 })
+  })
+
+  it('store typed columns and reject an invalid message, with the example of the README', async () => {
+    const server = await PostgresServer.start()
+    cleanups.push(() => server.close())
+    await server.query(codeBlock('README.md', 'sql', 'readings'))
+    const example = codeBlock('README.md', 'yaml', 'rules:').replace(
+      /postgres:\/\/\S+/,
+      server.urlOf('admin'),
+    )
+    const config = parse(example) as ExtraConfig
+    const broker = await start('a', { ...config, mqtt: { ...config['mqtt'], port: 0 } })
+    const oven = await connect(broker)
+    await assert.rejects(oven.publishAsync('telemetry/oven', '{"celsius":"hot"}', { qos: 1 }), { code: 0x99 })
+    await oven.publishAsync('telemetry/oven', '{"celsius":180}', { qos: 1 })
+    const rows = () => server.query('SELECT device, celsius FROM readings')
+    while ((await rows()).length === 0) await pause(50)
+    assert.deepEqual(await rows(), [{ device: 'oven', celsius: 180 }])
+    const sample = ['--topic', 'telemetry/a', '--payload', '{"celsius":1}', '--admin', broker.adminUrl]
+    assert.match(await cli('connectors', 'test', 'readings', ...sample), /mapped: .*"device":"a","celsius":1/)
+  })
+
+  it('are restored from a backup', async () => {
+    const broker = await start('a', { rules })
+    while ((await rulesOf(broker)).revision === 0) await pause(50)
+    const file = join(directory, 'a.backup')
+    await cli('backup', file, '--admin', broker.adminUrl)
+    await broker.stop()
+    await rm(join(directory, 'a', 'data'), { recursive: true })
+    await cli('restore', file, '--config', join(directory, 'a', 'grapevine.yaml'))
+    assert.deepEqual((await rulesOf(await start('a', {}))).rules[0]?.definition, rules[0])
+  })
+
+  it('run in every worker, whose counters are added up', async () => {
+    const broker = await start(
+      'a',
+      { rules, hooks, auth: {}, routing: { subackBarrier: 'all', barrierTimeoutMs: 30_000 } },
+      2,
+    )
+    const packets = await subscribe(broker)
+    for (let at = 0; at < 20; at++)
+      await (await connect(broker, { clientId: `c${at}` })).publishAsync('a', '', { qos: 1 })
+    while (packets.length < 20) await pause(50)
+    assert.equal(new Set(packets.map(({ payload }) => String(payload))).size, 2)
+    assert.equal((await rulesOf(broker)).rules[0]?.applied, 20)
+  })
+
+  it('process the will of a killed node with its user', async () => {
+    const etcd = await startPrivateEtcd()
+    cleanups.push(() => etcd.close())
+    const config = { rules, hooks, coordination: { store: 'etcd', etcd: { endpoints: [etcd.url] } } }
+    const [survivor, victim] = [await start('a', config), await start('b', config)]
+    const packets = await subscribe(survivor)
+    await connect(victim, { username: 'alice', will: { topic: 'status', payload: 'x', qos: 1 } })
+    await victim.kill()
+    while (packets.length === 0) await pause(50)
+    assert.match(String(packets[0]?.payload), /^will /)
+    assert.equal(packets[0]?.properties?.userProperties?.['user'], 'alice')
+  })
+})
