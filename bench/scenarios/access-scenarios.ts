@@ -127,6 +127,7 @@ export async function stormDuringFlow(
   const other = startLoad(context)
   const spec = { ...pairs, ratePerSecond: loginRate }
   const flow = load.call('flow', spec, target, timing)
+  flow.catch(() => undefined) // rethrown after the storm
   await sleep(timing.warmupMs)
   const storm = await other.call('connect-storm', { clients, window: clients }, target, {
     warmupMs: 0,

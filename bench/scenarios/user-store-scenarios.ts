@@ -39,7 +39,7 @@ export const userStoreScenarios: readonly Scenario[] = [
     ...common,
     id: 'postgres-logins',
     title: 'Login storm, PostgreSQL',
-    description: `${WORKLOAD}; the table has ${TABLE_ROWS} rows`,
+    description: `${WORKLOAD}; the table has ${TABLE_ROWS} rows; timeoutMs is 9 s, because these clients do not retry`,
     missing: () => (PostgresServer.isInstalled() ? undefined : 'install PostgreSQL'),
     async measure(context) {
       const server = await PostgresServer.start()
@@ -51,7 +51,9 @@ export const userStoreScenarios: readonly Scenario[] = [
           ALTER TABLE devices ADD PRIMARY KEY (username);
           ANALYZE devices`)
         const query = 'SELECT username, password_hash, roles FROM devices WHERE username = ANY($1)'
-        return await measureStorm(context, { postgres: { url: server.urlOf('admin'), query } })
+        return await measureStorm(context, {
+          postgres: { url: server.urlOf('admin'), query, timeoutMs: 9000 },
+        })
       } finally {
         await server.close()
       }

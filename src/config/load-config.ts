@@ -1,6 +1,6 @@
 import { GrapevineError } from '../../core/errors.ts'
 import { counted } from '../../core/plural.ts'
-import { readConfigFile } from './sources/config-file.ts'
+import { EMPTY_SECTION, readConfigFile } from './sources/config-file.ts'
 import { configKeys, spellingsOf, type ConfigKey } from './config-keys.ts'
 import { coerce, coerceParsed, show, unknownKey, valueFaults } from './config-value.ts'
 import { crossFieldFaults } from './cross-field-rules.ts'
@@ -61,6 +61,7 @@ export async function resolveConfig(sources: ConfigSources): Promise<ResolvedCon
   const invalidPaths = new Set<string>()
 
   const fromFile = await fileValues(sources.file, keys, faults)
+  for (const [path, [given]] of fromFile) if (given?.value === EMPTY_SECTION) values.set(path, {})
   for (const key of keys) {
     const candidates = [
       ...givenValues(key, sources, fromFile, faults),
@@ -135,6 +136,7 @@ async function fileValues(
     const origin = `file ${file} line ${line}`
     const key = known.get(path)
     if (key !== undefined) values.set(path, [{ path, value: coerceParsed(key, value), origin }])
+    else if (value === EMPTY_SECTION) values.set(path, [{ path, value, origin }])
     else if (faults.length >= UNKNOWN_KEYS_MAX) continue
     else if (path === '') faults.push(`(${origin}): expected a mapping of sections like "mqtt:"`)
     else if (isSection(path)) faults.push(`${path} (${origin}): expected a mapping, got ${show(value)}`)
@@ -183,6 +185,7 @@ function presetValue(presets: ConfigSources['presets'], path: string): SourcedVa
 function nest(values: ReadonlyMap<string, unknown>): Record<string, unknown> {
   const root: Record<string, unknown> = {}
   for (const [path, value] of values) {
+    if (value === undefined) continue // an unset key must not create its optional section
     const names = path.split('.')
     let section = root
     for (const name of names.slice(0, -1)) section = (section[name] ??= {}) as Record<string, unknown>

@@ -23,7 +23,7 @@ describe('RowCache', () => {
     const listeners = new UserListeners()
     listeners.add({
       usernames: () => ['user-0'],
-      onUsersChanged: async change => void changed.push(...change.changed),
+      onUsersChanged: async change => void changed.push(String(change.changed)),
     })
     const openLookup = async () => ({ find, close: () => undefined })
     rows = new RowCache({ clock, logger, random: new SeededRandom(1), openLookup }, listeners, 300_000)

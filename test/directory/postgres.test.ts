@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises'
 import pg from 'pg'
 import { PostgresServer } from '../../bench/peers/postgres-server.ts'
 import { hashPassword } from '../../src/auth/password-hash.ts'
+import { loadConfig } from '../../src/config/load-config.ts'
 import { parseConfig } from '../../src/grapevine.ts'
 import { inProcessNodes, type StartedNode } from '../data-tools/in-process-nodes.ts'
 import {
@@ -140,6 +141,19 @@ describe('users in PostgreSQL', () => {
     await server.query('ALTER TABLE hidden RENAME TO devices')
     await eventually(async () => (await loginCode(node, 'bob')) === 0)
     assert.deepEqual(await (await login(node, 'ann', PERSISTENT)).drainPayloads(), ['allowed'])
+  })
+
+  it('uses TLS only if the configuration file asks for it', async () => {
+    const load = async (postgres: object) => {
+      const auth = {
+        directory: true,
+        postgres: { url: server.urlOf('admin'), query: QUERY, timeoutMs: 9000, ...postgres },
+      }
+      await writeFile(path('node.yaml'), JSON.stringify({ auth }))
+      return { auth: (await loadConfig({ file: path('node.yaml'), env: {}, flags: {} })).config.auth }
+    }
+    assert.equal(await loginCode(await start(configOf('plain', await load({}))), 'ann'), 0)
+    assert.equal(await loginCode(await start(configOf('tls', await load({ tls: {} }))), 'ann'), 0x89)
   })
 
   it('never writes', async () => {

@@ -66,7 +66,9 @@ describe('the directory with broker processes', function () {
       await change(a, 'POST', 'users', { users: [] })
       const password = Buffer.from(secret.trim())
       return Promise.all(
-        Array.from({ length: 12 }, (_, i) => login(i < 6 ? b : c, name, { clientId: name + i, password })),
+        Array.from({ length: 12 }, (_, i) =>
+          login(i < 6 ? b : c, name, { clientId: `${name}${i}`, password }),
+        ),
       )
     }
     const { stdout } = await runCli(['users', 'add', 'ann', '--generate', '--admin', a.adminUrl])

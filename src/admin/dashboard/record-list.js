@@ -27,7 +27,7 @@ export class RecordList {
     const label = element('label', { class: 'grow' }, `Find ${kind} by prefix`, this.search)
     const form = element(
       'form',
-      { class: 'line', onsubmit: submitted(async () => void (await this.update())) },
+      { class: 'line', onsubmit: submitted(() => this.update().then(() => undefined)) },
       label,
     )
     this.place = element('div', {}, form, this.outcome, this.rows)

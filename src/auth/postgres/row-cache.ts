@@ -38,6 +38,8 @@ export class RowCache {
   }
 
   start(): void {
+    // Connects before the first logins arrive, and logs a wrong URL or query at once.
+    void this.reader.readNow('')
     this.#timer = this.#ports.clock.repeat(this.#refreshMs, () => void this.#refreshAll())
   }
 

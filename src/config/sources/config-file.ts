@@ -4,6 +4,9 @@ import type { ConfigKey } from '../config-keys.ts'
 import { numbersAsText } from '../config-value.ts'
 import { readYamlFile } from './yaml-file.ts'
 
+/** The value of a section written as `{}`. Its presence can matter: `auth.postgres.tls: {}` turns TLS on. */
+export const EMPTY_SECTION = Symbol('empty section')
+
 /** One value of a configuration file, with its dotted key. */
 export interface FileValue {
   readonly path: string
@@ -26,6 +29,7 @@ export async function readConfigFile(
   const values: FileValue[] = []
   const walk = (node: unknown, path: string, line: number): void => {
     if (isMap(node) && (path === '' || isSection(path))) {
+      if (path !== '' && node.items.length === 0) values.push({ path, value: EMPTY_SECTION, line })
       for (const { key, value } of node.items) {
         const name = isScalar(key) ? String(key.value) : String(key)
         const offset = isScalar(key) ? key.range?.[0] : undefined
