@@ -151,11 +151,11 @@ describe('loadConfig', () => {
       (await faultsOf({ yaml: `connectors: [{ name: c, ${keys} }]` })).find(fault =>
         fault.includes('unknown key'),
       ) ?? ''
-    assert.match(await faultOf('type: kafka, topics: a'), /topics: unknown key; did you mean topic\?$/)
+    assert.match(await faultOf('type: http, urls: a'), /urls: unknown key; did you mean url\?$/)
     assert.match(await faultOf('type: mqtt, topics: [{ filtr: a }]'), /did you mean filter\?$/)
     const listed = await faultOf('type: http, username: a')
     assert.match(listed, /valid keys are .*authorizationFile/)
-    assert.doesNotMatch(listed, /valid keys are .*(username|brokers|certFile)/)
+    assert.doesNotMatch(listed, /valid keys are .*(username|brokers|serverName)/)
   })
 
   it('suggests the key that was probably meant', async () => {
