@@ -168,4 +168,5 @@ export class ArrivalWaits {
 export function releaseHeld(session: Session): void {
   session.queue.holdFrom = heldFrom(session.tails)
   session.pump()
+  session.client?.pendingRetained?.pump()
 }

@@ -53,6 +53,9 @@ export class TailMerger {
       if (entry.target !== undefined && !session.mayRead(publication.topic)) this.left.push(entry)
       // A will that was queued before the migration is already among the session's recorded wills.
       else if (wanted !== 'ordinary' || session.recordWill(publication)) session.addTail(entry, this.#gap)
+      // A message with RETAIN needs no record: the index has it by the time that retained messages are sent.
+      if (wanted === 'ordinary' && !publication.retain)
+        session.client?.pendingRetained?.afterLive(publication)
     } else if (publication.id !== undefined) {
       const waiting = this.#waitingById()
       const key = idKey(publication.id)

@@ -26,6 +26,7 @@ export interface SessionClient {
     | {
         beforeLive(publication: Publication): void
         afterLive(publication: Publication): void
+        pump(): void
         unsubscribed(filter: string): void
       }
     | undefined

@@ -97,6 +97,8 @@ export abstract class SessionDelivery {
   /** True if another retained message can be sent without overrunning the client or its queue. */
   get canTakeRetained(): boolean {
     const { client } = this
+    // A migration tail is inserted ahead of the held messages, so a newer live message could overtake a retained one among them.
+    if ((this.existingQueue?.holdFrom ?? Infinity) < Infinity) return false
     return client !== undefined && client.canSendAcknowledged() && this.queuedCount < client.inflightMax
   }
 

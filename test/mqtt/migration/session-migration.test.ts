@@ -84,6 +84,33 @@ describe('Migration and node failure: a session', function () {
     })
   }
 
+  it('gets no retained message after a newer one from its tail, if it subscribes again while it migrates', async () => {
+    const publisher = b.dial('publisher')
+    await cluster.advance(20)
+    for (const topic of ['t/1', 't/2'])
+      publisher.send({
+        cmd: 'publish',
+        topic,
+        payload: `stored ${topic}`,
+        qos: 1,
+        messageId: 1,
+        retain: true,
+        dup: false,
+      })
+    await cluster.advance(100)
+    const client = await subscriber(a)
+    client.vanish()
+    b.routeDelayMs = 1000
+    const again = acknowledging(b.dial('x'))
+    await cluster.advance(100)
+    again.received.length = 0
+    subscribe(again, 't/#', 1)
+    await cluster.advance(400)
+    c.publish('t/1', 'live')
+    await cluster.advance(3000)
+    assert.deepEqual(textsOf(again), ['live', 'stored t/2'])
+  })
+
   it('migrates even if it is larger than the send queue to the peer', async () => {
     const client = await subscriber(a)
     client.vanish()
