@@ -139,7 +139,7 @@ export class LeaderDuties {
     await this.#compaction.step(term)
     await this.#prioritizeWills(term)
     const isBusy = await this.#sweep.step(term)
-    if (this.#sweep.isCaughtUp) await this.#searchLeftovers(term)
+    await this.#searchLeftovers(term)
     const { census } = this.#sweep
     if (census !== undefined && census !== this.#tidied) {
       await this.#housekeeping.run(term, census)
@@ -164,7 +164,7 @@ export class LeaderDuties {
   async #searchLeftovers(term: LeaderTerm): Promise<void> {
     const { timeline } = this.#context
     for (const [name, note] of this.#deathsPastGrace()) {
-      if (!this.#sweep.isCaughtUp) return
+      if (this.#sweep.hasPriorityWork) return
       const startMs = timeline.now()
       if (startMs < (this.#nextSearchMs.get(name) ?? -Infinity)) continue
       const remaining = await this.#leftovers.run(term, note)

@@ -50,6 +50,19 @@ const blocks = [
     seeds: 1,
     keptFaults: [15, 18, 19],
   },
+  // Seed 2950169 guards against a will that waits for the leader's scan of all sessions, because its client has connected again.
+  {
+    nodes: 3,
+    isRoaming: true,
+    isOperated: true,
+    hasRetained: true,
+    hasPowerCuts: true,
+    copies: 2,
+    minutes: 2,
+    from: 2_950_169,
+    seeds: 1,
+    keptFaults: [0, 1, 2],
+  },
   // Seed 1320161 guards against message loss when a previous owner restarts after withdrawing a session's routes, before the migration ends.
   {
     nodes: 3,
