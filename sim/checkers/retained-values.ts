@@ -57,7 +57,20 @@ export const retainedInOrder: Checker = outcome => {
         ({ clientId, refusedMs = 0 }) =>
           clientId === connection.clientId && refusedMs > (live.sends[0]?.atMs ?? 0) && refusedMs < atMs,
       )
-      if (wasResubscribed && !live.retain) continue
+      // A client also repeats a SUBSCRIBE whose SUBACK was lost. Its resumed session delivers what the first one queued, and the second one
+      // must still send the stored messages [MQTT-3.8.4-4].
+      const wasRepeated =
+        connection.sessionPresent &&
+        history.attempts.some(
+          attempt =>
+            attempt.clientId === connection.clientId &&
+            attempt.atMs > (live.sends[0]?.atMs ?? 0) &&
+            attempt.atMs < atMs,
+        ) &&
+        history.attempts.some(
+          attempt => attempt.clientId === connection.clientId && attempt.atMs < connection.connectSentMs,
+        )
+      if ((wasResubscribed || wasRepeated) && !live.retain) continue
       const detail = `${connection.clientId} received the stored ${payload} on ${topic} after the live ${nameOf(live)}`
       violations.push({ invariant: 24, atMs, detail })
     }
