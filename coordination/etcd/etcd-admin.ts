@@ -32,7 +32,7 @@ export interface MemberReport {
 
 const REPORT_TIMEOUT_MS = 2000
 const CHANGE_TIMEOUT_MS = 5000
-const DEFRAGMENT_TIMEOUT_MS = 300_000
+const MAINTENANCE_TIMEOUT_MS = 300_000
 
 /** etcd's membership and maintenance calls. Each goes to the one member at `url`, is not retried, and rejects with etcd3's errors. */
 export class EtcdAdmin {
@@ -94,11 +94,11 @@ export class EtcdAdmin {
   }
 
   async compact(url: string, revision: number): Promise<void> {
-    await this.#client(url).kv.compact({ revision }, this.#within())
+    await this.#client(url).kv.compact({ revision, physical: true }, this.#within(MAINTENANCE_TIMEOUT_MS))
   }
 
   async defragment(url: string): Promise<void> {
-    await this.#client(url).maintenance.defragment(this.#within(DEFRAGMENT_TIMEOUT_MS))
+    await this.#client(url).maintenance.defragment(this.#within(MAINTENANCE_TIMEOUT_MS))
   }
 
   async disarmNoSpace(url: string): Promise<void> {

@@ -20,6 +20,9 @@ export class Maintenance {
   readonly #clock: Clock
   readonly #logger: Logger
   #sample: { readonly revision: number; readonly atMs: number } | undefined
+  #compactedRevision = 0
+  /** By member id: the value of `#compactedRevision` when the member last had its turn. */
+  readonly #defragmentedAt = new Map<string, number>()
   #nextRunMs = -Infinity
 
   constructor(admin: EtcdAdmin, quotaBytes: number | undefined, clock: Clock, logger: Logger) {
@@ -49,14 +52,15 @@ export class Maintenance {
     }
   }
 
-  async #compactEarly({ url, revision, sizeInUseBytes }: MemberReport): Promise<void> {
+  async #compactEarly({ url, revision, sizeInUseBytes, isFull }: MemberReport): Promise<void> {
     const sample = this.#sample
     if (sample !== undefined && this.#clock.now() - sample.atMs < SHORT_HISTORY_MS) return
     this.#sample = { revision, atMs: this.#clock.now() }
-    if (sample === undefined || sizeInUseBytes < this.#quotaBytes * SHORT_HISTORY_SHARE) return
+    if (sample === undefined || (!isFull && sizeInUseBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
     await this.#admin.compact(url, sample.revision).catch((error: unknown) => {
       if (!faultReason(error).includes('has been compacted')) throw error
     })
+    this.#compactedRevision = sample.revision
   }
 
   /** Defragmentation blocks a member, so the leader hands over its leadership and leaves its own turn to its successor. */
@@ -66,18 +70,21 @@ export class Maintenance {
     if (followers.length < 2 && !leader.isFull) return
     const target = [...followers, leader].find(member => this.#isFragmented(member))
     if (target === undefined) return
+    this.#defragmentedAt.set(target.memberId, this.#compactedRevision)
     if (target === leader && followers[0] !== undefined)
       return this.#admin.moveLeader(leader.url, followers[0].memberId)
     await this.#admin.defragment(target.url)
     this.#logger.info('defragmented an etcd member', {
       event: 'etcd.defragmented',
       endpoint: target.url,
-      freedBytes: target.sizeBytes - target.sizeInUseBytes,
+      formerSizeBytes: target.sizeBytes,
     })
   }
 
-  #isFragmented({ sizeBytes, sizeInUseBytes }: MemberReport): boolean {
+  #isFragmented({ memberId, sizeBytes, sizeInUseBytes, isFull }: MemberReport): boolean {
     if (sizeBytes < Math.min(DEFRAGMENT_BYTES_MIN, this.#quotaBytes / 2)) return false
+    // etcd 3.6 may not report the space that a compaction has freed until the next write, which a full etcd refuses.
+    if (isFull && (this.#defragmentedAt.get(memberId) ?? 0) < this.#compactedRevision) return true
     // etcd compares the quota with the size of the file, so near the quota a small gain is worthwhile too.
     const freeShareMin = sizeBytes >= this.#quotaBytes * DISARM_SHARE ? 0.1 : 0.5
     return sizeBytes - sizeInUseBytes >= sizeBytes * freeShareMin
