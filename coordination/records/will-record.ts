@@ -6,7 +6,7 @@
  *   then, unless left out: topic (2 + n), publisher (2 + n), properties (2 + n), in version 2 the client's identity as JSON (2 + n),
  *   payload (the rest)
  *
- * Only nodes with `peerFeatures.identity` read version 2. A will that fits only without its identity is stored as version 1.
+ * Only nodes with `peerFeatures.identity` read version 2. A will whose identity is too large is stored as version 1.
  * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so the leader can
  * count the will but cannot publish it. Numbers are big-endian; the 8-byte ones are doubles.
  */
@@ -24,6 +24,8 @@ export interface StoredWill {
 
 /** Maximum encoded size of a will stored in full. 10 million wills of this size take 41 GB; at 100–200 B, 1–2 GB. */
 export const WILL_BYTES_MAX = 4096
+/** Separate from `WILL_BYTES_MAX`, so that a client cannot avoid the ACL by choosing the size of its will. */
+const IDENTITY_BYTES_MAX = 4096
 
 const VERSION = 1
 const VERSION_WITH_IDENTITY = 2
@@ -50,14 +52,14 @@ export function encodeWill(
   const publisher = new TextEncoder().encode(publication.publisher)
   const properties = publication.properties ?? new Uint8Array(0)
   const parts = [topic, publisher, properties]
-  if (identity !== undefined) parts.push(new TextEncoder().encode(JSON.stringify(identity)))
   const size = parts.reduce((sum, part) => sum + 2 + part.length, HEADER_BYTES + publication.payload.length)
   const isLeftOut = size > bytesMax
-  if (isLeftOut && identity !== undefined)
-    return encodeWill({ ...record, identity: undefined }, id, dueAtMs, bytesMax)
-  const bytes = new Uint8Array(isLeftOut ? HEADER_BYTES : size)
+  const json = identity && new TextEncoder().encode(JSON.stringify(identity))
+  const hasIdentity = json !== undefined && json.length <= IDENTITY_BYTES_MAX && !isLeftOut
+  if (hasIdentity) parts.push(json)
+  const bytes = new Uint8Array(isLeftOut ? HEADER_BYTES : size + (hasIdentity ? 2 + json.length : 0))
   const view = new DataView(bytes.buffer)
-  view.setUint8(0, identity === undefined ? VERSION : VERSION_WITH_IDENTITY)
+  view.setUint8(0, hasIdentity ? VERSION_WITH_IDENTITY : VERSION)
   view.setUint8(
     1,
     publication.qos |

@@ -50,6 +50,11 @@ describe('will records', () => {
     assert.deepEqual(encodeWill({ ...will(3), identity }, id), encodeWill(will(3), id))
   })
 
+  it('keep the identity of a will of the maximum size', () => {
+    const largest = { ...will(WILL_BYTES_MAX - encodeWill(will(0), id).length), identity: { username: 'a' } }
+    assert.deepEqual(decodeWill(encodeWill(largest, id))?.will, largest)
+  })
+
   it('decode to undefined if they have another version or are truncated before the payload', () => {
     const bytes = encodeWill(will(0, Uint8Array.of(1, 2, 3)), id)
     for (let length = 0; length < bytes.length; length++) {
