@@ -6,7 +6,7 @@ import type { Logger } from '../../core/ports/logger.ts'
 
 /** Smaller files are not defragmented, unless they take half of the quota. */
 const DEFRAGMENT_BYTES_MIN = 100 * 2 ** 20
-/** Above this share of the quota, only `SHORT_HISTORY_MS` of history is kept. Nodes refuse persistent sessions at 0.8. */
+/** A file above this share of the quota keeps only `SHORT_HISTORY_MS` of history. Nodes refuse persistent sessions at 0.8. */
 const SHORT_HISTORY_SHARE = 0.6
 const SHORT_HISTORY_MS = 30_000
 /** NOSPACE is disarmed when every file is below this share of the quota. */
@@ -52,11 +52,11 @@ export class Maintenance {
     }
   }
 
-  async #compactEarly({ url, revision, sizeInUseBytes, isFull }: MemberReport): Promise<void> {
+  async #compactEarly({ url, revision, sizeBytes, isFull }: MemberReport): Promise<void> {
     const sample = this.#sample
     if (sample !== undefined && this.#clock.now() - sample.atMs < SHORT_HISTORY_MS) return
     this.#sample = { revision, atMs: this.#clock.now() }
-    if (sample === undefined || (!isFull && sizeInUseBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
+    if (sample === undefined || (!isFull && sizeBytes < this.#quotaBytes * SHORT_HISTORY_SHARE)) return
     await this.#admin.compact(url, sample.revision).catch((error: unknown) => {
       if (!faultReason(error).includes('has been compacted')) throw error
     })
