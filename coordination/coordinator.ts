@@ -366,6 +366,10 @@ export class Coordinator implements SessionOwnership {
     return this.ownership.claims.setWill(clientId, token, will, dueAtMs)
   }
 
+  storeWillUntil(will: WillRecord, published: Promise<unknown>): void {
+    this.ownership.claims.storeWillUntil(will, published)
+  }
+
   setExpiry(clientId: ClientId, token: FencingToken, seconds: number): void {
     this.ownership.claims.setExpiry(clientId, token, seconds)
   }

@@ -34,6 +34,7 @@ import type { OwnedSessions } from './owned-sessions.ts'
 import type { OwnedSession } from './session-readback.ts'
 import { SessionReleases, type Release } from './session-releases.ts'
 import { newNonce } from '../store/store-calls.ts'
+import { storeDetachedWill } from './detached-will.ts'
 import { OwnerWaits } from './owner-waits.ts'
 import { PreviousWills } from './previous-will.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
@@ -234,6 +235,11 @@ export class SessionClaims {
     if (value !== undefined) return this.#rewrites.putWill(clientId, owned, value)
     if (owned.hasWill) this.#rewrites.deleteWill(clientId, owned)
     return Promise.resolve(true)
+  }
+
+  /** Implements `SessionOwnership.storeWillUntil`. */
+  storeWillUntil(will: WillRecord, published: Promise<unknown>): void {
+    void storeDetachedWill(this.#contest, will, published)
   }
 
   /** Implements `SessionOwnership.setExpiry`. */

@@ -246,6 +246,8 @@ export interface SessionOwnership {
   boundUser?(clientId: ClientId): string | undefined
   /** Releases ownership lazily, unless another claim has replaced it in the meantime. */
   release(clientId: ClientId, token: FencingToken): void
+  /** Keeps a due will in the store, independently of its session, so that it survives this node until `published` resolves. */
+  storeWillUntil?(will: WillRecord, published: Promise<unknown>): void
   /**
    * Replaces or clears the stored will without a new claim, as when the client disconnects. Resolves to true once stored, false on failure
    * or timeout; clearing resolves immediately and is written lazily. `dueAtMs` (wall clock) is set if the client has disconnected: the will

@@ -122,4 +122,22 @@ describe('rules and hooks in broker processes', function () {
     assert.match(String(packets[0]?.payload), /^will /)
     assert.equal(packets[0]?.properties?.userProperties?.['user'], 'alice')
   })
+
+  it('publish a will whose hook was still running when its node was killed', async () => {
+    const etcd = await startPrivateEtcd()
+    cleanups.push(() => etcd.close())
+    const coordination = { store: 'etcd', etcd: { endpoints: [etcd.url] } }
+    const file = join(directory, 'endless.mjs')
+    await writeFile(file, HOOKS.replace(/onPublish: .*/, 'onPublish: () => new Promise(() => {}),'))
+    const packets = await subscribe(await start('a', { hooks, coordination }))
+    const victim = await start('b', { hooks: { ...hooks, file }, coordination })
+    const will = { topic: 'status', payload: 'x', qos: 1 } as const
+    await connect(victim, { clientId: 'c', username: 'alice', will })
+    // The takeover makes the will due. The next client's claim follows its writes to the store.
+    await connect(victim, { clientId: 'c', username: 'alice' })
+    await connect(victim, { clientId: 'next', username: 'alice' })
+    await victim.kill()
+    while (packets.length === 0) await pause(50)
+    assert.match(String(packets[0]?.payload), /^will /)
+  })
 })

@@ -133,9 +133,16 @@ export class WillScheduler {
   }
 
   #publishOf({ clientId, rights }: WillOwner, will: Will): void {
-    this.#services.publications.publish(this.#messageOf(will), originOf(clientId, rights), refusal =>
-      this.#report(clientId, refusal),
-    )
+    const { publications, ownership } = this.#services
+    const published = Promise.withResolvers<void>()
+    let isWaitingForHook = true
+    publications.publish(this.#messageOf(will), originOf(clientId, rights), refusal => {
+      isWaitingForHook = false
+      published.resolve()
+      this.#report(clientId, refusal)
+    })
+    // The session's copies of the will are deleted now, although the hook has yet to return.
+    if (isWaitingForHook) ownership.storeWillUntil?.(this.recordOf(will, rights), published.promise)
   }
 
   #report(clientId: ClientId, refusal: Refusal | undefined): void {
