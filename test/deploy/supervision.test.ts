@@ -105,7 +105,7 @@ describe('deployment', function () {
     const mesh = await RealMesh.start({
       nodeIds: ['a'],
       store: 'shared',
-      config: { sessions: { copies: 1 } },
+      config: { sessions: { replicationFactor: 1 } },
     })
     try {
       assert.match(await (await fetch(`${mesh.node(0).adminUrl}/metrics`)).text(), /^grapevine_stand_ins 0$/m)

@@ -43,7 +43,8 @@ describe('the test runner', () => {
     assert.equal(code, 1)
   })
 
-  it('runs simulations beside the other groups, at a low priority and with test timeouts extended', async () => {
+  it('runs simulations beside the other groups, at a low priority and with test timeouts extended', async function () {
+    this.timeout(300_000) // on a busy machine, processes of the lowest priority start slowly
     const waitsFor = (name: string): string =>
       `while (!existsSync(new URL('${name}', import.meta.url))) await setTimeout(20)`
     const creates = (name: string): string => `writeFileSync(new URL('${name}', import.meta.url), '')`

@@ -11,7 +11,8 @@ import { until } from '../../contract/harness.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
 import { RecordingLogger } from '../support/recording-logger.ts'
 
-const QUOTA_BYTES = 4 * 1024 * 1024
+/** Large enough that the free pages of etcd, which vary with timing, cannot fill its last 15 %. */
+const QUOTA_BYTES = 16 * 1024 * 1024
 const VALUE_BYTES = 60 * 1024
 
 describe('an etcd that runs out of space', function () {
