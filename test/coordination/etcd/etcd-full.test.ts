@@ -11,7 +11,6 @@ import { until } from '../../contract/harness.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../../support/private-etcd.ts'
 import { RecordingLogger } from '../support/recording-logger.ts'
 
-/** Large enough that the free pages of etcd, which vary with timing, cannot fill its last 15 %. */
 const QUOTA_BYTES = 16 * 1024 * 1024
 const VALUE_BYTES = 60 * 1024
 
@@ -51,20 +50,20 @@ describe('an etcd that runs out of space', function () {
 
   it('is detected as nearly full before it reaches its quota', async () => {
     assert.equal(await isNearlyFull(), false)
-    while (written * VALUE_BYTES < QUOTA_BYTES * 0.85) assert.equal((await putNext()).outcome, 'done')
-    assert.equal((await store.status()).alarm, undefined)
-    // Poll, because etcd updates its in-use size only when it commits a batch of writes, by default every 100 ms.
-    let isSeen = false
-    for (let turn = 0; turn < 100 && !isSeen; turn++) {
-      await time.advance(100)
-      isSeen = await isNearlyFull()
+    while (written * VALUE_BYTES < QUOTA_BYTES / 2) assert.equal((await putNext()).outcome, 'done')
+    assert.equal(await isNearlyFull(), false)
+    // The size of the file depends on how etcd happened to batch the writes, so a fixed amount of data could exceed the quota.
+    while (!(await isNearlyFull())) {
+      assert.ok(written * VALUE_BYTES < QUOTA_BYTES * 0.85)
+      for (let i = 0; i < 2; i++) assert.equal((await putNext()).outcome, 'done')
+      await time.advance(100) // etcd updates its sizes when it commits a batch, every 100 ms
     }
-    assert.ok(isSeen)
+    assert.equal((await store.status()).alarm, undefined)
   })
 
   it('refuses writes and new leases with NOSPACE, without opening the circuit breaker', async () => {
     let outcome = await putNext()
-    for (let i = 0; i < 100 && outcome.outcome === 'done'; i++) outcome = await putNext()
+    for (let i = 0; i < 1000 && outcome.outcome === 'done'; i++) outcome = await putNext()
     // etcd may have applied the put that raised its alarm, but applies no later put.
     assert.ok(outcome.outcome === 'unknown' && outcome.isRefusal === true)
     outcome = await putNext()
