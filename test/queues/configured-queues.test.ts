@@ -16,7 +16,9 @@ describe('A starting node with a configured queue', function () {
       for (const node of stage.world.nodes) node.boot()
       for (let round = 0; round < 400; round++) {
         for (const { broker, isReady } of stage.world.nodes)
-          void broker?.messages.publish(message).then(outcome => outcomes.push(`${outcome} ${isReady}`))
+          void broker?.messages
+            .publish(message)
+            .then(outcome => outcomes.push(`${String(outcome)} ${isReady}`))
         await stage.pass(0.01)
       }
       await stage.pass(1)
