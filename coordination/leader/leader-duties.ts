@@ -166,7 +166,9 @@ export class LeaderDuties {
     for (const [name, note] of this.#deathsPastGrace()) {
       if (this.#sweep.hasPriorityWork) return
       const startMs = timeline.now()
-      if (startMs < (this.#nextSearchMs.get(name) ?? -Infinity)) continue
+      // The first search follows the session scan, unless that is slow.
+      const firstMs = this.#sweep.isCaughtUp ? -Infinity : this.#deaths.graceEndMs(note) + SEARCH_PAUSE_MS
+      if (startMs < (this.#nextSearchMs.get(name) ?? firstMs)) continue
       const remaining = await this.#leftovers.run(term, note)
       const pauseMs = Math.max(SEARCH_PAUSE_MS, SEARCH_PAUSE_FACTOR * (timeline.now() - startMs))
       this.#nextSearchMs.set(name, remaining === 0 ? Infinity : timeline.now() + pauseMs)

@@ -109,9 +109,14 @@ export class LeaderSweep {
     this.#nextCensusAtMs = 0
   }
 
+  /** True if nothing is due in any bucket. */
+  get isCaughtUp(): boolean {
+    return this.#nextDue() === undefined
+  }
+
   /** True while buckets that were passed to `advance` wait to be read. */
   get hasPriorityWork(): boolean {
-    return this.#nextDue() !== undefined && this.#first.length > 0
+    return !this.isCaughtUp && this.#first.length > 0
   }
 
   /**
