@@ -146,6 +146,11 @@ describe('loadConfig', () => {
     expected.forEach((pattern, index) => assert.match(faults[index] ?? '', pattern))
   })
 
+  it('suggests topic if a Kafka sink has a single name in topics', async () => {
+    const faults = await faultsOf({ yaml: 'connectors: [{ name: c, type: kafka, topics: a }]' })
+    assert.match(faults.join('\n'), /topics: .*did you mean topic\?/)
+  })
+
   it("suggests only keys of the connector's own type, or of the inner list that has the unknown key", async () => {
     const faultOf = async (keys: string) =>
       (await faultsOf({ yaml: `connectors: [{ name: c, ${keys} }]` })).find(fault =>

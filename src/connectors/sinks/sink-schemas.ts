@@ -10,7 +10,11 @@ const tls = tlsFiles.optional()
 
 const KAFKA_TOPIC_FAULT = 'expected 1–249 of A-Z a-z 0-9 . _ -'
 const kafkaTopic = z.string().regex(/^[A-Za-z0-9._-]{1,249}$/, KAFKA_TOPIC_FAULT)
-const kafkaTopics = z.array(kafkaTopic).min(1).max(32)
+const kafkaTopics = (typeFault: string) =>
+  z
+    .array(kafkaTopic, { error: ({ code }) => (code === 'invalid_type' ? typeFault : undefined) })
+    .min(1)
+    .max(32)
 
 /** The values that an HTTP header may have. */
 export const HEADER_VALUE = /^[\t\x20-\x7e]*$/
@@ -37,7 +41,9 @@ export const kafkaSchema = z
     topic: mappingValues.text
       .refine(topic => topic.includes('${') || kafkaTopic.safeParse(topic).success, KAFKA_TOPIC_FAULT)
       .describe('Kafka topic, which must exist; with topics, a template'),
-    topics: kafkaTopics.optional().describe('the Kafka topics that the template in topic may produce'),
+    topics: kafkaTopics('expected a list (did you mean topic?)')
+      .optional()
+      .describe('the Kafka topics that the template in topic may produce'),
     key: mappingValues.text.optional().describe('template for the record key (default: the MQTT topic)'),
     ...mappingKeys,
     compression: z
@@ -81,7 +87,7 @@ export const kafkaSourceSchema = z
     passwordFile,
     saslMechanism,
     tls,
-    topics: kafkaTopics.describe('the Kafka topics to read'),
+    topics: kafkaTopics('expected a list').describe('the Kafka topics to read'),
     groupId: kafkaTopic.optional().describe('consumer group (default: grapevine-CLUSTER-NAME)'),
     start: z
       .enum(['latest', 'earliest'])
