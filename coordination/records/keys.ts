@@ -31,8 +31,8 @@ export class CoordinationKeys {
   readonly generation: string
   /** Key that exists in a cluster made by `grapevine restore --trial`. Its nodes run no connectors or webhooks. */
   readonly trial: string
-  /** Prefix of the keys that hold, by node id, the time of the cluster backup from which the node was last restored. */
-  readonly restored: string
+  /** Prefix of the nodes of a cluster backup that are still to restore; see `pending-restores.ts`. */
+  readonly restoring: string
   /** Prefix of operator bans. Ban and kick keys continue with `<client | user | address>/<value>`. */
   readonly bans: string
   /** Prefix of the replica records, one per node. */
@@ -62,7 +62,7 @@ export class CoordinationKeys {
     this.modeAcks = `${this.mode}-acks/`
     this.generation = `${this.#root}settings/generation`
     this.trial = `${this.#root}settings/trial`
-    this.restored = `${this.#root}restored/`
+    this.restoring = `${this.#root}restoring/`
     this.bans = `${this.#root}bans/`
     this.copies = `${this.#root}copies/`
     this.kicks = `${this.#root}kicks/`

@@ -1,26 +1,22 @@
-/** Restores one node from the directory of a cluster backup, and tracks in the coordination store which nodes are done. */
-import { existsSync } from 'node:fs'
-import { resultOf, withRetries } from '../../coordination/store/store-calls.ts'
+/** Restores one node from the directory of a cluster backup, or leaves one out. */
+import { readPendingRestores, removePendingRestore } from '../../coordination/members/pending-restores.ts'
+import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { GrapevineError } from '../../core/errors.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { openBackup } from '../backup/backup-file.ts'
-import { nodeFile, readManifest, type Manifest } from '../backup/manifest.ts'
+import { nodeFile, readManifest } from '../backup/manifest.ts'
 import type { NodeConfig } from '../config/schema.ts'
+import { connectEtcd } from '../node/wiring/open-coordination.ts'
+import { SystemClock } from '../system/system-clock.ts'
+import { SystemRandom } from '../system/system-random.ts'
 import { restore, type RestoreOptions, type RestoreReport } from './restore.ts'
-import { RETRY_MS, type ClusterContext } from './session-records.ts'
-
-export interface ClusterRestoreReport extends RestoreReport {
-  /** The nodes that have not been restored from this backup yet. `hasFile` is false if this copy of the directory lacks their file. */
-  readonly remaining: readonly { readonly nodeId: string; readonly hasFile: boolean }[]
-}
-
-type NodeEntry = Manifest['nodes'][number]
 
 /** Rejects like `restore`. */
 export async function restoreFromDirectory(
   dir: string,
   config: NodeConfig,
   options: RestoreOptions,
-): Promise<ClusterRestoreReport> {
+): Promise<RestoreReport> {
   const { nodes } = await readManifest(dir)
   const own = nodes.length === 1 ? nodes[0] : nodes.find(({ nodeId }) => nodeId === config.node.id)
   if (own === undefined)
@@ -36,31 +32,26 @@ export async function restoreFromDirectory(
       'BACKUP_INVALID',
       `${file} is not the file that the manifest lists; copy the directory again`,
     )
-
-  let pending = nodes
-  const afterImport = async (context: ClusterContext): Promise<void> => {
-    pending = await withRetries(context, RETRY_MS, () => recordRestore(context, own, nodes))
-  }
-  const report = await restore(file, config, { ...options, afterImport })
-  return {
-    ...report,
-    remaining: pending.map(({ nodeId }) => ({ nodeId, hasFile: existsSync(nodeFile(dir, nodeId)) })),
-  }
+  return restore(file, config, { ...options, clusterNodes: nodes })
 }
 
-/** Returns the nodes that remain. It writes before it reads, so the last of several concurrent restores sees all others. */
-async function recordRestore(
-  { store, keys }: ClusterContext,
-  own: NodeEntry,
-  nodes: readonly NodeEntry[],
-): Promise<NodeEntry[]> {
-  const put = {
-    type: 'put',
-    key: keys.restored + own.nodeId,
-    value: Buffer.from(String(own.takenAtMs)),
-  } as const
-  resultOf(await store.transact({ compare: [], success: [put], failure: [] }))
-  const { entries } = await store.range(keys.restored)
-  const restored = new Map(entries.map(({ key, value }) => [key, Number(new TextDecoder().decode(value))]))
-  return nodes.filter(({ nodeId, takenAtMs }) => restored.get(keys.restored + nodeId) !== takenAtMs)
+/** Lets the cluster start without restoring `nodeId`, and returns the nodes that remain. Throws CLUSTER_CONFLICT unless it is pending. */
+export async function skipRestore(nodeId: string, config: NodeConfig, logger: Logger): Promise<string[]> {
+  if (config.coordination.store !== 'etcd')
+    throw new GrapevineError(
+      'CONFIG_INVALID',
+      "--skip needs coordination.store: etcd; pass a node's configuration with --config",
+    )
+  const etcd = await connectEtcd(config, { clock: new SystemClock(), random: new SystemRandom(), logger })
+  try {
+    const cluster = { store: etcd.coordinationStore, keys: new CoordinationKeys(config.node.cluster) }
+    const pending = (await readPendingRestores(cluster)).map(node => node.nodeId)
+    if (pending.includes(nodeId)) return await removePendingRestore(cluster, nodeId)
+    throw new GrapevineError(
+      'CLUSTER_CONFLICT',
+      `the cluster is not waiting for a restore of ${nodeId}; pending nodes: ${pending.join(', ') || 'none'}`,
+    )
+  } finally {
+    await etcd.close()
+  }
 }

@@ -7,6 +7,12 @@
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import {
+  addPendingRestores,
+  readPendingRestores,
+  removePendingRestore,
+  type PendingRestore,
+} from '../../coordination/members/pending-restores.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
 import { withRetries } from '../../coordination/store/store-calls.ts'
 import type { ConnectorDefinition } from '../../core/ports/queues.ts'
@@ -38,14 +44,16 @@ export interface RestoreOptions {
   readonly isNodeIdConfigured: boolean
   readonly logger: Logger
   readonly progress: Progress
-  /** Runs when the node's records are in the coordination store. If it rejects, the restore fails. */
-  readonly afterImport?: (context: ClusterContext) => Promise<void>
+  /** All nodes of the cluster backup that the file belongs to. */
+  readonly clusterNodes?: readonly PendingRestore[]
 }
 
 export interface RestoreReport extends ImportReport {
   readonly header: BackupHeader
   /** The connectors of the cluster, and those that the node's configuration will create. */
   readonly connectors: readonly ConnectorDefinition[]
+  /** The nodes that are still to restore. Undefined unless this restore is part of that of a whole cluster. */
+  readonly remaining: readonly string[] | undefined
 }
 
 /** Restores the backup in `file`. On failure, deletes the restored files and rejects. */
@@ -71,9 +79,9 @@ async function restoreFrom(
   config: NodeConfig,
   options: RestoreOptions,
 ): Promise<Omit<RestoreReport, 'header'>> {
-  const { isTrial = false, progress } = options
+  const { isTrial = false, clusterNodes = [], progress } = options
   const trial = isTrial && { trial: true }
-  const { cluster, dataDir } = config.node
+  const { id, cluster, dataDir } = config.node
   const { members, coordination } = backup.header
   const ports = { clock: new SystemClock(), random: new SystemRandom(), logger: options.logger }
   await prepareTarget(config, ports.clock)
@@ -102,18 +110,41 @@ async function restoreFrom(
     }
     const isStandalone = coordination === 'embedded'
     const importing = { ...context, workers, settings, checkMember, isStandalone, isTrial, progress }
-    const report = await importIntoCluster(importing, await planImport(importing))
+    const plan = await planImport(importing)
+    const isPending = await withRetries(context, RETRY_MS, () =>
+      joinClusterRestore(context, id, clusterNodes),
+    )
+    const report = await importIntoCluster(importing, plan)
     const queues = await withRetries(context, RETRY_MS, () => readQueues(context.store, context.keys))
     const connectors = [...queues.values(), ...config.connectors.filter(({ name }) => !queues.has(name))]
-    await options.afterImport?.(context)
+    const remaining = isPending
+      ? await withRetries(context, RETRY_MS, () => removePendingRestore(context, id))
+      : undefined
     await writeMarker(dataDir, { ...(await readMarker(dataDir)), coordination, ...trial })
     await close()
-    return { ...report, connectors: connectors.filter(connector => connector !== undefined) }
+    return { ...report, remaining, connectors: connectors.filter(connector => connector !== undefined) }
   } catch (error) {
     await close()
     await clear(config.node)
     throw error
   }
+}
+
+/** Begins the restore of a cluster if the store is unused. Returns true if the cluster waits for node `id`. */
+async function joinClusterRestore(
+  context: ClusterContext,
+  id: string,
+  nodes: readonly PendingRestore[],
+): Promise<boolean> {
+  await addPendingRestores(context, nodes)
+  const expected = (await readPendingRestores(context)).find(({ nodeId }) => nodeId === id)
+  if (expected === undefined) return false
+  if (nodes.some(({ nodeId, takenAtMs }) => nodeId === id && takenAtMs !== expected.takenAtMs))
+    throw new GrapevineError(
+      'BACKUP_INVALID',
+      `the cluster is being restored from another backup, of ${new Date(expected.takenAtMs).toISOString()}; use that directory, or name this node's file to mix the two`,
+    )
+  return true
 }
 
 /** Marks the data directory as being restored. It must be missing, empty, or left by an interrupted restore. */

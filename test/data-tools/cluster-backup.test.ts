@@ -3,13 +3,24 @@ import { existsSync } from 'node:fs'
 import { cp, rename, rm, writeFile } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { SNAPSHOT_AGE_HEADER } from '../../core/backup-pause.ts'
+import type { Logger } from '../../core/ports/logger.ts'
 import { AdminClient } from '../../src/cli/admin/admin-client.ts'
 import { backUpCluster } from '../../src/cli/backup/cluster-backup.ts'
-import { restoreFromDirectory } from '../../src/data-tools/cluster-restore.ts'
+import { restoreFromDirectory, skipRestore } from '../../src/data-tools/cluster-restore.ts'
 import { adminUrlsOf } from '../../src/node/operator/admin-urls.ts'
 import { startPrivateEtcd, type PrivateEtcd } from '../support/private-etcd.ts'
 import { inProcessNodes, quiet } from './in-process-nodes.ts'
-import { adminRequest, assertSample, resume, until, writeSample, type NodeAddress } from './sample-data.ts'
+import {
+  adminRequest,
+  assertSample,
+  assertSession,
+  createSession,
+  publish,
+  resume,
+  until,
+  writeSample,
+  type NodeAddress,
+} from './sample-data.ts'
 
 describe('a cluster backup', function () {
   this.timeout(180_000)
@@ -27,8 +38,8 @@ describe('a cluster backup', function () {
     backUpCluster(client, path(name), urls, () => undefined)
   const startOriginal = (id: string) => start(configOf(id, { etcd: original.url }))
   const newConfig = (id: string) => configOf(id, { etcd: replacement.url, dir: `new-${id}` })
-  const restore = (id: string) =>
-    restoreFromDirectory(path('backup'), newConfig(id), {
+  const restore = (id: string, name = 'backup', config = newConfig(id)) =>
+    restoreFromDirectory(path(name), config, {
       ...quiet,
       discardReplica: false,
       isNodeIdConfigured: true,
@@ -46,7 +57,7 @@ describe('a cluster backup', function () {
     await assert.rejects(restore('c'), /has no backup of c; set node.id to one of a, b/)
     await rename(path('backup/a.backup'), path('kept'))
     await assert.rejects(restore('a'), { code: 'BACKUP_INVALID', message: /a\.backup \(ENOENT\)/ })
-    assert.deepEqual((await restore('b')).remaining, [{ nodeId: 'a', hasFile: false }])
+    assert.deepEqual((await restore('b')).remaining, ['a'])
     await cp(earlier, path('backup/a.backup'))
     await assert.rejects(restore('a'), /not the file that the manifest lists/)
     await rename(path('kept'), path('backup/a.backup'))
@@ -67,6 +78,47 @@ describe('a cluster backup', function () {
         : writeFile(path('backup/manifest.json'), text))
       await assert.rejects(restore('a'), /is not a complete cluster backup/)
     }
+  })
+
+  it('starts no node until the others are restored from the same backup or skipped', async () => {
+    const [a, b, c] = [await startOriginal('a'), await startOriginal('b'), await startOriginal('c')]
+    await createSession(b, 'device')
+    await createSession(c, 'lost')
+    for (const name of ['earlier', 'backup']) await until(() => save(clientOf(a), name))
+    await Promise.all([a.stop(), b.stop(), c.stop()])
+
+    await restore('a')
+    let pending: unknown
+    const logger: Logger = {
+      ...quiet.logger,
+      warn: (_, fields) => void (pending = fields['pending'] ?? pending),
+      child: () => logger,
+    }
+    const starting = start(newConfig('a'), logger)
+    await until(async () => assert.deepEqual(pending, ['b', 'c']))
+    await assert.rejects(restore('b', 'earlier'), /being restored from another backup/)
+    await restore('b')
+    await until(async () => assert.deepEqual(pending, ['c']))
+    const skip = (id: string) => skipRestore(id, newConfig('a'), quiet.logger)
+    await assert.rejects(skip('b'), /pending nodes: c/)
+    assert.deepEqual(await skip('c'), [])
+
+    const newA = await starting
+    await publish(newA, [['to/device', 'before its owner started']])
+    await assertSession(await start(newConfig('b')), 'device', ['before its owner started'])
+    await adminRequest(newA, 'DELETE', 'nodes/c')
+    assert.equal((await resume(newA, 'lost')).sessionPresent, false)
+  })
+
+  it('does not block a cluster into which only one node is restored', async () => {
+    const config = (id: string, dir = id) =>
+      configOf(id, { etcd: original.url, dir, sessions: { replicationFactor: 1 } })
+    const [a, b] = [await start(config('a')), await start(config('b'))]
+    await createSession(b, 'device')
+    await until(() => save(clientOf(a)))
+    await b.stop()
+    assert.equal((await restore('b', 'backup', config('b', 'new-b'))).remaining, undefined)
+    await assertSession(await start(config('b', 'new-b')), 'device', [])
   })
 
   it('leaves nothing behind if a node is unreachable, fails, drains or is down', async () => {

@@ -46,7 +46,7 @@ describe('a managed cluster that is backed up, destroyed and restored', function
     const outputs = await timed('restore', () =>
       Promise.all(VOTERS.map(id => cluster.cli(id, 'restore', cluster.path(name)))),
     )
-    assert.match(outputs.join(), /all nodes of this backup are restored/)
+    assert.match(outputs.join(), /no node is left to restore/)
     await Promise.all(VOTERS.map(id => cluster.stop(id)))
     await timed('start', () => cluster.start(...VOTERS))
     return outputs.reduce((sum, output) => sum + Number(/: (\d+) session/.exec(output)?.[1]), 0)

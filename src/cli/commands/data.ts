@@ -1,16 +1,17 @@
 /** The commands that work on the data directory of a stopped node. They load their code on demand, since it includes the stores. */
+import { existsSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Argv, CommandModule } from 'yargs'
+import { nodeFile } from '../../backup/manifest.ts'
 import { loadConfig } from '../../config/load-config.ts'
 import type { ImportReport, Progress } from '../../data-tools/cluster-import.ts'
-import type { ClusterRestoreReport } from '../../data-tools/cluster-restore.ts'
-import type { RestoreReport } from '../../data-tools/restore.ts'
 import { createLogger } from '../../observability/logger.ts'
 import { counted } from '../../../core/plural.ts'
 import { addConfigFlags, configSources } from '../config-flags.ts'
 import { progressBar } from '../progress-bar.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
-import { CONFIG_OPTION } from '../common-options.ts'
+import { withProgress } from '../waiting.ts'
+import { CONFIG_OPTION, TEXT } from '../common-options.ts'
 
 interface ConfigArguments {
   readonly config?: string | undefined
@@ -52,7 +53,7 @@ export const migrateCommand: CommandModule<
 
 export const restoreCommand: CommandModule<
   object,
-  ConfigArguments & { file: string; 'discard-replica': boolean; trial: boolean }
+  ConfigArguments & { file: string; 'discard-replica': boolean; trial: boolean; skip?: string | undefined }
 > = {
   command: 'restore <file>',
   describe: 'Restore a backup into the empty data directory of a stopped node',
@@ -68,6 +69,11 @@ export const restoreCommand: CommandModule<
         default: false,
         describe: 'restore even if another node holds a replica of this one; its newer data is then lost',
       })
+      .option('skip', {
+        ...TEXT,
+        describe:
+          'restore nothing, but let the restored cluster start without the data of the node with this id',
+      })
       .option('trial', {
         type: 'boolean',
         default: false,
@@ -76,17 +82,23 @@ export const restoreCommand: CommandModule<
       }),
   handler: async argv => {
     const { config, origins } = await loadConfig(configSources(argv.config, argv))
+    const logger = createLogger(config.log)
+    const { restoreFromDirectory, skipRestore } = await import('../../data-tools/cluster-restore.ts')
+    if (argv.skip !== undefined) {
+      const remaining = await withProgress(() => 'etcd to respond', skipRestore(argv.skip, config, logger))
+      console.log(
+        `skipped ${argv.skip}; start it with the others, or run grapevine nodes forget ${argv.skip} once they run`,
+      )
+      return console.log(nextStep(remaining, argv.file))
+    }
     const isDirectory = (await stat(argv.file).catch(() => undefined))?.isDirectory() === true
-    const restore = isDirectory
-      ? (await import('../../data-tools/cluster-restore.ts')).restoreFromDirectory
-      : (await import('../../data-tools/restore.ts')).restore
+    const restore = isDirectory ? restoreFromDirectory : (await import('../../data-tools/restore.ts')).restore
     const options = {
       discardReplica: argv['discard-replica'],
       isTrial: argv.trial,
       isNodeIdConfigured: origins.get('node.id') !== 'default',
     }
-    const logger = createLogger(config.log)
-    const report = await showingProgress<RestoreReport | ClusterRestoreReport>('restore', progress =>
+    const report = await showingProgress('restore', progress =>
       restore(argv.file, config, { ...options, logger, progress }),
     )
     const { node, takenAtMs } = report.header
@@ -104,16 +116,18 @@ export const restoreCommand: CommandModule<
           ...senders,
         ].join('\n'),
       )
-    if ('remaining' in report) console.log(nextStep(report, argv.file))
+    if (isDirectory) console.log(nextStep(report.remaining, argv.file))
   },
 }
 
-function nextStep({ remaining }: ClusterRestoreReport, dir: string): string {
-  if (remaining.length === 0) return 'all nodes of this backup are restored; start them now'
-  const names = remaining.map(({ nodeId, hasFile }) =>
-    hasFile ? nodeId : `${nodeId} (its file is missing from ${dir})`,
+function nextStep(remaining: readonly string[] | undefined, dir: string): string {
+  if (remaining === undefined)
+    return 'warning: etcd was already in use, so no node waits for further restores; to restore the whole cluster, begin with an empty etcd and no running node'
+  if (remaining.length === 0) return 'no node is left to restore; start the nodes now'
+  const names = remaining.map(nodeId =>
+    existsSync(nodeFile(dir, nodeId)) ? nodeId : `${nodeId} (its file is missing from ${dir})`,
   )
-  return `still to restore, before any node of a restored cluster starts: ${names.join(', ')}`
+  return `still to restore: ${names.join(', ')}`
 }
 
 function addConfigOptions<T>(yargs: Argv<T>): Argv<T & ConfigArguments> {

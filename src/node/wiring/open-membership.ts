@@ -1,3 +1,4 @@
+import { waitForRestores } from '../../../coordination/members/pending-restores.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
 import { RestartNotice } from '../../../coordination/replication/restart-notice.ts'
 import type { NodeId } from '../../../core/ids.ts'
@@ -44,6 +45,7 @@ export async function openMembership(
   const coordination = guardCoordination(coordinationStore, cluster, ports, closers)
   const context = { ...ports, store: coordination.coordinationStore, keys: new CoordinationKeys(cluster) }
   const isTrial = await startsAsTrial(context, dataDir)
+  if (!isTrial) await waitForRestores(context)
 
   const ownDirId = await dataDirId(dataDir)
   const lastName = await lastJoinedName(dataDir, id)
