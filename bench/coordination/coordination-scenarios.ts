@@ -9,7 +9,6 @@ import type { ClaimApi } from './claim-process.ts'
 const STORM_CLAIMS = 1000
 /** Session claims in flight for the unbatched baseline. With only one, it would measure etcd's round trip instead of its throughput. */
 const SINGLE_CLAIMS = 64
-const LOW_RATE = 200
 
 /** Starts a claim process. Its node id and incarnation are derived from `index`. */
 export function startClaimant(scope: Scope, etcd: RunningBroker, index = 0): Helper<ClaimApi> {
@@ -48,69 +47,29 @@ async function measureStorm(context: RunContext): Promise<Measurement> {
   }
 }
 
-async function measureLowLoad(context: RunContext): Promise<Measurement> {
-  const { timing, broker } = context
-  const worker = startClaimant(context, broker)
-  const paced = { kind: 'paced', perSecond: LOW_RATE, ...timing } as const
-  const single = await worker.call('run', { ...paced, how: 'single', prefix: 'single' })
-  const batched = await worker.call('run', { ...paced, how: 'batched', prefix: 'batched' })
-  return {
-    metrics: {
-      addedP50: Math.max(0, batched.p50 - single.p50),
-      addedP99: Math.max(0, batched.p99 - single.p99),
-      batchedP50: batched.p50,
-      batchedP99: batched.p99,
-      singleP50: single.p50,
-      singleP99: single.p99,
-    },
-    latencyCurve: batched.curve,
-  }
+/** Measures the throughput of session claims against a real etcd. */
+export const claimsScenario: Scenario = {
+  id: 'coordination-claims',
+  group: 'coordination',
+  title: 'Claims through etcd, connection storm',
+  description:
+    `One process keeps ${STORM_CLAIMS} claims of new sessions in flight, then three do; the baseline keeps ` +
+    `${SINGLE_CLAIMS} single-claim transactions in flight`,
+  metrics: [
+    { key: 'claims', title: 'claims', unit: '/s', better: 'higher' },
+    { key: 'claimsOfThree', title: 'three processes', unit: '/s', better: 'higher' },
+    { key: 'singleClaims', title: 'not batched', unit: '/s', better: 'higher' },
+    { key: 'gain', title: 'speedup', unit: '', better: 'higher' },
+    { key: 'stormP50', title: 'median', unit: 'ms', better: 'lower' },
+    { key: 'stormP99', title: 'p99', unit: 'ms', better: 'lower' },
+    { key: 'stormP99OfThree', title: 'p99 of three', unit: 'ms', better: 'lower' },
+    { key: 'perBatch', title: 'per batch', unit: '' },
+    { key: 'claimCores', title: 'claim process', unit: 'cores' },
+  ],
+  budgets: [
+    { kind: 'at-least', value: 20_000 },
+    { metric: 'gain', kind: 'at-least', value: 15 },
+  ],
+  against: 'etcd',
+  measure: measureStorm,
 }
-
-/** Benchmarks of session claim throughput and latency against a real etcd. */
-export const coordinationScenarios: readonly Scenario[] = [
-  {
-    id: 'coordination-claims',
-    group: 'coordination',
-    title: 'Claims through etcd, connection storm',
-    description:
-      `One process keeps ${STORM_CLAIMS} claims of new sessions in flight, then three do; the baseline keeps ` +
-      `${SINGLE_CLAIMS} single-claim transactions in flight`,
-    metrics: [
-      { key: 'claims', title: 'claims', unit: '/s', better: 'higher' },
-      { key: 'claimsOfThree', title: 'three processes', unit: '/s', better: 'higher' },
-      { key: 'singleClaims', title: 'not batched', unit: '/s', better: 'higher' },
-      { key: 'gain', title: 'speedup', unit: '', better: 'higher' },
-      { key: 'stormP50', title: 'median', unit: 'ms', better: 'lower' },
-      { key: 'stormP99', title: 'p99', unit: 'ms', better: 'lower' },
-      { key: 'stormP99OfThree', title: 'p99 of three', unit: 'ms', better: 'lower' },
-      { key: 'perBatch', title: 'per batch', unit: '' },
-      { key: 'claimCores', title: 'claim process', unit: 'cores' },
-    ],
-    budgets: [
-      { kind: 'at-least', value: 20_000 },
-      { metric: 'gain', kind: 'at-least', value: 15 },
-    ],
-    against: 'etcd',
-    measure: measureStorm,
-  },
-  {
-    id: 'coordination-latency',
-    group: 'coordination',
-    title: 'Claims through etcd, low load',
-    description:
-      `One process claims ${LOW_RATE} new sessions per second; the baseline uses single-claim transactions at the ` +
-      'same rate; added is the difference',
-    metrics: [
-      { key: 'addedP99', title: 'added p99', unit: 'ms', better: 'lower' },
-      { key: 'addedP50', title: 'added median', unit: 'ms', better: 'lower' },
-      { key: 'batchedP50', title: 'median', unit: 'ms', better: 'lower' },
-      { key: 'batchedP99', title: 'p99', unit: 'ms', better: 'lower' },
-      { key: 'singleP50', title: 'median, not batched', unit: 'ms' },
-      { key: 'singleP99', title: 'p99, not batched', unit: 'ms' },
-    ],
-    budgets: [{ kind: 'at-most', value: 10 }],
-    against: 'etcd',
-    measure: measureLowLoad,
-  },
-]

@@ -29,7 +29,7 @@ export async function startCluster(
 export function untilInSync(adminUrl: string): Promise<void> {
   return until('the node’s replica to be in sync', async () => {
     const response = await fetch(`${adminUrl}/metrics`, { signal: AbortSignal.timeout(1000) })
-    return /^grapevine_store_copy_in_sync 1$/m.test(await response.text())
+    return /^grapevine_replica_in_sync 1$/m.test(await response.text())
   })
 }
 

@@ -24,12 +24,12 @@ interface Cluster {
 }
 
 /** Starts a cluster: one process on the broker core, or several unpinned processes on the run's etcd. */
-async function startNodes(context: RunContext, { nodes = nodeCount, processes = 1 }): Promise<Cluster> {
+async function startNodes(context: RunContext, processes: number): Promise<Cluster> {
   const { broker, load, timing, directory } = context
-  const each = nodes / processes
+  const each = nodeCount / processes
   const script = siblingScript(import.meta.url, './spread-process')
   const helpers = Array.from({ length: processes }, (_, index) => {
-    const args = [directory, nodes, index * each, (index + 1) * each - 1]
+    const args = [directory, nodeCount, index * each, (index + 1) * each - 1]
     if (processes > 1) args.push(`http://127.0.0.1:${broker.port}`)
     return startHelper<SpreadApi>(context, processes > 1 ? 'unpinned' : 'broker', script, args, each)
   })
@@ -57,7 +57,7 @@ function sumOf(parts: readonly SpreadCounts[]): SpreadCounts {
 }
 
 async function measureSpread(context: RunContext, processes: number): Promise<Measurement> {
-  const cluster = await startNodes(context, { processes })
+  const cluster = await startNodes(context, processes)
   // Warm up, so that cold code is not measured.
   await cluster.spread({ prefix: 'warm-up', barrier: 'local', probesAfterMs: [] })
   const settled = await settledCounts(cluster)
@@ -119,7 +119,7 @@ function percentileOf(bounds: readonly number[], counts: readonly number[], perc
 }
 
 async function measureMisses(context: RunContext): Promise<Measurement> {
-  const cluster = await startNodes(context, {})
+  const cluster = await startNodes(context, 1)
   await cluster.spread({ prefix: 'warm-up', barrier: 'local', probesAfterMs: [0, settledMs] })
   const local = await cluster.spread({
     prefix: 'local',
@@ -143,24 +143,6 @@ async function measureMisses(context: RunContext): Promise<Measurement> {
     ...(missedAtAll === 0
       ? {}
       : { fault: `${missedAtAll} messages were missed after a SUBACK with barrier all` }),
-  }
-}
-
-/** Measures a three-node cluster with default settings. */
-async function measureDefaults(context: RunContext): Promise<Measurement> {
-  const cluster = await startNodes(context, { nodes: 3 })
-  await cluster.spread({ prefix: 'warm-up', probesAfterMs: [0] })
-  const result = await cluster.spread({ prefix: 'default', probesAfterMs: [0] })
-  const { sent = 0, missed = 0 } = result.probes[0] ?? {}
-  return {
-    metrics: {
-      missed,
-      probes: sent,
-      subackP50: result.suback.p50Ms,
-      subackP99: result.suback.p99Ms,
-      subackMax: result.suback.maxMs,
-    },
-    latencyCurve: result.suback.curve,
   }
 }
 
@@ -234,22 +216,5 @@ export const spreadScenarios: readonly Scenario[] = [
     against: 'own',
     contestant: `${nodeCount} nodes`,
     measure: measureMisses,
-  },
-  {
-    id: 'mesh-defaults',
-    group: 'mesh',
-    title: 'New subscriptions with default settings',
-    description: `3 complete nodes in one process, nothing configured; ${changesMade}; right after each SUBACK one message at each of the others`,
-    metrics: [
-      { key: 'missed', title: 'missed', unit: '', better: 'lower' },
-      { key: 'probes', title: 'of', unit: '' },
-      { key: 'subackP50', title: 'SUBACK: p50', unit: 'ms', better: 'lower' },
-      { key: 'subackP99', title: 'p99', unit: 'ms', better: 'lower' },
-      { key: 'subackMax', title: 'max', unit: 'ms', better: 'lower' },
-    ],
-    budgets: [{ kind: 'at-most', value: 0 }],
-    against: 'own',
-    contestant: '3 nodes',
-    measure: measureDefaults,
   },
 ]

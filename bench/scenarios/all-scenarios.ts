@@ -1,14 +1,12 @@
 import { codecScenario, matchScenarios } from '../calls/calls-scenarios.ts'
 import { connackScenario } from '../coordination/connack-scenario.ts'
-import { coordinationScenarios } from '../coordination/coordination-scenarios.ts'
+import { claimsScenario } from '../coordination/coordination-scenarios.ts'
 import { takeoverScenarios } from '../coordination/takeover-scenarios.ts'
-import { replicationScenario, queueReplicationScenario } from '../mesh/replication-scenarios.ts'
+import { queueReplicationScenario } from '../mesh/queue-replication-scenario.ts'
 import { forwardScenarios } from '../mesh/forward-scenarios.ts'
-import { natsScenario } from '../mesh/nats-scenario.ts'
 import { clusterScenarios } from '../devices/cluster-scenarios.ts'
 import { productionScenario } from '../devices/production-scenario.ts'
 import { spreadScenarios } from '../mesh/spread-scenarios.ts'
-import { transportScenarios } from '../mesh/transport-scenarios.ts'
 import { accessScenarios } from './access-scenarios.ts'
 import { backlogScenarios } from './backlog-scenarios.ts'
 import { deviceScenarios } from '../devices/device-scenarios.ts'
@@ -38,14 +36,24 @@ export const allScenarios: readonly Scenario[] = [
   ...bridgeScenarios,
   ...sinkScenarios,
   codecScenario,
-  ...coordinationScenarios,
+  claimsScenario,
   connackScenario,
   ...takeoverScenarios,
   ...forwardScenarios,
-  natsScenario,
-  replicationScenario,
   queueReplicationScenario,
-  ...transportScenarios,
   ...matchScenarios,
   ...spreadScenarios,
 ]
+
+/** Names from earlier releases, each with the scenarios that it selects now. */
+export const replacedScenarios: ReadonlyMap<string, readonly string[]> = new Map([
+  ['mesh-latency', ['cluster-qos0']],
+  ['mesh-latency-qos1', ['cluster-qos1']],
+  ['mesh-nats', ['cluster-qos0-nats']],
+  ['mesh-copies', ['cluster-qos1', 'cluster-durable']],
+  ['mesh-transport', ['mesh-forward', 'mesh-forward-qos1']],
+  ['mesh-siblings', ['workers-mixed', 'workers-mixed-qos1']],
+  ['mesh-defaults', ['mesh-misses']],
+  ['coordination-latency', ['coordination-connack']],
+  ['queue-copies', ['queue-replication']],
+])
