@@ -157,7 +157,7 @@ module.exports = {
         'The simulator runs cores and broker-node; sim/calibrate alone may use real nodes, and the bench that measures them.',
       from: { path: '^sim/', pathNot: '^sim/calibrate' },
       to: {
-        path: `${adapters}|${wiring}|^test/|^bench/(?!report/escape-html\\.ts$)`,
+        path: `${adapters}|${wiring}|^test/|^bench/(?!document/)`,
         // Store logic that does no I/O of its own, so the simulator can use it.
         pathNot:
           '^src/storage/(memory-store|paced-store|lingering-store|commit-progress|journal-writer|replication/(replicated-store|guarded-replica-stores|local-store-replication)|store-journals|store-(epoch|timeline)-memory|store-.*-journal)\\.ts$|^coordination/embedded/(key-value-state|watch-hub)\\.ts$',

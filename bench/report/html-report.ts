@@ -1,115 +1,93 @@
-import { barChart, type Bar } from './bar-chart.ts'
-import type { BenchReport, ContestantResult, ScenarioReport } from './bench-report.ts'
+import { reportPage } from '../document/report-page.ts'
+import type { Chart, Section, Table } from '../document/report.ts'
+import type { Metric } from '../scenarios/scenario.ts'
+import type { BenchReport, ContestantResult, RunReport, ScenarioReport } from './bench-report.ts'
 import { formatFigure, formatRatio, formatValue } from './format.ts'
-import { htmlStyle } from './html-style.ts'
-import { escapeHtml } from './escape-html.ts'
-import { latencyChart, type LatencyLine } from './latency-chart.ts'
 import { typicalRow } from './statistics.ts'
 import { notesOf } from './text-report.ts'
 
+const verdicts = { met: 'good', 'not met': 'bad', 'not measured': 'warn' } as const
+
 /** Renders the report as one self-contained HTML page. */
 export function htmlReport(report: BenchReport): string {
-  const { machine, settings } = report
-  const peers = report.brokers.filter(({ role }) => role === 'peer').map(({ name }) => name)
+  return reportPage({
+    title: 'Grapevine bench',
+    subtitle: report.command,
+    sections: [setupSection(report), ...budgetSections(report), ...report.scenarios.map(scenarioSection)],
+  })
+}
+
+function setupSection({ date, machine, settings, brokers }: BenchReport): Section {
   const pinning = settings.pinned ? 'broker on core 0, load on core 1' : 'processes not pinned'
   const facts = [
-    `${report.date.slice(0, 16).replace('T', ' ')} UTC`,
+    `${date.slice(0, 16).replace('T', ' ')} UTC`,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGib} GiB, ${machine.system}, Node ${machine.node}`,
     `MQTT ${settings.mqttVersion}; ${settings.repeat} runs of ${settings.seconds} s after ${settings.warmupSeconds} s, medians; ${pinning}`,
   ]
-  return [
-    '<!doctype html><html lang="en"><head><meta charset="utf-8">',
-    '<meta name="viewport" content="width=device-width, initial-scale=1">',
-    `<title>Grapevine bench</title><style>${htmlStyle}</style></head><body><main>`,
-    '<h1>Grapevine bench</h1>',
-    ...facts.map(fact => `<p class="soft">${escapeHtml(fact)}</p>`),
-    `<p><code>${escapeHtml(report.command)}</code></p>`,
-    brokersSection(report),
-    budgetsSection(report),
-    ...report.scenarios.map(scenario => scenarioSection(scenario, peers)),
-    '</main></body></html>\n',
-  ].join('\n')
+  const columns = ['broker', 'version', 'settings'].map(heading => ({ heading }))
+  const rows = brokers.map(broker => [broker.name, broker.version ?? '', broker.missing ?? broker.settings])
+  return { heading: 'Setup', prose: facts.join('\n'), tables: [{ columns, rows }] }
 }
 
-function brokersSection({ brokers }: BenchReport): string {
-  const rows = brokers.map(
-    ({ name, version, missing, settings }) =>
-      `<tr><td>${escapeHtml(name)}</td><td>${escapeHtml(version ?? '')}</td><td>${escapeHtml(missing ?? settings)}</td></tr>`,
-  )
-  return `<section><h2>Brokers</h2><table class="words">${rows.join('')}</table></section>`
-}
-
-function budgetsSection({ scenarios }: BenchReport): string {
+function budgetSections({ scenarios }: BenchReport): Section[] {
+  const columns = ['scenario', 'budget', 'measured', 'verdict'].map(heading => ({ heading }))
   const rows = scenarios.flatMap(({ title, budgets }) =>
-    budgets.map(
-      ({ text, measured, verdict }) =>
-        `<tr><td>${escapeHtml(title)}</td><td>${escapeHtml(text)}</td><td>${escapeHtml(measured)}</td>` +
-        `<td class="${verdict.replace(' ', '-')}">${verdict}</td></tr>`,
-    ),
+    budgets.map(({ text, measured, verdict }) => [
+      title,
+      text,
+      measured,
+      { text: verdict, verdict: verdicts[verdict] },
+    ]),
   )
-  if (rows.length === 0) return ''
-  const head = '<tr><th>scenario</th><th>budget</th><th>measured</th><th></th></tr>'
-  return `<section><h2>Budgets</h2><table class="words">${head}${rows.join('')}</table></section>`
+  return rows.length === 0 ? [] : [{ heading: 'Budgets', tables: [{ columns, rows }] }]
 }
 
-function scenarioSection(scenario: ScenarioReport, peers: readonly string[]): string {
-  const shown = scenario.results.filter(({ median }) => Object.keys(median).length > 0)
-  const notes = scenario.results.flatMap(result =>
-    notesOf(result).map(note => `<p class="soft">${escapeHtml(`${result.label}: ${note}.`)}</p>`),
-  )
-  return [
-    `<section id="${escapeHtml(scenario.id)}"><h2>${escapeHtml(scenario.title)}</h2>`,
-    `<p class="soft">${escapeHtml(scenario.description)}</p>`,
-    shown.length === 0 ? '' : charts(scenario, shown, peers) + figures(scenario, shown),
-    ...notes,
-    '</section>',
-  ].join('\n')
+function scenarioSection({ title, description, metrics, results }: ScenarioReport): Section {
+  const notes = results.flatMap(result => notesOf(result).map(note => `${result.label}: ${note}.`))
+  const section = { heading: title, prose: [description, ...notes].join('\n') }
+  const measured = results.filter(({ median }) => Object.keys(median).length > 0)
+  const [compared] = metrics
+  if (compared === undefined || measured.length === 0) return section
+  const charts = [barChart(compared, measured), ...latencyCharts(compared, measured)]
+  return { ...section, tables: [medianTable(metrics, measured)], charts }
 }
 
-function charts(
-  scenario: ScenarioReport,
-  results: readonly ContestantResult[],
-  peers: readonly string[],
-): string {
-  const metric = scenario.metrics[0]
-  if (metric === undefined) return ''
-  const bars = results.map((result): Bar => {
-    const values = result.runs.flatMap(({ fault, metrics }) =>
-      fault === undefined ? [metrics[metric.key] ?? 0] : [],
-    )
-    const value = result.median[metric.key] ?? 0
+function medianTable(metrics: readonly Metric[], results: readonly ContestantResult[]): Table {
+  const columns = metrics.map(({ title, unit }) => ({ heading: `${title} ${unit}`.trim(), isNumeric: true }))
+  return {
+    columns: [{ heading: '' }, ...columns],
+    rows: results.map(({ label, median }) => [
+      label,
+      ...metrics.map(({ key, unit }) => formatValue(median[key], unit)),
+    ]),
+  }
+}
+
+/** Each bar is labelled with the range of its runs, and with its ratios to the peers. */
+function barChart({ key, title, unit }: Metric, results: readonly ContestantResult[]): Chart {
+  const categories = results.map(result => {
+    const values = validRuns(result).map(({ metrics }) => metrics[key] ?? 0)
+    const range = `${formatValue(Math.min(...values), unit)} to ${formatFigure(Math.max(...values), unit)}`
     const ratios = Object.entries(result.ratios).map(([peer, ratio]) => `${formatRatio(ratio)} ${peer}’s`)
-    return {
-      label: result.label,
-      value,
-      text: formatFigure(value, metric.unit),
-      note: ratios.join(' · '),
-      range: [Math.min(...values), Math.max(...values)],
-      colour: colourOf(result, peers),
-    }
+    return [result.label, range, ...ratios].join(' · ')
   })
-  const chart = barChart(`${scenario.title}: ${metric.title}`, bars)
-  // Draw the latency curve only if the first metric is a latency; in a closed loop, the curve merely reflects full windows.
-  if (metric.unit !== 'ms') return chart
-  const lines = results.flatMap((result): LatencyLine[] => {
-    const valid = result.runs.filter(({ fault }) => fault === undefined)
-    const curve = typicalRow(valid, metric.key)?.latencyCurve
-    return curve === undefined ? [] : [{ label: result.label, colour: colourOf(result, peers), curve }]
-  })
-  return lines.length === 0 ? chart : chart + latencyChart(`${scenario.title}: latency by percentile`, lines)
+  const series = [{ name: 'median', values: results.map(({ median }) => median[key] ?? 0) }]
+  return { kind: 'bars', title, categories, y: { label: `${title} ${unit}` }, series }
 }
 
-function figures(scenario: ScenarioReport, results: readonly ContestantResult[]): string {
-  const head = scenario.metrics
-    .map(({ title, unit }) => `<th>${escapeHtml(`${title} ${unit}`.trim())}</th>`)
-    .join('')
-  const rows = results.map(({ label, median }) => {
-    const cells = scenario.metrics.map(({ key, unit }) => `<td>${formatValue(median[key], unit)}</td>`)
-    return `<tr><td>${escapeHtml(label)}</td>${cells.join('')}</tr>`
+/** Returns no chart unless brokers are compared by latency: in a closed loop, the curve merely reflects full windows. */
+function latencyCharts({ key, unit }: Metric, results: readonly ContestantResult[]): Chart[] {
+  const series = results.flatMap(result => {
+    const points = typicalRow(validRuns(result), key)
+      ?.latencyCurve?.filter(([percentile]) => percentile >= 50 && percentile <= 99.99)
+      .map(([percentile, ms]) => [100 / (100 - percentile), ms] as const)
+    return points === undefined ? [] : [{ name: result.label, points }]
   })
-  return `<div class="scroll"><table><tr><th></th>${head}</tr>${rows.join('')}</table></div>`
+  if (unit !== 'ms' || series.length === 0) return []
+  const x = { label: 'exceeded by 1 sample in N (100 is p99)', isLogarithmic: true }
+  return [{ kind: 'lines', title: 'tail latency', x, y: { label: 'ms', isLogarithmic: true }, series }]
 }
 
-function colourOf({ role, broker }: ContestantResult, peers: readonly string[]): string {
-  return role === 'peer' ? `peer-${peers.indexOf(broker) % 3}` : role
+function validRuns({ runs }: ContestantResult): RunReport[] {
+  return runs.filter(({ fault }) => fault === undefined)
 }

@@ -1,5 +1,5 @@
 import { constantMeanings, shippedConstants, type ConstantName } from '../constants/constants.ts'
-import type { Report, Section } from '../report/report.ts'
+import type { Report, Section } from '../../bench/document/report.ts'
 import type { Calibration } from './calibrate.ts'
 import { errorPercent, isWithin, type Comparison } from './comparison.ts'
 import { rounded } from './reading.ts'

@@ -1,7 +1,7 @@
 import { countText } from '../figures.ts'
 import { constantMeanings, type ConstantName, type Constants } from '../constants/constants.ts'
 import { flagOf } from '../parameters.ts'
-import type { Section } from '../report/report.ts'
+import type { Section } from '../../bench/document/report.ts'
 import type { CapacityResult } from './capacity-command.ts'
 import { RETAINED_INLINE_BYTES_MAX } from './retained-load.ts'
 

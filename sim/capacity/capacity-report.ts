@@ -1,7 +1,7 @@
 /** Builds the capacity report: the verdict first, then its derivation and assumptions. */
 import { bitsPerSecondText, bytesText, countText, millionsText, percentText } from '../figures.ts'
 import type { Constants } from '../constants/constants.ts'
-import type { BarChart, Cell, Report, Section, Table } from '../report/report.ts'
+import type { BarChart, Cell, Report, Section, Table } from '../../bench/document/report.ts'
 import type { CapacityRun, CapacityResult } from './capacity-command.ts'
 import { assumptionSection } from './assumption-section.ts'
 import { replicationSection } from './replication-section.ts'

@@ -1,6 +1,6 @@
 import type { Constants } from '../constants/constants.ts'
 import { bitsPerSecondText, bytesText, countText, percentText } from '../figures.ts'
-import type { Section } from '../report/report.ts'
+import type { Section } from '../../bench/document/report.ts'
 import type { CapacityResult } from './capacity-command.ts'
 import { replicationBytes } from './replication-load.ts'
 import { sumOf } from './node-load.ts'

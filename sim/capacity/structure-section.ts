@@ -1,5 +1,5 @@
 import { bytesText, countText, percentText } from '../figures.ts'
-import type { Section, Table } from '../report/report.ts'
+import type { Section, Table } from '../../bench/document/report.ts'
 import type { CapacityResult, CapacityRun } from './capacity-command.ts'
 
 /** Reports the structures that were built and their measurements in this run. */

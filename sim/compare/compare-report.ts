@@ -1,7 +1,7 @@
 /** Builds the comparison report: the matrix, the simulations, and the derivation of every cell. */
 import { bytesText, countText, millionsText } from '../figures.ts'
 import { flagOf } from '../parameters.ts'
-import type { BarChart, Cell, Report, Section, Table } from '../report/report.ts'
+import type { BarChart, Cell, Report, Section, Table } from '../../bench/document/report.ts'
 import {
   isFigure,
   properties,

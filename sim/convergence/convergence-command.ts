@@ -4,7 +4,7 @@ import { convergenceReport } from './convergence-report.ts'
 import { costsOf, usedConstants, type PointResult } from './point.ts'
 import { parseScenario, pointsOf, type Scenario } from './scenario.ts'
 import { sweep, type SweepOptions } from './sweep.ts'
-import type { Report } from '../report/report.ts'
+import type { Report } from '../../bench/document/report.ts'
 
 export interface ConvergenceOutcome {
   /** False if interrupted; `document` and `report` then cover only the finished runs. */

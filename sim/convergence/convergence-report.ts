@@ -1,5 +1,5 @@
 import { constantMeanings } from '../constants/constants.ts'
-import type { Cell, Chart, Report, Section } from '../report/report.ts'
+import type { Cell, Chart, Report, Section } from '../../bench/document/report.ts'
 import { costSection } from './cost-section.ts'
 import { cutText, partitionSections } from './partition-section.ts'
 import { placements } from './placed-network.ts'

@@ -1,4 +1,4 @@
-import type { Chart, Section } from '../report/report.ts'
+import type { Chart, Section } from '../../bench/document/report.ts'
 import { runCells, runName, runTable, successfulRuns, type Convergence } from './run-names.ts'
 
 /** CPU utilization above which a core is saturated. */

@@ -1,4 +1,4 @@
-import type { Section } from '../report/report.ts'
+import type { Section } from '../../bench/document/report.ts'
 import type { PointResult } from './point.ts'
 import { CURVES_MAX, runCells, runName, runTable, type Convergence } from './run-names.ts'
 

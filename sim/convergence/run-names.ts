@@ -1,6 +1,6 @@
 /** Labels the runs of a sweep by the fields in which they differ. */
 import type { Constants } from '../constants/constants.ts'
-import type { Cell, Table } from '../report/report.ts'
+import type { Cell, Table } from '../../bench/document/report.ts'
 import type { PointResult, PointSettings } from './point.ts'
 import { sweptFields, type Scenario } from './scenario.ts'
 

@@ -77,7 +77,7 @@ describe('runBench', function () {
     assert.match(summaryText(report), /nobody is not installed; install it/)
     const page = htmlReport(report)
     assert.match(page, /grapevine bench &lt;tiny&gt;/)
-    assert.doesNotMatch(page, /(src|href)=|@import|url\(/, 'the page must need nothing from elsewhere')
+    assert.doesNotMatch(page, /src=|href=(?!"#)|@import|url\(/, 'the page must need nothing from elsewhere')
   })
 
   it('skips a scenario that needs a feature the broker lacks, and gives the reason', async () => {
@@ -126,7 +126,7 @@ describe('runBench', function () {
         measure: () => Promise.resolve({ metrics: { p99Ms: 2 }, latencyCurve: [[99, 2]] }),
       },
     ])
-    const chartOf = (): string | undefined => /<svg class="lines".*/.exec(htmlReport(report))?.[0]
+    const chartOf = (): string | undefined => /<polyline.*/.exec(htmlReport(report))?.[0]
     const chart = chartOf() ?? assert.fail()
     const runs = report.scenarios[0]?.results[0]?.runs ?? assert.fail()
     runs.unshift({ metrics: {}, fault: 'did not start' })

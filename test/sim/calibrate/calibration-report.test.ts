@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { calibrationReport } from '../../../sim/calibrate/calibration-report.ts'
 import type { Comparison } from '../../../sim/calibrate/comparison.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
-import { reportText } from '../../../sim/report/report-text.ts'
+import { reportText } from '../../../bench/document/report-text.ts'
 
 const comparison: Comparison = {
   subject: 'gossip',

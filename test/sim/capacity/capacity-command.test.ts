@@ -4,7 +4,7 @@ import { capacityPlan } from '../../../sim/capacity/capacity-plan.ts'
 import { capacityReport } from '../../../sim/capacity/capacity-report.ts'
 import { resourceTitle } from '../../../sim/capacity/resources.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
-import { reportText } from '../../../sim/report/report-text.ts'
+import { reportText } from '../../../bench/document/report-text.ts'
 import { runCli } from '../../cli/run-cli.ts'
 
 const small = {

@@ -9,7 +9,7 @@ import { runCompare, type CompareResult } from '../../../sim/compare/compare-com
 import { comparePlan } from '../../../sim/compare/compare-plan.ts'
 import { compareReport } from '../../../sim/compare/compare-report.ts'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
-import { reportText } from '../../../sim/report/report-text.ts'
+import { reportText } from '../../../bench/document/report-text.ts'
 import { runCli } from '../../cli/run-cli.ts'
 
 const flags = ['spread-nodes=3', 'spread-changes=20', 'simulated-claims=2000']

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { shippedConstants } from '../../../sim/constants/constants.ts'
 import { converge } from '../../../sim/convergence/convergence-command.ts'
-import { reportText } from '../../../sim/report/report-text.ts'
+import { reportText } from '../../../bench/document/report-text.ts'
 
 describe('converge', function () {
   this.timeout(30_000)

@@ -63,7 +63,7 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
     if (json) console.log(JSON.stringify(result, undefined, 2))
     else {
       const { calibrationReport } = await import('../../../../sim/calibrate/calibration-report.ts')
-      const { reportText } = await import('../../../../sim/report/report-text.ts')
+      const { reportText } = await import('../../../../bench/document/report-text.ts')
       console.log(reportText(calibrationReport(result)))
     }
     say(`measurements written to ${write}; pass them to other simulator commands with --constants ${write}`)

@@ -61,10 +61,10 @@ export const capacityCommand: CommandModule<object, CapacityArguments> = {
     const { capacityReport } = await import('../../../../sim/capacity/capacity-report.ts')
     const report = capacityReport(run, constants)
     if (argv.html !== undefined) {
-      const { reportPage } = await import('../../../../sim/report/report-page.ts')
+      const { reportPage } = await import('../../../../bench/document/report-page.ts')
       await writeFile(argv.html, reportPage(report))
     }
-    const { reportText } = await import('../../../../sim/report/report-text.ts')
+    const { reportText } = await import('../../../../bench/document/report-text.ts')
     console.log(argv.json ? JSON.stringify(capacityJson(run, constants), undefined, 2) : reportText(report))
     say(`took ${seconds.toFixed(1)} s and ${peakGb.toFixed(2)} GB of memory at peak`)
     process.exitCode = run.result.isComplete ? 0 : 1

@@ -46,10 +46,10 @@ export const compareCommand: CommandModule<object, CompareArguments> = {
     }).finally(() => bar.close())
     const report = compareReport(result)
     if (argv.html !== undefined) {
-      const { reportPage } = await import('../../../../sim/report/report-page.ts')
+      const { reportPage } = await import('../../../../bench/document/report-page.ts')
       await writeFile(argv.html, reportPage(report))
     }
-    const { reportText } = await import('../../../../sim/report/report-text.ts')
+    const { reportText } = await import('../../../../bench/document/report-text.ts')
     console.log(argv.json ? JSON.stringify(compareJson(result), undefined, 2) : reportText(report))
     process.exitCode = result.isComplete ? 0 : 1
   },

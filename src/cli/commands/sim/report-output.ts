@@ -1,5 +1,5 @@
 import { writeFile } from 'node:fs/promises'
-import type { Report } from '../../../../sim/report/report.ts'
+import type { Report } from '../../../../bench/document/report.ts'
 import { say } from '../../errors.ts'
 import { TEXT } from '../../common-options.ts'
 
@@ -20,12 +20,12 @@ export async function writeReport(
   document: object,
 ): Promise<void> {
   if (html !== undefined) {
-    const { reportPage } = await import('../../../../sim/report/report-page.ts')
+    const { reportPage } = await import('../../../../bench/document/report-page.ts')
     await writeFile(html, reportPage(report))
   }
   if (json) console.log(JSON.stringify(document, undefined, 2))
   else {
-    const { reportText } = await import('../../../../sim/report/report-text.ts')
+    const { reportText } = await import('../../../../bench/document/report-text.ts')
     console.log(reportText(report))
   }
   if (html !== undefined) say(`the report with plots is in ${html}`)

@@ -1,4 +1,4 @@
-import { escapeHtml } from '../../bench/report/escape-html.ts'
+import { escapeHtml } from './page/escape-html.ts'
 import { barPlot } from './page/bar-plot.ts'
 import { heatPlot } from './page/heat-plot.ts'
 import { linePlot } from './page/line-plot.ts'

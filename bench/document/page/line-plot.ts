@@ -1,4 +1,4 @@
-import { escapeHtml } from '../../../bench/report/escape-html.ts'
+import { escapeHtml } from './escape-html.ts'
 import type { LineChart } from '../report.ts'
 import { shortNumber } from './number-text.ts'
 import { scaleOf, type Scale } from './scale.ts'

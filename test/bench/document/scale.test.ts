@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { scaleOf } from '../../../sim/report/page/scale.ts'
+import { scaleOf } from '../../../bench/document/page/scale.ts'
 
 describe('scaleOf', () => {
   const ticksOf = (...parameters: Parameters<typeof scaleOf>) =>

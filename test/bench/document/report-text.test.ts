@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { reportText } from '../../../sim/report/report-text.ts'
-import type { Report } from '../../../sim/report/report.ts'
+import { reportText } from '../../../bench/document/report-text.ts'
+import type { Report } from '../../../bench/document/report.ts'
 
 describe('reportText', () => {
   const report: Report = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { reportPage } from '../../../sim/report/report-page.ts'
-import type { Chart } from '../../../sim/report/report.ts'
+import { reportPage } from '../../../bench/document/report-page.ts'
+import type { Chart } from '../../../bench/document/report.ts'
 
 function pageOf(...charts: Chart[]): string {
   return reportPage({ title: 'T', subtitle: 'S', sections: [{ heading: 'H', charts }] })

@@ -1,5 +1,5 @@
 /**
- * The result of a simulator command as a document. It holds content only; `report-text.ts` renders it for a terminal
+ * The result of a benchmark or simulation as a document. It holds content only; `report-text.ts` renders it for a terminal
  * and `report-page.ts` as an HTML page with plots.
  */
 
