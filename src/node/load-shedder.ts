@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { LoadShedding } from '../../core/ports/load-shedding.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Metric } from '../../core/ports/operator/node-status.ts'
+import { ConnectPacer } from './connect-pacer.ts'
 
 type Client = Parameters<LoadShedding['admitsConnect']>[0]
 
@@ -29,6 +30,7 @@ const WARNING_INTERVAL_MS = 60_000
 export class LoadShedder implements LoadShedding {
   readonly #clock: Pick<Clock, 'now' | 'repeat'>
   readonly #logger: Logger
+  readonly #pacer: ConnectPacer
   readonly #paused: (() => void)[] = []
   /** The clients whose CONNECT is delayed, in order of arrival. */
   readonly #delayed = new Set<Client>()
@@ -42,9 +44,10 @@ export class LoadShedder implements LoadShedding {
   #admitting: Client | undefined
   #connectsDelayed = 0
 
-  constructor({ clock, logger }: { clock: Pick<Clock, 'now' | 'repeat'>; logger: Logger }) {
+  constructor({ clock, logger }: { clock: Pick<Clock, 'now' | 'repeat' | 'defer'>; logger: Logger }) {
     this.#clock = clock
     this.#logger = logger
+    this.#pacer = new ConnectPacer(clock)
     this.#sampleEvery(SAMPLE_INTERVAL_MS)
   }
 
@@ -60,13 +63,14 @@ export class LoadShedder implements LoadShedding {
 
   admitsConnect(client: Client): boolean {
     this.#noteActivity()
-    if (client === this.#admitting) this.#admitting = undefined
-    else if (this.#isDelayingConnects) {
-      if (!this.#delayed.has(client)) this.#connectsDelayed++
-      this.#delayed.add(client)
-      return false
+    if (client === this.#admitting) {
+      this.#admitting = undefined
+      return true
     }
-    return true
+    if (!this.#isDelayingConnects) return this.#pacer.admits(client)
+    if (!this.#delayed.has(client)) this.#connectsDelayed++
+    this.#delayed.add(client)
+    return false
   }
 
   get metrics(): readonly Metric[] {

@@ -8,6 +8,7 @@ import { silentLogger } from '../support/silent-logger.ts'
 describe('Load shedding', () => {
   let shedder: LoadShedder
   let harness: MqttHarness
+  let endTurn: () => void
   let warnings: unknown[]
   let intervalMs: () => number
   /** Runs the shedder's next `count` samples of the event loop delay, each `delayMs` late. */
@@ -23,7 +24,7 @@ describe('Load shedding', () => {
     warnings = []
     intervalMs = () => next.intervalMs
     shedder = new LoadShedder({
-      clock: { now: () => nowMs, repeat },
+      clock: { now: () => nowMs, repeat, defer: task => (endTurn = task) },
       logger: { ...silentLogger, warn: (_message, { event }) => void warnings.push(event) },
     })
     harness = new MqttHarness()
@@ -124,5 +125,18 @@ describe('Load shedding', () => {
     client.send({ cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false })
     await harness.settle()
     assert.equal(client.of('publish').length, 1)
+  })
+
+  it('spreads a burst of CONNECTs over event loop turns, in order and without reporting an overload', async () => {
+    const clients = await connectMany(300)
+    for (const admitted of [128, 256, 300]) {
+      assert.deepEqual(
+        clients.map(isConnected),
+        clients.map((_, i) => i < admitted),
+      )
+      endTurn()
+      await harness.settle()
+    }
+    assert.deepEqual([metrics(), warnings], [[0, 0], []])
   })
 })
