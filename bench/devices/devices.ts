@@ -57,7 +57,7 @@ export class Devices {
 
   /** Throws `BrokerFault` if the broker refuses or closes a connection, or loses a session. */
   async run({ warmupMs, measureMs }: LoadTiming): Promise<DeviceResult> {
-    await this.#connect()
+    await this.connect()
     await this.#saturate(warmupMs)
     await this.#drain()
     await this.#sendAtRate(warmupMs / 2)
@@ -78,7 +78,14 @@ export class Devices {
     return { fixed, saturated, latency, lost, duplicated, reconnects: this.#reconnects }
   }
 
-  async #connect(): Promise<void> {
+  /** Measures the connected devices at saturation. Unlike `run`, it can be repeated. */
+  async saturatedTurn({ warmupMs, measureMs }: LoadTiming): Promise<DevicePhase> {
+    await this.#saturate(warmupMs)
+    await this.#drain()
+    return this.#measure(() => this.#saturate(measureMs).then(() => this.#drain()))
+  }
+
+  async connect(): Promise<void> {
     const { shape, devices, qos } = this.#spec
     const count = shape === 'keep-alive' ? 0 : shape === 'fan-in' ? backends : devices
     this.#subscribers = await forEachConcurrently(count, async index => {

@@ -62,6 +62,14 @@ export async function runConnectStorm(
   }
 }
 
+/** Connects all clients at once, and leaves them connected. */
+export async function connectAtOnce(clients: number, target: LoadTarget) {
+  const latency = new LatencyRecorder()
+  latency.measure(performance.now(), Number.POSITIVE_INFINITY)
+  const { seconds } = await connectWave({ clients, window: clients }, target, 0, latency)
+  return { loginsPerSecond: clients / seconds, slowestLoginMs: latency.summary().maxMs }
+}
+
 async function connectWave(
   spec: ConnectStormSpec,
   target: LoadTarget,

@@ -41,6 +41,7 @@ export class Flow {
   readonly #receive = createReceiveBuffer()
   #publishers: Publisher[] = []
   #fault: BrokerFault | undefined
+  #isStopped = false
   #progressAt = 0
   #progress = 0
   #step: (() => void) | undefined
@@ -57,7 +58,7 @@ export class Flow {
   }
 
   /** Throws `BrokerFault` when the broker refuses or disconnects a client, or stalls at QoS ≥ 1. */
-  async run(): Promise<FlowResult> {
+  async run(onWarm?: () => void): Promise<FlowResult> {
     const { warmupMs, measureMs } = this.#timing
     const connections = await this.#connect()
     const start = performance.now()
@@ -65,6 +66,7 @@ export class Flow {
     const to = from + measureMs
     this.#latency.measure(from, to)
     await this.#publishUntil(start, from, to)
+    onWarm?.()
     const before = this.#snapshot()
     await this.#publishUntil(start, to, to)
     const after = this.#snapshot()
@@ -84,6 +86,11 @@ export class Flow {
         ? {}
         : { subscriberBrokerCores: (after.subscriberBrokerCpu - before.subscriberBrokerCpu) / seconds }),
     }
+  }
+
+  /** Ends the measurement before `measureMs` has passed. */
+  stop(): void {
+    this.#isStopped = true
   }
 
   async #connect(): Promise<LoadConnection[]> {
@@ -133,7 +140,7 @@ export class Flow {
         if (ratePerSecond === null) publisher.pumpClosedLoop(now)
         else publisher.pumpFixedRate(now, start + (index * intervalMs) / publishers, intervalMs, end)
       }
-      return now >= until
+      return now >= until || this.#isStopped
     })
   }
 

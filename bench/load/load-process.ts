@@ -5,26 +5,42 @@
 import type { DeviceSpec, DeviceTarget } from '../devices/device-spec.ts'
 import { serve } from '../helper-process.ts'
 import { runBacklog } from './backlog.ts'
-import { runConnectStorm } from './connect-storm.ts'
+import { connectAtOnce, runConnectStorm } from './connect-storm.ts'
 import { Devices } from '../devices/devices.ts'
-import type { LoadTiming } from './flow-spec.ts'
+import type { FlowResult, FlowSpec, LoadTarget, LoadTiming } from './flow-spec.ts'
 import { Flow } from './flow.ts'
 import { IdleClients } from './idle-clients.ts'
 import { Spread } from './spread.ts'
 import { Takeover } from './takeover.ts'
 import { runWork } from './work.ts'
 
+let devices: Devices
+let running: { flow: Flow; result: Promise<FlowResult> }
 let idle = new IdleClients()
 let spread: Spread | undefined
 
 const api = {
   devices: (spec: DeviceSpec, target: DeviceTarget, timing: LoadTiming) =>
     new Devices(spec, target).run(timing),
+  'devices-open': (spec: DeviceSpec, target: DeviceTarget) => (devices = new Devices(spec, target)).connect(),
+  'devices-turn': (timing: LoadTiming) => devices.saturatedTurn(timing),
+  /** Resolves after the warm-up. The flow is then measured until `flow-stop`. */
+  'flow-start': (spec: FlowSpec, target: LoadTarget, warmupMs: number) =>
+    new Promise<void>((resolve, reject) => {
+      const flow = new Flow(spec, target, { warmupMs, measureMs: Infinity })
+      running = { flow, result: flow.run(resolve) }
+      running.result.catch(reject)
+    }),
+  'flow-stop': () => {
+    running.flow.stop()
+    return running.result
+  },
   flow: (...args: ConstructorParameters<typeof Flow>) => new Flow(...args).run(),
   takeover: (...args: ConstructorParameters<typeof Takeover>) => new Takeover(...args).run(),
   spread: (...args: ConstructorParameters<typeof Spread>) => (spread = new Spread(...args)).run(),
   'spread-close': () => spread?.close(),
   'connect-storm': runConnectStorm,
+  'connect-at-once': connectAtOnce,
   backlog: runBacklog,
   work: runWork,
   'idle-open': (...args: Parameters<IdleClients['open']>) => (idle = new IdleClients()).open(...args),

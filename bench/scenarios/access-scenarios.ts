@@ -1,9 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { hashPassword } from '../../src/auth/password-hash.ts'
-import type { ConnectStormResult } from '../load/connect-storm.ts'
-import type { FlowResult, FlowSpec } from '../load/flow-spec.ts'
+import type { FlowSpec } from '../load/flow-spec.ts'
 import { startLoad } from '../load-generator.ts'
 import { medians } from '../report/statistics.ts'
 import { type StartedNode, ownNode } from '../peers/grapevine.ts'
@@ -108,8 +106,7 @@ const loginStorm: Scenario = {
         maxMs: flow.latency.maxMs,
         anonymousP99Ms: anonymous.flow.latency.p99Ms,
         anonymousMaxMs: anonymous.flow.latency.maxMs,
-        loginsPerSecond: storm.connectsPerSecond,
-        slowestLoginMs: storm.latency.maxMs,
+        ...storm,
       },
       latencyCurve: flow.latency.curve,
       fault,
@@ -117,23 +114,13 @@ const loginStorm: Scenario = {
   },
 }
 
-/** Runs a connect storm during a message flow whose clients have already connected. */
-export async function stormDuringFlow(
-  context: RunContext,
-  target: RunContext['target'],
-  clients = logins,
-): Promise<{ flow: FlowResult; storm: ConnectStormResult }> {
+/** Measures a message flow for exactly as long as a connect storm lasts. */
+export async function stormDuringFlow(context: RunContext, target: RunContext['target'], clients = logins) {
   const { load, timing } = context
   const other = startLoad(context)
-  const spec = { ...pairs, ratePerSecond: loginRate }
-  const flow = load.call('flow', spec, target, timing)
-  flow.catch(() => undefined) // rethrown after the storm
-  await sleep(timing.warmupMs)
-  const storm = await other.call('connect-storm', { clients, window: clients }, target, {
-    warmupMs: 0,
-    measureMs: 1,
-  })
-  return { flow: await flow, storm }
+  await load.call('flow-start', { ...pairs, ratePerSecond: loginRate }, target, timing.warmupMs)
+  const storm = await other.call('connect-at-once', clients, target)
+  return { flow: await load.call('flow-stop'), storm }
 }
 
 export const accessScenarios: readonly Scenario[] = [

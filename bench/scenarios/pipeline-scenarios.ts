@@ -4,15 +4,18 @@ import { join } from 'node:path'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
 import { compileRules } from '../../src/pipeline/rule-set.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
-import { deviceMeasurement, deviceWarmupMs } from '../devices/device-scenarios.ts'
 import type { DeviceSpec } from '../devices/device-spec.ts'
-import { ownNode, type StartedNode } from '../peers/grapevine.ts'
+import { adminWrite } from '../peers/admin-write.ts'
+import { ownNode } from '../peers/grapevine.ts'
 import { medians } from '../report/statistics.ts'
 import { pairs } from './flow-scenario.ts'
 import { compareNodes } from './interleaved.ts'
 import type { Scenario } from './scenario.ts'
 
-const TURNS = 4
+/** Turns are short because the speed of a virtual machine varies within seconds. */
+const TURN = { warmupMs: 40, measureMs: 100 }
+const WARM_UP_PAIRS = 25
+const MEASURED_PAIRS = 160
 const devices: DeviceSpec = {
   shape: 'pairs',
   devices: 5000,
@@ -31,26 +34,34 @@ const unmatchedRules: Scenario = {
   id: 'pipeline-devices',
   group: 'pipeline',
   title: 'Device traffic with 100 rules that do not match',
-  description: `as devices-one-to-one, against a node without rules; median of ${TURNS} alternating turns`,
+  description: `as devices-one-to-one, on one node whose rules are applied and removed; median of ${MEASURED_PAIRS} pairs of turns, per second of its CPU time`,
   against: 'own',
   contestant: 'with rules',
-  metrics: [{ key: 'share', title: 'of the rate without rules', unit: '%', better: 'higher' }],
+  metrics: [
+    { key: 'share', title: 'of the rate without rules', unit: '%', better: 'higher' },
+    { key: 'low', title: '95 % confidence: from', unit: '%' },
+    { key: 'high', title: 'to', unit: '%' },
+  ],
   budgets: [{ kind: 'at-least', value: 97 }],
   openFiles: 2 * devices.devices + 2000,
   async measure(context) {
-    const { load, target, timing } = context
-    const rateOf = async ({ port, pid }: StartedNode, warmupMs: number): Promise<number> => {
-      const result = await load.call('devices', devices, { ...target, port, pid }, { ...timing, warmupMs })
-      return deviceMeasurement(devices, result).metrics['perBrokerCore'] ?? NaN
+    const { load, target } = context
+    const node = await ownNode(context, {})
+    await load.call('devices-open', devices, { ...target, port: node.port, pid: node.pid })
+    const rateWith = async (rules: readonly object[]): Promise<number> => {
+      // Every turn follows a compilation of the rules, so that its garbage burdens both sides alike.
+      for (const list of [[], unmatched, rules]) await adminWrite(node, 'PUT', 'rules', { rules: list })
+      const { deliveredPerSecond, brokerCores } = await load.call('devices-turn', TURN)
+      return deliveredPerSecond / brokerCores
     }
-    const plain = await ownNode(context, {})
-    const ruled = await ownNode(context, { rules: unmatched }, { id: 'ruled' })
-    const turns = []
-    for (let turn = 0; turn < TURNS; turn++) {
-      const warmupMs = turn === 0 ? deviceWarmupMs : timing.warmupMs
-      turns.push({ share: (100 * (await rateOf(ruled, warmupMs))) / (await rateOf(plain, warmupMs)) })
-    }
-    return { metrics: medians(turns) }
+    const shares = []
+    while (shares.length < WARM_UP_PAIRS + MEASURED_PAIRS)
+      shares.push((100 * (await rateWith(unmatched))) / (await rateWith([])))
+    const sorted = shares.slice(WARM_UP_PAIRS).sort((a, b) => a - b)
+    // The confidence interval of a median extends about √n ranks to each side.
+    const at = (side: number): number =>
+      sorted[Math.round(MEASURED_PAIRS / 2 + side * Math.sqrt(MEASURED_PAIRS))] ?? NaN
+    return { metrics: { share: at(0), low: at(-1), high: at(1) } }
   },
 }
 

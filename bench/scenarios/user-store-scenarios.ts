@@ -1,11 +1,8 @@
 /** Login storms against the directory and against PostgreSQL. Each user's password is its name, hashed like a generated secret. */
 import { hash } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { directoryLimits } from '../../core/ports/directory.ts'
-import { RunFailure } from '../scope.ts'
-import { startNode, type StartedNode } from '../peers/grapevine.ts'
+import { adminWrite } from '../peers/admin-write.ts'
+import { ownNode, type StartedNode } from '../peers/grapevine.ts'
 import { PostgresServer } from '../peers/postgres-server.ts'
 import { loginRate, stormDuringFlow } from './access-scenarios.ts'
 import { flowFault, pairs } from './flow-scenario.ts'
@@ -39,24 +36,19 @@ export const userStoreScenarios: readonly Scenario[] = [
     ...common,
     id: 'postgres-logins',
     title: 'Login storm, PostgreSQL',
-    description: `${WORKLOAD}; the table has ${TABLE_ROWS} rows; timeoutMs is 9 s, because these clients do not retry`,
+    description: `${WORKLOAD}; the table has ${TABLE_ROWS} rows`,
     missing: () => (PostgresServer.isInstalled() ? undefined : 'install PostgreSQL'),
     async measure(context) {
       const server = await PostgresServer.start()
-      try {
-        await server.query(`
+      context.own({ stop: () => server.close() })
+      await server.query(`
           CREATE UNLOGGED TABLE devices AS
             SELECT username, '$gv1$' || encode(sha256(username::bytea), 'base64') AS password_hash, '{device}'::text[] AS roles
             FROM (SELECT 'bench-' || generate_series(0, ${TABLE_ROWS - 1}) AS username) names ORDER BY random();
           ALTER TABLE devices ADD PRIMARY KEY (username);
           ANALYZE devices`)
-        const query = 'SELECT username, password_hash, roles FROM devices WHERE username = ANY($1)'
-        return await measureStorm(context, {
-          postgres: { url: server.urlOf('admin'), query, timeoutMs: 9000 },
-        })
-      } finally {
-        await server.close()
-      }
+      const query = 'SELECT username, password_hash, roles FROM devices WHERE username = ANY($1)'
+      return measureStorm(context, { postgres: { url: server.urlOf('admin'), query } })
     },
   },
 ]
@@ -66,38 +58,15 @@ async function measureStorm(
   auth: object,
   prepare?: (node: StartedNode) => Promise<void>,
 ): Promise<Measurement> {
-  const directory = await mkdtemp(join(tmpdir(), 'grapevine-bench-users-'))
-  let node: StartedNode | undefined
-  try {
-    const configuration = { auth: { directory: true, ...auth } }
-    node = await startNode({
-      id: 'bench',
-      directory,
-      core: context.cores?.broker ?? null,
-      signal: context.signal,
-      configuration,
-    })
-    await write(node, 'PUT', 'roles/device', {
-      acl: [{ permission: 'allow', action: 'all', topic: 'bench/#' }],
-    })
-    await prepare?.(node)
-    const target = { version: context.target.version, port: node.port, pid: node.pid, users: LOGINS }
-    const { flow, storm } = await stormDuringFlow(context, target, LOGINS)
-    const { p99Ms, maxMs } = flow.latency
-    const fault = flowFault(pairs, flow)
-    return {
-      metrics: {
-        loginsPerSecond: storm.connectsPerSecond,
-        slowestLoginMs: storm.latency.maxMs,
-        p99Ms,
-        maxMs,
-      },
-      ...(fault !== undefined && { fault }),
-    }
-  } finally {
-    await node?.stop()
-    await rm(directory, { recursive: true, force: true })
-  }
+  const node = await ownNode(context, { auth: { directory: true, ...auth } })
+  await adminWrite(node, 'PUT', 'roles/device', {
+    acl: [{ permission: 'allow', action: 'all', topic: 'bench/#' }],
+  })
+  await prepare?.(node)
+  const target = { version: context.target.version, port: node.port, pid: node.pid, users: LOGINS }
+  const { flow, storm } = await stormDuringFlow(context, target, LOGINS)
+  const { p99Ms, maxMs } = flow.latency
+  return { metrics: { ...storm, p99Ms, maxMs }, fault: flowFault(pairs, flow) }
 }
 
 async function fillDirectory(node: StartedNode): Promise<void> {
@@ -109,13 +78,6 @@ async function fillDirectory(node: StartedNode): Promise<void> {
       passwordHash: `$gv1$${hash('sha256', name, 'base64')}`,
       roles: ['device'],
     }))
-    await write(node, 'POST', 'users', { users })
+    await adminWrite(node, 'POST', 'users', { users })
   }
-}
-
-async function write({ adminUrl }: StartedNode, method: string, path: string, body: object): Promise<void> {
-  const headers = { 'content-type': 'application/json' }
-  const response = await fetch(`${adminUrl}/api/v1/${path}`, { method, headers, body: JSON.stringify(body) })
-  const text = await response.text()
-  if (!response.ok) throw new RunFailure(text)
 }
