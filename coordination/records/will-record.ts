@@ -1,15 +1,16 @@
 /**
  * Encoding of wills in the coordination store (`wills/…` and `firing/…`), where they survive their owner. Sizes are in bytes:
  *
- *   version (1: 1 or 2), flags (1: bits 0–1 QoS, 2 retain, 3 has properties, 4 has message expiry, 5 has a due time,
- *   6 left out), id incarnation (8), id number (8), delay s (4), message expiry s (4), due at wall ms (8),
- *   then, unless left out: topic (2 + n), publisher (2 + n), properties (2 + n), in version 2 the client's identity as JSON (2 + n),
- *   payload (the rest)
+ *   version (1: always 1), flags (1: bits 0–1 QoS, 2 retain, 3 has properties, 4 has message expiry, 5 has a due time,
+ *   6 left out, 7 has an identity), id incarnation (8), id number (8), delay s (4), message expiry s (4), due at wall ms (8),
+ *   then, unless left out: topic (2 + n), publisher (2 + n), properties (2 + n), payload (the rest)
  *
- * Only nodes with `peerFeatures.identity` read version 2. A will whose identity is too large is stored as version 1.
+ * With an identity, the publisher field holds `$in-process/` and the JSON array [client id, identity]. Release 0.2.0 ignores that flag, and
+ * publishes such a will as a message from no network client. An identity that is too large is omitted.
  * A will over WILL_BYTES_MAX or over its node's total (`WillBudget`) is left out: only the header is stored, so the leader can
  * count the will but cannot publish it. Numbers are big-endian; the 8-byte ones are doubles.
  */
+import { IN_PROCESS_ID_PREFIX } from '../../core/in-process.ts'
 import type { StoredIdentity, WillRecord } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
@@ -25,10 +26,9 @@ export interface StoredWill {
 /** Maximum encoded size of a will stored in full. 10 million wills of this size take 41 GB; at 100–200 B, 1–2 GB. */
 export const WILL_BYTES_MAX = 4096
 /** Separate from `WILL_BYTES_MAX`, so that a client cannot avoid the ACL by choosing the size of its will. */
-const IDENTITY_BYTES_MAX = 4096
+const IDENTITY_BYTES_MAX = 16_384
 
 const VERSION = 1
-const VERSION_WITH_IDENTITY = 2
 const HEADER_BYTES = 34
 const DELAY_AT = 18
 const RETAIN = 4
@@ -36,6 +36,7 @@ const PROPERTIES = 8
 const EXPIRES = 16
 const DUE = 32
 const LEFT_OUT = 64
+const IDENTITY = 128
 
 /**
  * Encodes a will for the coordination store; one longer than `bytesMax` (at most WILL_BYTES_MAX) becomes a header only.
@@ -54,12 +55,15 @@ export function encodeWill(
   const parts = [topic, publisher, properties]
   const size = parts.reduce((sum, part) => sum + 2 + part.length, HEADER_BYTES + publication.payload.length)
   const isLeftOut = size > bytesMax
-  const json = identity && new TextEncoder().encode(JSON.stringify(identity))
-  const hasIdentity = json !== undefined && json.length <= IDENTITY_BYTES_MAX && !isLeftOut
-  if (hasIdentity) parts.push(json)
-  const bytes = new Uint8Array(isLeftOut ? HEADER_BYTES : size + (hasIdentity ? 2 + json.length : 0))
+  const identified =
+    identity && Buffer.from(IN_PROCESS_ID_PREFIX + JSON.stringify([publication.publisher, identity]))
+  const hasIdentity = identified !== undefined && identified.length <= IDENTITY_BYTES_MAX && !isLeftOut
+  if (hasIdentity) parts[1] = identified
+  const bytes = new Uint8Array(
+    isLeftOut ? HEADER_BYTES : size + (hasIdentity ? identified.length - publisher.length : 0),
+  )
   const view = new DataView(bytes.buffer)
-  view.setUint8(0, hasIdentity ? VERSION_WITH_IDENTITY : VERSION)
+  view.setUint8(0, VERSION)
   view.setUint8(
     1,
     publication.qos |
@@ -67,7 +71,8 @@ export function encodeWill(
       (publication.properties === undefined ? 0 : PROPERTIES) |
       (messageExpirySeconds === undefined ? 0 : EXPIRES) |
       (dueAtMs === undefined ? 0 : DUE) |
-      (isLeftOut ? LEFT_OUT : 0),
+      (isLeftOut ? LEFT_OUT : 0) |
+      (hasIdentity ? IDENTITY : 0),
   )
   view.setFloat64(2, id.incarnation)
   view.setFloat64(10, id.number)
@@ -99,8 +104,7 @@ export function withoutDelay(bytes: Uint8Array): Uint8Array {
 
 /** Returns undefined if malformed or of another version. Payload and properties are views into `bytes`. */
 export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
-  const hasIdentity = bytes[0] === VERSION_WITH_IDENTITY
-  if (bytes.length < HEADER_BYTES || (bytes[0] !== VERSION && !hasIdentity)) return undefined
+  if (bytes.length < HEADER_BYTES || bytes[0] !== VERSION) return undefined
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   const flags = view.getUint8(1)
   const qos = qosOf(flags)
@@ -111,7 +115,7 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
   if ((flags & LEFT_OUT) !== 0) return { will: undefined, id, dueAtMs }
   const parts: Uint8Array[] = []
   let at = HEADER_BYTES
-  for (let i = 0; i < (hasIdentity ? 4 : 3); i++) {
+  for (let i = 0; i < 3; i++) {
     if (at + 2 > bytes.length) return undefined
     const end = at + 2 + view.getUint16(at)
     if (end > bytes.length) return undefined
@@ -132,15 +136,18 @@ export function decodeWill(bytes: Uint8Array): StoredWill | undefined {
   }
   const messageExpirySeconds = (flags & EXPIRES) === 0 ? undefined : view.getUint32(22)
   const will = { publication, messageExpirySeconds, delaySeconds: view.getUint32(DELAY_AT) }
-  if (!hasIdentity) return { will, id, dueAtMs }
-  const identity = parseIdentity(text.decode(parts[3]))
-  return identity && { will: { ...will, identity }, id, dueAtMs }
+  const identified = (flags & IDENTITY) === 0 ? will : withIdentity(will)
+  return identified && { will: identified, id, dueAtMs }
 }
 
-function parseIdentity(json: string): StoredIdentity | undefined {
+/** Splits the publisher field into the client id and the identity. Returns undefined if it is malformed. */
+function withIdentity(will: WillRecord): WillRecord | undefined {
   try {
-    const identity = JSON.parse(json) as StoredIdentity
-    return typeof (identity.grant ?? identity).username === 'string' ? identity : undefined
+    const json = will.publication.publisher.slice(IN_PROCESS_ID_PREFIX.length)
+    const [publisher, identity] = JSON.parse(json) as [unknown, StoredIdentity]
+    if (typeof publisher !== 'string' || typeof (identity.grant ?? identity).username !== 'string')
+      return undefined
+    return { ...will, publication: { ...will.publication, publisher }, identity }
   } catch {
     return undefined
   }

@@ -53,7 +53,7 @@ export interface MqttServices {
   /** Checks clients against the operator's bans; if absent, no client is banned. */
   readonly bans?: { isBanned(client: BanCandidate): boolean }
   readonly access: CurrentAccess
-  /** True if every member can read a will record that includes its client's identity. */
+  /** False while a linked member would publish a will that includes an identity without its client id. */
   readonly storesWillIdentity?: (() => boolean) | undefined
   readonly scheduler: OutputScheduler
   readonly pool: BufferPool

@@ -39,14 +39,14 @@ describe('will records', () => {
     assert.equal(decodeWill(encodeWill(topic, id))?.will, undefined)
   })
 
-  it('use version 2 only for an identity, and omit an identity that does not fit', () => {
+  it('keep an identity in the version that every release reads, and omit an identity that does not fit', () => {
     assert.equal(encodeWill(will(3), id)[0], 1)
     for (const identity of [{ username: 'ü' }, { grant: { username: 'root', rules: 'any' } }]) {
       const bytes = encodeWill({ ...will(3), identity }, id)
-      assert.equal(bytes[0], 2)
+      assert.equal(bytes[0], 1)
       assert.deepEqual(decodeWill(bytes)?.will, { ...will(3), identity })
     }
-    const identity = { username: 'x'.repeat(WILL_BYTES_MAX) }
+    const identity = { username: 'x'.repeat(4 * WILL_BYTES_MAX) }
     assert.deepEqual(encodeWill({ ...will(3), identity }, id), encodeWill(will(3), id))
   })
 

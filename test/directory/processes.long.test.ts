@@ -58,6 +58,11 @@ describe('the directory with broker processes', function () {
     return node.untilReady()
   }
 
+  async function startOld(flags = {}): Promise<NodeProcess> {
+    const program = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
+    return start('old', flags, { program })
+  }
+
   it('creates and revokes a user on three nodes with workers, by command and in the browser', async () => {
     const flags = { 'auth.directory': 'true', 'node.workers': '2', 'sessions.replicationFactor': '1' }
     const [a, b, c] = await Promise.all([start('a', flags), start('b', flags), start('c', flags)])
@@ -166,8 +171,7 @@ describe('the directory with broker processes', function () {
       await addUser(a, name)
       await leaveSession(a, name, '#')
     }
-    const program = join(await releasedSoftware((await readRelease('114a115')).commit), 'bin/grapevine.js')
-    const old = await start('old', {}, { program })
+    const old = await startOld()
     assert.match(JSON.stringify(await api(a, 'PUT', 'users/new', {})), /DIRECTORY_UNSUPPORTED.*: old;/)
     assert.match(JSON.stringify(await api(a, 'GET', 'status')), /"accessDiffers":true/)
     await api(a, 'POST', 'drain', {})
@@ -175,5 +179,22 @@ describe('the directory with broker processes', function () {
     assert.equal((await localCounts(b)).sessions, names.length)
     await old.stop()
     await eventually(async () => (await api(b, 'PUT', 'users/new', {})).status === 200)
+  })
+
+  it('lets a leader of release 0.2.0 publish a will that was stored with an identity', async () => {
+    const unreplicated = { 'sessions.copies': '1' }
+    const a = await start('a', { ...unreplicated, 'auth.directory': 'true' })
+    await addUser(a, 'ann', { acl: [allow('#')] })
+    const properties = { contentType: 'text/plain' }
+    await login(a, 'ann', { will: { topic: 'status', payload: Buffer.from('offline'), properties } })
+    const watcher = await login(await startOld(unreplicated), '')
+    await watcher.subscribe('status')
+    await a.stop('SIGKILL')
+    await eventually(async () => {
+      const [will] = await watcher.drain()
+      if (will?.cmd !== 'publish') return false
+      assert.deepEqual([String(will.payload), will.properties], ['offline', properties])
+      return true
+    })
   })
 })

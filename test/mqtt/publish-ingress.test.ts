@@ -216,7 +216,7 @@ describe('PublishIngress', function () {
       async () => {
         const cluster = await new Stage(1, 2).boot()
         const [survivor, failing] = cluster.world.nodes.map(node => node.broker) as [BrokerNode, BrokerNode]
-        if (hasOldMember) failing.queues.lacking = () => ['old']
+        if (hasOldMember) failing.queues.linkedLacking = () => ['old']
         failing.mqtt.setAccess({ credentials })
         const watcher = await connect(cluster, survivor)
         watcher.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: '#', qos: 0 }] })

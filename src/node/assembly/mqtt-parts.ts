@@ -78,7 +78,7 @@ export function assembleMqtt(
       index: localIndex,
       barrier: interest,
       queues: queues.clients,
-      storesWillIdentity: () => queues.lacking(peerFeatures.identity).length === 0,
+      storesWillIdentity: () => queues.linkedLacking(peerFeatures.identity).length === 0,
     },
     options.mqtt,
   )

@@ -380,6 +380,11 @@ export class BrokerQueues implements QueueControl {
     return others.map(member => member.nodeId).filter(member => !this.#supports(member, feature))
   }
 
+  /** Like `lacking`, without the members whose features are unknown because their link is down. */
+  linkedLacking(feature: number): readonly NodeId[] {
+    return this.lacking(feature).filter(member => this.#ports.transport.isUp(member))
+  }
+
   #candidates(): readonly NodeId[] {
     const { nodeId, coordinator } = this.#ports
     return coordinator.members
