@@ -124,10 +124,23 @@ export function originOf(publication: Publication): DeadLetterOrigin | undefined
 }
 
 /** Returns the publication without the properties that its last dead-lettering added. */
-export function withoutOrigin(publication: Publication): Publication {
+function withoutOrigin(publication: Publication): Publication {
   if (originOf(publication) === undefined) return publication
   const properties = without(publication.properties ?? NONE, [SOURCE_PROPERTY, REASON_PROPERTY], 'last')
   return { ...publication, properties }
+}
+
+/** Returns the publication that republishes a message of the partition `queueId`. Its id makes queues trust its transfer properties. */
+export function republishOf(message: Message, queueId: string, topic: string): Publication {
+  const { publication } = message
+  const forged = isTransferred(publication) ? [] : [SOURCE_PROPERTY, REASON_PROPERTY]
+  const { properties = NONE } = withoutOrigin(publication)
+  return {
+    ...transferOf(message, queueId, topic),
+    retain: publication.retain,
+    expiresAtMs: undefined,
+    properties: without(properties, [...forged, REDRIVE_PROPERTY, CONNECTOR_PROPERTY], 'all'),
+  }
 }
 
 /** Returns the publication that redrives a dead letter from the queue `from` to the queue `source` only. */

@@ -363,8 +363,11 @@ export class QueueSession extends Session {
     const isConnector = (this.#declaration() ?? this.declaredAs)?.connector !== undefined
     // Only a transfer from a queue may use a connector's `$queue/` topic. Otherwise a client could bypass the connector's filters, for
     // example through a node of an older release.
-    if (isConnector && !isTransferred(publication))
-      if (isQueueFilter(publication.topic) || this.wants?.(publication) === false) return
+    if (
+      isConnector &&
+      (isQueueFilter(publication.topic) ? !isTransferred(publication) : this.wants?.(publication) === false)
+    )
+      return
     this.#store(targeted?.original ?? publication, targeted, match, from, mayLack)
   }
 

@@ -3,7 +3,7 @@ import type { Delivery, QueueConsumer, RedriveResult } from '../../../core/ports
 import type { Publication } from '../../../core/publication.ts'
 import { deliveredTopic } from '../../../core/queue-names.ts'
 import { tenantOfName, tenantOfTopic } from '../../../core/tenant-names.ts'
-import { originOf, redriveOf, withoutOrigin } from './dead-letter.ts'
+import { originOf, redriveOf, republishOf } from './dead-letter.ts'
 import type { QueueConnections } from './queue-connections.ts'
 import { sources, type PublishSource } from '../publish-origin.ts'
 import { BACKPRESSURE_TIMEOUT_MS } from '../session/slow-subscribers.ts'
@@ -49,15 +49,24 @@ export async function redrive(
   return { redriven, remaining: count - redriven }
 }
 
-/** Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished. */
-export function putBack(name: string, count: number, ports: RedrivePorts): Promise<number> {
-  const { consumer, finish } = mover('put-back', count, ports, async ({ queueId, position, publication }) => {
+/**
+ * Consumes up to `count` messages and republishes each to its original topic. Resolves to the number republished. With `hasStableIds`,
+ * queues detect a message that an interrupted call has already given them.
+ */
+export function putBack(
+  name: string,
+  count: number,
+  hasStableIds: boolean,
+  ports: RedrivePorts,
+): Promise<number> {
+  const { consumer, finish } = mover('put-back', count, ports, async message => {
+    const { queueId, position, publication } = message
     const topic = deliveredTopic(publication.topic, { name })
-    const reset = { topic, id: undefined, publisher: '', growth: undefined, expiresAtMs: undefined }
+    const copy = { ...republishOf(message, queueId, topic), ...(!hasStableIds && { id: undefined }) }
     // The publisher of a direct message chose this topic, so it must not lead into a tenant.
     const isStored =
       tenantOfTopic(topic) === tenantOfName(name) &&
-      (await ports.publish({ ...withoutOrigin(publication), ...reset }, sources.republish).catch(() => false))
+      (await ports.publish(copy, sources.republish).catch(() => false))
     attachment.settle({ queueId, position }, isStored ? 'done' : 'again')
     return isStored
   })

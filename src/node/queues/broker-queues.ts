@@ -442,7 +442,9 @@ export class BrokerQueues implements QueueControl {
   }
 
   putBack(name: string, count: number): Promise<number> {
-    return putBack(name, count, this.#redrivePorts)
+    // An older node's bridges would skip their loop check for a message with such an id.
+    const hasStableIds = this.linkedLacking(peerFeatures.pipeline).length === 0
+    return putBack(name, count, hasStableIds, this.#redrivePorts)
   }
 
   redrive(name: string, count: number, available: ReadonlySet<string>): Promise<RedriveResult> {
