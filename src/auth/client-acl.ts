@@ -74,10 +74,12 @@ export class ClientAcl implements PerClientAcl, RuleSource {
     const fixed = entries.map(entry =>
       JSON.stringify(entry).includes('${') ? undefined : parseRule(entry, new Map()),
     )
-    return client =>
-      new ClientAcl(
-        entries.flatMap((entry, index) => fixed[index] ?? ClientAcl.parse([entry], client).#rules),
+    return ({ clientId, username = '' }) => {
+      const values = new Map<string, string>().set('clientid', clientId).set('username', username)
+      return new ClientAcl(
+        entries.flatMap((entry, index) => fixed[index] ?? parseRule(entry, values, ['username', 'clientid'])),
       )
+    }
   }
 
   /** Reads the result of `serialize`. Returns undefined if the text is invalid. */
@@ -219,7 +221,11 @@ const ACTIONS = new Map<unknown, ClientRule['action']>([
 const UNSUPPORTED_CONDITIONS = 'clientid_re username_re ipaddr zone zone_re listener listener_re'.split(' ')
 
 /** Returns one rule for each of the entry's topics, leaving out allow rules that cannot be evaluated. */
-function parseRule(entry: unknown, values: ReadonlyMap<string, string>): AclRule[] {
+function parseRule(
+  entry: unknown,
+  values: ReadonlyMap<string, string>,
+  singleLevel = ['username'],
+): AclRule[] {
   const fields = isObject(entry) ? entry : {}
   const fault = (what: string): Error => new Error(`an ACL rule ${what}: ${JSON.stringify(entry)}`)
   const { permission } = fields
@@ -240,7 +246,7 @@ function parseRule(entry: unknown, values: ReadonlyMap<string, string>): AclRule
   if (isAllowed && UNSUPPORTED_CONDITIONS.some(name => !isAbsent(fields[name]))) return []
   return topics.flatMap(topic => {
     const isLiteral = topic.startsWith('eq ')
-    const filter = isLiteral ? topic.slice(3) : resolvePlaceholders(topic, values, isAllowed)
+    const filter = isLiteral ? topic.slice(3) : resolvePlaceholders(topic, values, isAllowed, singleLevel)
     if (filter === undefined) return []
     const filterFault = topicFilterFault(filter, Infinity)
     if (filterFault !== undefined) throw fault(`has a topic that ${filterFault}`)
@@ -263,12 +269,13 @@ export function flagOf(value: unknown): boolean | null {
 
 /**
  * Replaces each `${…}`. If a value is missing, empty or contains a wildcard, an allow rule yields undefined and a deny
- * rule gets `#` at that level. A user name with `/` also makes an allow rule yield undefined.
+ * rule gets `#` at that level. A `/` in one of the `singleLevel` placeholders also makes an allow rule yield undefined.
  */
 function resolvePlaceholders(
   topic: string,
   values: ReadonlyMap<string, string>,
   isAllowed: boolean,
+  singleLevel: readonly string[],
 ): string | undefined {
   let filter = ''
   // Splitting at a capture group puts the placeholder names at the odd indexes.
@@ -279,7 +286,11 @@ function resolvePlaceholders(
     }
     const value = values.get(part) ?? ''
     // The user a/b must not get access to a subtree of the user a.
-    if (value === '' || hasWildcard(value) || (isAllowed && part === 'username' && value.includes('/')))
+    if (
+      value === '' ||
+      hasWildcard(value) ||
+      (isAllowed && singleLevel.includes(part) && value.includes('/'))
+    )
       return isAllowed ? undefined : `${filter.slice(0, filter.lastIndexOf('/') + 1)}#`
     filter += value
   }

@@ -211,4 +211,14 @@ describe('the directory of a standalone node', () => {
     await assertRevoked(client)
     assert.match((await run('users')).stdout, /^007 +disabled +set +no +device +\$\{username\}$/m)
   })
+
+  it("does not let a client id with a slash reach into another client's topics", async () => {
+    await addUser(node, 'ann', { acl: [allow('devices/${clientid}/#')] })
+    for (const clientId of ['lamp', 'lamp/power', '+', '#'])
+      assert.equal(
+        await mayPublish(await login(node, 'ann', { clientId }), 'devices/lamp/power'),
+        clientId === 'lamp',
+        clientId,
+      )
+  })
 })

@@ -90,7 +90,8 @@ function rulesOf(rolePlace: string, role: Fields, notes: Set<string>): ClientRul
     if (!ACL_TYPES.includes(type)) throw new Error(`${place}: unknown acltype ${JSON.stringify(type)}`)
     if (!allow)
       notes.add('stricter: a denial now overrides other roles, and also filters wider subscriptions')
-    if (/%[cu]/.test(topic)) notes.add('%c and %u were converted to placeholders')
+    if (/%[cu]/.test(topic))
+      notes.add('%c and %u were converted to placeholders, which grant nothing to a name with /, + or #')
     // Receiving is allowed by default, so such a rule grants nothing that a subscribe rule does not.
     return type === 'publishClientReceive' && allow ? [] : [{ type, topic, priority, allow }]
   })

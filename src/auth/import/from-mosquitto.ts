@@ -27,6 +27,8 @@ export async function fromMosquitto(
   if (patterns.length > 0) records.addRole('the patterns of the ACL file', 'authenticated', rulesOf(patterns))
   if (patterns.some(({ permission }) => permission === 'deny'))
     records.notes.add('stricter: "pattern deny" now also overrides the topic lines of a user')
+  if (patterns.some(({ filter }) => filter.includes('%c')))
+    records.notes.add('stricter: %c grants nothing to a client id that contains /')
 
   for (const [index, untrimmed] of passwords.split('\n').entries()) {
     const line = untrimmed.trim()
