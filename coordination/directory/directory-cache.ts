@@ -14,6 +14,9 @@ import {
 /** Records as JSON text, by `<kind>/<name>`. Kinds that only a later release knows are kept too, so that a repair preserves them. */
 export type RecordTexts = Map<string, string>
 
+/** The most that a revocation adds to a record. It may exceed `totalBytes`, or a tenant could prevent it by filling the directory. */
+const REVOCATION_BYTES = 32
+
 export class DirectoryCache implements DirectoryReader {
   /** The last write that the cache includes; undefined while the directory has never been written. */
   head: DirectoryHead | undefined
@@ -67,7 +70,18 @@ export class DirectoryCache implements DirectoryReader {
       if (count > countMax) throw directoryFull(`${countMax} ${kind}`)
       counts.set(kind, count)
     }
-    if (bytes > directoryLimits.totalBytes) throw directoryFull(`${directoryLimits.totalBytes / 2 ** 20} MiB`)
+    const { totalBytes } = directoryLimits
+    const isRevocation =
+      bytes - this.bytes <= REVOCATION_BYTES && changes.every(change => this.#revokes(change))
+    if (bytes > Math.max(totalBytes, this.bytes) && !isRevocation)
+      throw directoryFull(`${totalBytes / 2 ** 20} MiB`)
+  }
+
+  #revokes({ kind, name, record }: DirectoryChange): boolean {
+    const isRevoked = (fields: object = {}): boolean =>
+      'disabled' in fields ? fields.disabled === true : 'deleting' in fields
+    const before = this.get(kind, name)
+    return before !== undefined && !isRevoked(before) && isRevoked(record)
   }
 
   watch(listener: DirectoryListener): void {

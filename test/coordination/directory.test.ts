@@ -7,7 +7,7 @@ import {
   rewriteDirectory,
 } from '../../coordination/directory/stored-directory.ts'
 import { CoordinationKeys } from '../../coordination/records/keys.ts'
-import type { DirectoryEvent } from '../../core/ports/directory.ts'
+import { directoryLimits, type DirectoryEvent, type UserRecord } from '../../core/ports/directory.ts'
 import { SeededRandom } from '../../sim/ports/seeded-random.ts'
 import { SimCoordinationService } from '../../sim/ports/sim-coordination-store.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -86,5 +86,17 @@ describe('ClusterDirectory', () => {
   it('refuses writes while a node that may have a newer cache is awaited', async () => {
     const write = add(await join({ awaited: ['b'] }), 'ann')
     await settled(assert.rejects(write, { code: 'COORDINATION_UNAVAILABLE', message: /nodes forget/ }))
+  })
+
+  it('lets users be disabled and deleted when it is full, but not grow', async () => {
+    const member = await join()
+    const put = (name: string, record: UserRecord) => member.write(() => [{ kind: 'users', name, record }])
+    const names = ['ann', 'bob', 'cay']
+    for (const name of names) await settled(add(member, name))
+    member.cache.bytes = directoryLimits.totalBytes
+    for (const name of names) await settled(put(name, { disabled: true }))
+    await settled(remove(member, 'bob'))
+    await settled(assert.rejects(put('ann', { disabled: true, superuser: true }), { reason: 'full' }))
+    await settled(assert.rejects(put('dan', { disabled: true }), { reason: 'full' }))
   })
 })
