@@ -42,6 +42,10 @@ describe('the directory of a cluster with etcd', function () {
     await Promise.all(clients.map(assertRevoked))
     for (const node of nodes) await mayPublish(await login(node, 'root', { clientId: '' }), 'later')
     assert.deepEqual(await root.drainPayloads(), ['later', 'later', 'later'])
+    assert.partialDeepStrictEqual(
+      (await api(a, 'GET', 'directory'))['members'],
+      nodes.map(() => ({ sequence: 3 })),
+    )
   })
 
   it('withholds the messages of a migrated offline session that has lost its role', async () => {

@@ -151,4 +151,28 @@ describe('grapevine users import', function () {
     await truncate(path('huge'), 1_000_000 * row('device-1').length)
     await assert.rejects(readImport({ ...SHA256, file: path('huge') }, new Set()), /100000 users.*PostgreSQL/)
   })
+
+  it('writes nothing if a later batch names an unknown tenant or exceeds its quota', async () => {
+    const node = await start(configOf('a', { auth: { directory: true, tenants: true } }))
+    await api(node, 'PUT', 'tenants/acme', { usersMax: 1000 })
+    const rows = Array.from({ length: 1000 }, (_, i) => row(`acme:${i}`)).join('')
+    const options = [
+      '--format',
+      'emqx',
+      '--hash',
+      'sha256',
+      '--salt-position',
+      'prefix',
+      '--admin',
+      node.adminUrl,
+    ]
+    for (const [last, expected] of [
+      ['00:1b:44', /line 1002: there is no tenant "00"/],
+      ['acme:extra', /line 1002: .*usersMax/],
+    ] as const) {
+      await writeFile(path('input'), HEADER + rows + row(last))
+      assert.match((await runCli(['users', 'import', path('input'), ...options])).stderr, expected)
+      assert.equal((await api(node, 'GET', 'users'))['total'], 0)
+    }
+  })
 })

@@ -4,7 +4,7 @@ import { hash } from 'node:crypto'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { chromium } from 'playwright-core'
+import { chromium, type Page } from 'playwright-core'
 import { runCli } from '../cli/run-cli.ts'
 import { readRelease } from '../compat/released.ts'
 import { releasedSoftware } from '../compat/released-software.ts'
@@ -25,6 +25,19 @@ import {
   PASSWORD,
   PERSISTENT,
 } from './support.ts'
+
+async function inBrowser({ adminUrl }: NodeProcess, use: (page: Page) => Promise<void>): Promise<void> {
+  const browser = await chromium.launch({
+    executablePath: String(execFileSync('which', ['chromium'])).trim(),
+  })
+  try {
+    const page = await browser.newPage({ viewport: { width: 390, height: 900 } })
+    await page.goto(adminUrl)
+    await use(page)
+  } finally {
+    await browser.close()
+  }
+}
 
 describe('the directory with broker processes', function () {
   this.timeout(600_000)
@@ -81,15 +94,10 @@ describe('the directory with broker processes', function () {
     await runCli(['users', 'delete', 'ann', '--admin', a.adminUrl])
     await Promise.all(anns.map(assertRevoked))
 
-    const browser = await chromium.launch({
-      executablePath: String(execFileSync('which', ['chromium'])).trim(),
-    })
-    try {
-      const page = await browser.newPage({ viewport: { width: 390, height: 900 } })
+    await inBrowser(a, async page => {
       const dialog = page.getByRole('dialog')
       const press = (name: string) => page.getByRole('button', { name, exact: true }).first().click()
       const name = '<img src=x>'
-      await page.goto(a.adminUrl)
       await page.getByRole('link', { name: 'Users' }).click()
       await press('Add a role')
       await dialog.getByLabel('Name', { exact: true }).fill('device')
@@ -114,9 +122,7 @@ describe('the directory with broker processes', function () {
       await press('Delete')
       await dialog.getByRole('button', { name: 'Delete' }).click()
       await page.getByText('No users.').waitFor()
-    } finally {
-      await browser.close()
-    }
+    })
   })
 
   it('imports 100,000 users under traffic without losing a lease, and refuses one more', async () => {
@@ -174,6 +180,16 @@ describe('the directory with broker processes', function () {
     const old = await startOld()
     assert.match(JSON.stringify(await api(a, 'PUT', 'users/new', {})), /DIRECTORY_UNSUPPORTED.*: old;/)
     assert.match(JSON.stringify(await api(a, 'GET', 'status')), /"accessDiffers":true/)
+    assert.match(
+      (await runCli(['status', '--admin', a.adminUrl])).stdout,
+      /directory: sequence 4 on all members except old \(unknown\)/,
+    )
+    await inBrowser(a, async page => {
+      await page.getByRole('link', { name: 'Clients' }).click()
+      await page.getByLabel('User', { exact: true }).fill('ann')
+      await page.getByRole('button', { name: 'Search' }).click()
+      await page.getByText('An older version of Grapevine runs on old.').waitFor()
+    })
     await api(a, 'POST', 'drain', {})
     await eventually(async () => (await api(a, 'GET', 'drain'))['state'] === 'drained')
     assert.equal((await localCounts(b)).sessions, names.length)

@@ -25,6 +25,7 @@ export interface TenantEditing extends RecordEditor<TenantQuotas> {
 export interface TenantControl {
   readonly editor: TenantEditing
   readonly census: TenantCensus
+  isEnforced(): boolean
   /** Returns undefined if the text is not a current token of an active tenant. */
   findToken(text: string): (Omit<TenantToken, 'hash'> & { readonly tenant: string }) | undefined
 }

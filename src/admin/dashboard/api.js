@@ -33,7 +33,7 @@ function askForToken(wasRefused) {
 
 /**
  * Calls the admin API, proxied to `node` if given. On 401, prompts for a token and retries. On any other failure, throws an
- * `Error`, with the node's message if there is one.
+ * `Error`, with the node's message if there is one, and the HTTP status as its `cause`.
  *
  * @template T
  * @param {string} path
@@ -65,7 +65,9 @@ export async function ask(path, { node, method = 'GET', body } = {}) {
     /** @type {unknown} */
     const answer = await response.json().catch(() => undefined)
     const fault = /** @type {{ error?: { message?: string } } | undefined} */ (answer)
-    throw new Error(fault?.error?.message ?? `The node responded with HTTP ${response.status}.`)
+    throw new Error(fault?.error?.message ?? `The node responded with HTTP ${response.status}.`, {
+      cause: response.status,
+    })
   }
   /** @type {unknown} */
   const answer = await response.json()

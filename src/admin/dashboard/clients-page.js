@@ -35,9 +35,9 @@ export function clientsPage(main) {
       ...(user.value !== '' && { user: user.value }),
       ...(address.value !== '' && { address: address.value.trim() }),
     }
-    // `showPage` would report the refusal of an invalid address as nodes that do not respond.
-    if ('address' in query) await ask(`api/v1/sessions?${new URLSearchParams(query)}`)
-    await showPage(new Map(choice.nodes.map(node => [node, query])), new Set())
+    // `showPage` would take the refusal of an invalid filter for an older version.
+    if ('address' in query || 'user' in query) await ask(`api/v1/sessions?${new URLSearchParams(query)}`)
+    await showPage(new Map(choice.nodes.map(node => [node, query])), new Set(), [])
   }
 
   /**
@@ -45,8 +45,9 @@ export function clientsPage(main) {
    *
    * @param {Map<string, Record<string, string>>} queries By node.
    * @param {Set<string>} silent Nodes and workers that have failed during this listing.
+   * @param {string[]} outdated Nodes whose version lacks a filter of the query.
    */
-  async function showPage(queries, silent) {
+  async function showPage(queries, silent, outdated) {
     const number = ++pageNumber
     const pending = new Set(queries.keys())
     /** @type {(LocalSessionView & { node: string })[]} */
@@ -55,9 +56,9 @@ export function clientsPage(main) {
     const nextQueries = new Map()
     const draw = () => {
       const isDone = pending.size === 0
-      const next = button('Next page', () => void showPage(nextQueries, silent))
+      const next = button('Next page', () => void showPage(nextQueries, silent, outdated))
       list.replaceChildren(
-        missingData({ silent: [...silent] }, 'The list is incomplete.'),
+        missingData({ silent: [...silent], outdated }, 'The list is incomplete.'),
         sessions.length > 0 ? sessionTable(sessions) : isDone ? element('p', {}, 'No sessions found.') : '',
         isDone ? '' : element('p', { class: 'faint' }, `Waiting for ${[...pending].join(', ')}…`),
         isDone && nextQueries.size > 0 ? element('p', {}, next) : '',
@@ -65,7 +66,12 @@ export function clientsPage(main) {
     }
     await Promise.all(
       Array.from(queries, async ([node, query]) => {
-        const page = await fetchPage(node, query).catch(() => ({ sessions: [], next: null, silent: [node] }))
+        const page = await fetchPage(node, query).catch((/** @type {unknown} */ error) => {
+          const isOutdated =
+            error instanceof Error && error.cause === 400 && ('address' in query || 'user' in query)
+          if (isOutdated) outdated.push(node)
+          return { sessions: [], next: null, silent: isOutdated ? [] : [node] }
+        })
         sessions.push(...page.sessions.map(session => ({ ...session, node })))
         for (const name of page.silent ?? []) silent.add(name)
         if (page.next !== null) nextQueries.set(node, { next: page.next })

@@ -10,6 +10,7 @@ import {
   batchSchema,
   batchWrittenSchema,
   confirmationSchema,
+  directorySchema,
   exportSchema,
   nameSchema,
   pageQuerySchema,
@@ -18,6 +19,7 @@ import {
   userInputSchema,
   userSchema,
   type Confirmation,
+  type DirectoryView,
   type PageQuery,
 } from './directory-schemas.ts'
 import { addRecordRoutes, pageOf, writeOptions, type DirectoryApi } from './record-routes.ts'
@@ -43,12 +45,18 @@ export function addDirectoryRoutes(
   control: UserControl,
   ask: AskMember,
 ): void {
-  const notify = async (body: Notice): Promise<Confirmation> => {
+  const broadcast = (body: Notice): Promise<DirectoryView['members']> => {
     const late = delay(CONFIRM_TIMEOUT_MS, undefined, { ref: false })
-    const members = control.memberIds()
     const request = { method: 'POST', url: NOTICE_URL, body, caller: MEMBER }
-    const responses = await Promise.all(members.map(member => Promise.race([ask(member, request), late])))
-    const pending = members.filter((_, index) => responses[index]?.status !== 200)
+    return Promise.all(
+      control.memberIds().map(async member => {
+        const response = await Promise.race([ask(member, request), late])
+        return { nodeId: member, sequence: response?.status === 200 ? Number(response.body) : null }
+      }),
+    )
+  }
+  const notify = async (body: Notice): Promise<Confirmation> => {
+    const pending = (await broadcast(body)).flatMap(member => (member.sequence === null ? member.nodeId : []))
     return { nodeId: nodeId(), enabled: control.isEnabled, pending }
   }
   // The sender has audited the request that caused the notice.
@@ -59,8 +67,16 @@ export function addDirectoryRoutes(
       if (caller?.isWorker !== true) return sendError(reply, 'FORBIDDEN', 'only members may use this route')
       if (body.head !== undefined) await control.directory.receive(body.head)
       if (body.refresh !== undefined) await control.refresh?.(body.refresh)
-      return {}
+      return control.directory.cache.sequence
     },
+  )
+  app.get(
+    '/api/v1/directory',
+    routeSpec('Show the state of the directory on each member', { 200: directorySchema }),
+    async () => ({
+      tenants: control.tenants.isEnforced(),
+      members: control.isEnabled || control.directory.cache.sequence > 0 ? await broadcast({}) : [],
+    }),
   )
 
   const api: DirectoryApi = { control, nodeId, confirm: head => notify({ head }) }

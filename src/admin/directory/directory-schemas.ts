@@ -44,6 +44,15 @@ export const confirmationSchema = z.object({
   pending: z.array(z.string()).describe('Members that did not confirm the change within two seconds.'),
 })
 
+export const directorySchema = z.object({
+  tenants: z.boolean().describe('Whether this node enforces tenants.'),
+  members: z
+    .array(z.object({ nodeId: z.string(), sequence: z.number().nullable() }))
+    .describe(
+      'The number of the latest change that each member has applied; null if it did not respond. Empty if the directory is unused.',
+    ),
+})
+
 export const writtenSchema = confirmationSchema
   .extend({
     name,
@@ -74,6 +83,7 @@ export const batchWrittenSchema = confirmationSchema.extend({ written: z.number(
 export const exportSchema = pageSchema.extend({ users: hashedUsers })
 
 export type PageQuery = z.output<typeof pageQuerySchema>
+export type DirectoryView = z.output<typeof directorySchema>
 export type PageView = z.output<typeof pageSchema>
 export type Confirmation = z.output<typeof confirmationSchema>
 export type WrittenView = z.output<typeof writtenSchema>

@@ -35,9 +35,13 @@ export class ImportedRecords {
     this.roles.set(this.#accept('roles', place, name, roleRecordFault({ acl })), { acl } as RoleRecord)
   }
 
+  placeOf(kind: 'users' | 'roles', name: string): string | undefined {
+    return this.#places.get(`${kind}/${name}`)
+  }
+
   #accept(kind: 'users' | 'roles', place: string, name: unknown, recordFault: string | undefined): string {
     if (typeof name !== 'string') throw new Error(`${place}: the name is missing, or is not a string`)
-    const earlier = this.#places.get(`${kind}/${name}`)
+    const earlier = this.placeOf(kind, name)
     const fault =
       nameFault(name) ?? recordFault ?? (earlier && `${JSON.stringify(name)} is also in ${earlier}`)
     if (fault !== undefined) throw new Error(`${place}: ${fault}`)

@@ -1,38 +1,40 @@
-import {
-  DirectoryRefusal,
-  type DirectoryChange,
-  type DirectoryReader,
-  type UserRecord,
-} from '../../../core/ports/directory.ts'
+import { DirectoryRefusal, type DirectoryChange, type UserRecord } from '../../../core/ports/directory.ts'
 import { localName, namesIn, tenantOfName } from '../../../core/tenant-names.ts'
-import type { DirectoryTenants } from './directory-tenants.ts'
+import type { TenantQuotas } from '../../../core/ports/tenants.ts'
+
+interface ExistingUsers {
+  has(name: string): boolean
+  names(): readonly string[]
+}
 
 /** Throws a `DirectoryRefusal` unless each written user and role belongs to an active tenant or to the root, and stays within it. */
 export function assertWithinTenants(
-  directory: DirectoryReader,
-  tenants: DirectoryTenants,
-  changes: readonly DirectoryChange[],
+  users: ExistingUsers,
+  tenants: ReadonlyMap<string, TenantQuotas>,
+  changes: readonly (DirectoryChange & { readonly place?: string | undefined })[],
 ): void {
-  if (!tenants.isEnforced) return
   const userCounts = new Map<string, number>()
-  for (const { kind, name, record } of changes) {
+  for (const { kind, name, record, place } of changes) {
     if (kind === 'tenants' || record === undefined) continue
     const tenant = tenantOfName(name)
     const refusal = (reason: DirectoryRefusal['reason'], fault: string): DirectoryRefusal =>
-      new DirectoryRefusal(reason, `${kind.slice(0, -1)} ${JSON.stringify(name)}: ${fault}`)
+      new DirectoryRefusal(
+        reason,
+        `${kind.slice(0, -1)} ${JSON.stringify(name)}${place === undefined ? '' : ` in ${place}`}: ${fault}`,
+      )
     const foreign = (record as UserRecord).roles?.find(role => tenantOfName(role) !== tenant)
     if (foreign !== undefined)
       throw refusal('invalid', `the role ${JSON.stringify(foreign)} belongs to another namespace`)
     if (tenant === undefined) continue
-    const quotas = tenants.active.get(tenant)
+    const quotas = tenants.get(tenant)
     if (quotas === undefined)
       throw refusal(
         'invalid',
         `there is no tenant ${JSON.stringify(tenant)}; create it with grapevine tenants set`,
       )
     if (localName(tenant, name) === '') throw refusal('invalid', 'the name after the colon is empty')
-    if (kind !== 'users' || quotas.usersMax === undefined || directory.get(kind, name) !== undefined) continue
-    const count = (userCounts.get(tenant) ?? namesIn(tenant, directory.names(kind)).length) + 1
+    if (kind !== 'users' || !quotas.usersMax || users.has(name)) continue
+    const count = (userCounts.get(tenant) ?? namesIn(tenant, users.names()).length) + 1
     if (count > quotas.usersMax)
       throw refusal('full', `the tenant may have at most ${quotas.usersMax} users (usersMax)`)
     userCounts.set(tenant, count)

@@ -10,8 +10,10 @@ import {
   type RoleRecord,
 } from '../../../core/ports/directory.ts'
 import type { NamedUser } from '../../../core/ports/operator/users.ts'
-import type { Confirmation, RoleView } from '../../admin/directory/directory-schemas.ts'
+import type { Confirmation, DirectoryView, RoleView } from '../../admin/directory/directory-schemas.ts'
 import type { ImportedRecords } from '../../auth/import/imported-records.ts'
+import type { TenantView } from '../../admin/tenants/tenant-routes.ts'
+import { assertWithinTenants } from '../../auth/tenants/tenant-constraints.ts'
 import type { AdminClient, AdminRequest } from '../admin/admin-client.ts'
 import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { TEXT } from '../common-options.ts'
@@ -65,14 +67,16 @@ export async function importUsers(argv: ImportArguments): Promise<void> {
   const { file, overwrite, 'dry-run': dryRun } = argv
   const client = adminClient(argv)
   const existing = await fetchContents(client)
+  const tenants = await fetchTenants(client)
   let records: ImportedRecords
   let writes: Contents
   try {
     records = await readImport(argv, new Set(existing.roles.map(({ name }) => name)))
     writes = planWrites(records, existing, overwrite)
     assertFits(existing, writes)
+    if (tenants !== undefined) assertNamespaces(existing, writes, tenants, records)
   } catch (error) {
-    const code = error instanceof DirectoryRefusal ? 'DIRECTORY_FULL: ' : ''
+    const code = error instanceof DirectoryRefusal && error.reason === 'full' ? 'DIRECTORY_FULL: ' : ''
     throw new UsageError(`${code}nothing was imported from ${file}: ${errorMessage(error)}`)
   }
   const confirmation = dryRun ? undefined : await write(client, writes, overwrite)
@@ -103,6 +107,14 @@ async function fetchContents(client: AdminClient): Promise<Contents> {
   return { users, roles: roles.map(({ name, acl }) => ({ name, acl })) }
 }
 
+/** Returns the active tenants, or undefined if the node does not enforce tenants. */
+async function fetchTenants(client: AdminClient): Promise<Map<string, TenantView> | undefined> {
+  if (!(await client.ask<DirectoryView>({ path: '/api/v1/directory', mark: 'members' })).tenants)
+    return undefined
+  const tenants = await fetchRecords<TenantView>(client, 'tenants')
+  return new Map(tenants.filter(({ deleting }) => !deleting).map(tenant => [tenant.name, tenant]))
+}
+
 function planWrites(records: ImportedRecords, existing: Contents, overwrite: boolean): Contents {
   const skipped = new Set(overwrite ? [] : existing.users.map(({ name }) => name))
   const users = Array.from(records.users, ([name, user]) => ({ name, ...user }))
@@ -127,6 +139,20 @@ function assertFits(existing: Contents, writes: Contents): void {
     for (const record of merged.values()) bytes += jsonBytes(record) + RECORD_OVERHEAD_BYTES
   }
   if (bytes > totalBytes) throw directoryFull(`${totalBytes / 2 ** 20} MiB`)
+}
+
+function assertNamespaces(
+  existing: Contents,
+  writes: Contents,
+  tenants: Map<string, TenantView>,
+  records: ImportedRecords,
+): void {
+  const names = existing.users.map(({ name }) => name)
+  const known = new Set(names)
+  const changes = (['roles', 'users'] as const).flatMap(kind =>
+    writes[kind].map(({ name, ...record }) => ({ kind, name, record, place: records.placeOf(kind, name) })),
+  )
+  assertWithinTenants({ has: name => known.has(name), names: () => names }, tenants, changes)
 }
 
 /** Resolves with the confirmation of the last write, which covers the earlier ones. */

@@ -1,4 +1,4 @@
-import type { RoleView, UserView } from '../../admin/directory/directory-schemas.ts'
+import type { DirectoryView, RoleView, UserView } from '../../admin/directory/directory-schemas.ts'
 import { indentedTable, printableName, table } from './table.ts'
 
 const USER_COLUMNS = ['USER', 'STATE', 'PASSWORD', 'SUPERUSER', 'ROLES', 'CLIENT IDS']
@@ -44,4 +44,13 @@ function aclLines(acl: RoleView['acl']): string[] {
       Object.keys(conditions).length === 0 ? '' : JSON.stringify(conditions),
     ]),
   )
+}
+
+/** Shows the latest change to the directory, and the members that have not applied it. */
+export function renderSequences({ members }: DirectoryView): string {
+  const latest = Math.max(...members.map(({ sequence }) => sequence ?? 0))
+  const others = members
+    .filter(({ sequence }) => sequence !== latest)
+    .map(({ nodeId, sequence }) => `${nodeId} (${sequence ?? 'unknown'})`)
+  return `directory: sequence ${latest} on all members${others.length === 0 ? '' : ` except ${others.join(', ')}`}`
 }

@@ -47,6 +47,7 @@ export async function openDirectory(
     tenants: {
       editor: new TenantEditor(directory, tenants),
       census,
+      isEnforced: () => tenants.isEnforced,
       findToken: text => tenants.findToken(text),
     },
     refresh: rows && (name => rows.refresh(name)),

@@ -30,7 +30,13 @@ export class UserStores {
     const { directory, postgres } = config.auth
     const listeners = new UserListeners()
     this.tenants = new DirectoryTenants(this.cache, config.auth.tenants)
-    this.cache.constraint = changes => assertWithinTenants(this.cache, this.tenants, changes)
+    const users = {
+      has: (name: string) => this.cache.get('users', name) !== undefined,
+      names: () => this.cache.names('users'),
+    }
+    this.cache.constraint = changes => {
+      if (this.tenants.isEnforced) assertWithinTenants(users, this.tenants.active, changes)
+    }
     this.verifier = new PasswordVerifier(ports.random)
     if (postgres.url !== undefined) {
       const openLookup = () => openUserLookup(config)

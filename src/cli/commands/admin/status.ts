@@ -1,5 +1,6 @@
 import type { CommandModule } from 'yargs'
 import type { ConnectorsView } from '../../../admin/routes/connector-views.ts'
+import type { DirectoryView } from '../../../admin/directory/directory-schemas.ts'
 import type { NodeStatusView } from '../../../admin/routes/status-schemas.ts'
 import { errorMessage } from '../../../../core/errors.ts'
 import type { ManagedEtcdStatus } from '../../../../core/ports/managed-etcd.ts'
@@ -7,6 +8,7 @@ import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts
 import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
 import { fetchStatus } from '../../admin/admin-requests.ts'
 import { connectorWarning } from '../../views/connectors-view.ts'
+import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../print-result.ts'
@@ -17,15 +19,24 @@ export const statusCommand: CommandModule<object, AdminArguments> = {
   builder: yargs => addAdminOptions(yargs),
   handler: async argv => {
     const client = adminClient(argv)
-    const [status, warnings, etcd] = await Promise.all([
+    const [status, warnings, etcd, directory] = await Promise.all([
       fetchStatus(client),
       fetchConnectorWarnings(client),
       fetchEtcd(client),
+      fetchDirectory(client),
     ])
     printResult(
       argv,
-      { ...status, checks: [...status.checks, ...warnings], ...(etcd && { etcd }) },
-      (result, nowMs) => renderStatus(result, nowMs) + (etcd === undefined ? '' : `\n\n${renderEtcd(etcd)}`),
+      {
+        ...status,
+        checks: [...status.checks, ...warnings],
+        ...(etcd && { etcd }),
+        ...(directory && { directory }),
+      },
+      (result, nowMs) =>
+        [renderStatus(result, nowMs), directory && renderSequences(directory), etcd && renderEtcd(etcd)]
+          .filter(Boolean)
+          .join('\n\n'),
     )
   },
 }
@@ -47,6 +58,14 @@ async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusVi
       ? []
       : [warning('connectors', `their state is unknown: ${errorMessage(error)}`)]
   }
+}
+
+/** Returns undefined unless the cluster uses the directory. Never rejects. */
+async function fetchDirectory(client: AdminClient): Promise<DirectoryView | undefined> {
+  const view = await client
+    .ask<DirectoryView>({ path: '/api/v1/directory', mark: 'members' })
+    .catch(() => undefined)
+  return view?.members.length ? view : undefined
 }
 
 /** Returns undefined unless etcd is managed. Never rejects. */
