@@ -82,7 +82,8 @@ export class EtcdProcess {
     const child = spawn('/bin/sh', ['-c', GUARD, 'etcd-guard', ...command], {
       detached: true,
       stdio: ['pipe', 'ignore', 'pipe'],
-      env: etcdEnvironment(),
+      // Before 3.6, etcd keeps ten times as many Raft entries in memory. Unlike a flag, a variable is ignored once etcd drops it.
+      env: { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' },
     })
     this.#child = child
     this.exited = new Promise(resolve => {

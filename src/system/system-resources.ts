@@ -5,14 +5,17 @@ import type { Resources } from '../../core/ports/capacity.ts'
 /** Measures this process's heap and the file system that holds a directory. */
 export class SystemResources implements Resources {
   readonly #directory: string
+  readonly #heapShare: number
 
-  constructor(directory: string) {
+  /** `heapShare` scales the reported heap limit. */
+  constructor(directory: string, heapShare = 1) {
+    this.#heapShare = heapShare
     this.#directory = directory
   }
 
   heap(): { readonly usedBytes: number; readonly limitBytes: number } {
     const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics()
-    return { usedBytes, limitBytes }
+    return { usedBytes, limitBytes: limitBytes * this.#heapShare }
   }
 
   collectGarbage(): void {

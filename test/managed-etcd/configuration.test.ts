@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { votersOf } from '../../src/config/etcd-voters.ts'
+import { heapShare } from '../../src/config/heap-share.ts'
 import { parseConfig } from '../../src/config/parse-config.ts'
 
 const files = { caFile: 'ca.pem', certFile: 'node.pem', keyFile: 'node.key' }
@@ -22,6 +23,20 @@ describe('coordination.etcd.managed', () => {
       votersOf(etcd).map(({ peerPort }) => peerPort),
       [5000, 4001, 5000],
     )
+  })
+
+  it('leaves memory to etcd on a voter and its workers, unless the operator has set the heap limit', () => {
+    const heapGib = (id: string, memoryGib: number, nodeOptions = '', etcd = {}): number => {
+      const coordination = { store: 'etcd', etcd: { ...files, ...etcd, managed: { voters } } } as const
+      const config = parseConfig({ coordination })
+      const share = heapShare({ ...config, node: { ...config.node, id } }, memoryGib * 2 ** 30, nodeOptions)
+      return Math.round(memoryGib * 0.75 * share)
+    }
+    assert.equal(heapGib('a', 4), 2)
+    assert.equal(heapGib('a.w1', 64), 46)
+    assert.equal(heapGib('a', 64, '', { quotaBytes: 8 * 2 ** 30 }), 40)
+    assert.equal(heapGib('d', 4), 3)
+    assert.equal(heapGib('a', 4, '--max-old-space-size=3072'), 3)
   })
 
   it('requires mTLS unless every voter is on loopback', () => {

@@ -6,6 +6,7 @@ import { PacedStore } from '../../storage/paced-store.ts'
 import { ReplicatedStore } from '../../storage/replication/replicated-store.ts'
 import { storeJournals, type StoreJournals } from '../../storage/store-journals.ts'
 import { bootId, machineRun } from '../../system/boot-id.ts'
+import { heapShare } from '../../config/heap-share.ts'
 import { SystemResources } from '../../system/system-resources.ts'
 import { claimDataDir, saveOpenBootId, wasLeftOpen } from '../data-dir.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
@@ -27,7 +28,7 @@ export async function openStorage({ config, ports, closers }: Startup): Promise<
   const { id: node, cluster, dataDir } = config.node
   await claimDataDir(dataDir, { cluster, node, coordination: config.coordination.store })
   const room = new ResourceMonitor(
-    { resources: new SystemResources(dataDir), clock, logger },
+    { resources: new SystemResources(dataDir, heapShare(config)), clock, logger },
     config.storage.freeBytesMin,
   )
   await room.start()

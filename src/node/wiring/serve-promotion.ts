@@ -12,6 +12,7 @@ import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
+import { heapShare } from '../../config/heap-share.ts'
 import { SystemResources } from '../../system/system-resources.ts'
 import { LoadShedder } from '../load-shedder.ts'
 import { ResourceMonitor } from '../resource-monitor.ts'
@@ -60,7 +61,7 @@ async function run(
 ): Promise<Incarnation> {
   const clock = new SystemClock()
   const ports = { clock, random: new SystemRandom(), logger }
-  const resources = new SystemResources(config.node.dataDir)
+  const resources = new SystemResources(config.node.dataDir, heapShare(config))
   const room = new ResourceMonitor({ resources, clock, logger }, config.storage.freeBytesMin)
   await room.start()
   closers.add(() => room.stop())
