@@ -22,6 +22,8 @@ const grpcOptions = {
   'grpc.keepalive_timeout_ms': 3000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.min_reconnect_backoff_ms': 100,
+  // A restarted container can have a new address. By default, its name is resolved at most every 30 s.
+  'grpc.dns_min_time_between_resolutions_ms': 2000,
   'grpc.max_reconnect_backoff_ms': 2000,
   'grpc.max_receive_message_length': 64 * 1024 * 1024,
   'grpc.enable_http_proxy': 0,

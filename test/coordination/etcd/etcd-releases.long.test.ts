@@ -16,6 +16,7 @@ const managed = [
   'membership.long',
   'brokers.long',
   'machine-loss.long',
+  'containers.long',
   'cluster-backup.long',
 ].map(name => `../../managed-etcd/${name}.test.ts`)
 
