@@ -26,6 +26,8 @@ export interface MemberContext {
 
 const RESTART_DELAY_FIRST_MS = 500
 const RESTART_DELAY_MAX_MS = 30_000
+/** After `init --force`, the time in which a cluster that another voter founded at the same moment becomes visible. */
+const RIVAL_WAIT_MS = 6000
 
 /**
  * This voter's etcd member. Each call of `reconcile` takes one step towards a running, voting member, and a crash between any two steps
@@ -39,6 +41,8 @@ export class LocalMember {
   readonly #backoff: Backoff
   #process: EtcdProcess | undefined
   #nextStartMs = -Infinity
+  /** Since when every survey has preferred this member's cluster. */
+  #preferredSinceMs = Infinity
   #isClosed = false
 
   constructor(context: MemberContext) {
@@ -53,6 +57,8 @@ export class LocalMember {
   /** Rejects with the reason why the step is not possible at present. */
   async reconcile(survey: Survey): Promise<void> {
     const { directory, self, clock } = this.#context
+    const isPreferred = survey.healthy.some(({ url }) => url === self.clientUrl)
+    this.#preferredSinceMs = isPreferred ? Math.min(this.#preferredSinceMs, clock.now()) : Infinity
     const request = await directory.readRequest()
     if (request !== undefined) return this.#carryOut(request, survey)
     const identity = await directory.readIdentity()
@@ -133,7 +139,7 @@ export class LocalMember {
 
   /** Promotes the running member if it is a learner, and opens a new cluster to the brokers once enough voters have joined. */
   async #completeJoin(identity: MemberIdentity, survey: Survey): Promise<void> {
-    const { admin, directory, self, logger } = this.#context
+    const { admin, directory, self, clock, logger } = this.#context
     const { reports, voters } = survey
     const own = reports.find(({ url }) => url === self.clientUrl)
     if (own === undefined) {
@@ -152,7 +158,8 @@ export class LocalMember {
     if (identity.memberId !== own.memberId)
       await directory.saveIdentity({ ...identity, clusterId: own.clusterId, memberId: own.memberId })
     const hasMajority = votingMembers(own).length >= majorityOf(voters.length)
-    if (!own.isFormed && (hasMajority || identity.isForced === true)) await admin.markFormed(own.url)
+    const mayRunAlone = identity.isForced === true && clock.now() - this.#preferredSinceMs >= RIVAL_WAIT_MS
+    if (!own.isFormed && (hasMajority || mayRunAlone)) await admin.markFormed(own.url)
   }
 
   #start(bootstrap: Bootstrap): void {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import type { ManagedEtcdStatus } from '../../core/ports/managed-etcd.ts'
+import type { QueuesHereView } from '../../src/admin/routes/queue-schemas.ts'
 import { runCli } from '../cli/run-cli.ts'
 import {
   adminRequest,
@@ -75,6 +76,18 @@ describe('brokers with a managed etcd', function () {
     await startCluster()
     const survivor = await cluster.ready('a')
     await writeSample(survivor, 'sample')
+    await adminRequest(survivor, 'PUT', 'queues/spread', { filters: ['spread/#'], partitions: 12 })
+    await publish(
+      survivor,
+      Array.from({ length: 60 }, (_, index) => [`spread/${index}`, `old-${index}`]),
+    )
+    // The other partitions are lost with their disks.
+    const { queues } = (await adminRequest(survivor, 'GET', 'queues/here')) as QueuesHereView
+    const kept = queues.reduce(
+      (sum, { name, messages }) => sum + (name.startsWith('spread') ? messages : 0),
+      0,
+    )
+    assert(kept > 0)
     await cluster.destroy('b', 'c')
     const pids = ['b', 'c'].map(id => cluster.etcdPid(id))
     await assert.rejects(cluster.request('b', 'init'), /a cluster may exist|already running/)
@@ -96,8 +109,15 @@ describe('brokers with a managed etcd', function () {
     for (let index = 0; index < SAMPLE_SESSIONS; index++)
       await assertSession(replaced, `sample-${index}`, [`for sample-${index}`])
     await eventually(async () => assert.equal((await tryResume(replaced, 'sample-banned')).reasonCode, 0x8a))
-    // The queue's partitions may have been on the lost disks, so only new messages are certain.
     const { client } = await resume(replaced, 'consumer')
+    await client.subscribe('$queue/spread', { qos: 1 })
+    const received = new Set<string>()
+    while (received.size < kept) {
+      const { payload, messageId = 0 } = await client.take('publish')
+      assert.match(String(payload), /^old-/)
+      received.add(String(payload))
+      client.send({ cmd: 'puback', messageId })
+    }
     await client.subscribe('$queue/sample', { qos: 1 })
     await eventually(async () => {
       await publish(replaced, [['jobs/sample/new', 'new']])

@@ -2,7 +2,13 @@
 import assert from 'node:assert/strict'
 import { FleetClient } from '../../bench/fleet/fleet-client.ts'
 import { runCli } from '../cli/run-cli.ts'
-import { assertSample, resume, writeSample, type NodeAddress } from '../data-tools/sample-data.ts'
+import {
+  adminRequest,
+  assertSample,
+  resume,
+  writeSample,
+  type NodeAddress,
+} from '../data-tools/sample-data.ts'
 import { eachWithCluster, eventually, VOTERS, type ManagedCluster } from './managed-cluster.ts'
 
 const SESSIONS = Number(process.env['BACKUP_SESSIONS'] ?? 1500)
@@ -112,6 +118,32 @@ describe('a managed cluster that is backed up, destroyed and restored', function
     const restored = await cluster.ready('b')
     for (const clientId of clientIds) assert((await resume(restored, clientId)).sessionPresent, clientId)
     await assertSample(restored, 'sample')
+  })
+
+  it('has the data and settings of nodes with workers, one of which is started too early', async () => {
+    cluster.workers = 2
+    const node = await startCluster()
+    for (const id of VOTERS) await writeSample(await cluster.ready(id), `of-${id}`)
+    await adminRequest(node, 'POST', 'mode', { mode: 'etcd' })
+    await eventually(() => backUp(node))
+    await cluster.destroy(...VOTERS)
+    await cluster.form()
+
+    const restore = (id: string, ...args: string[]) =>
+      cluster.cli(id, 'restore', cluster.path('backup'), ...args)
+    assert.match(await restore('b'), /still to restore: a, c/)
+    await cluster.stop('b')
+    await cluster.launch('b')
+    await cluster.logged('b', /restore\.incomplete/)
+    assert.equal(await cluster.stop('b'), 0)
+    await cluster.launch('b')
+    await assert.rejects(restore('a', '--skip', 'd'), /pending nodes: a, c/)
+    for (const id of ['c', 'a']) await restore(id)
+    for (const id of ['c', 'a']) await cluster.stop(id)
+    await cluster.start('a', 'c')
+    const restored = await cluster.ready('b')
+    for (const id of VOTERS) await assertSample(restored, `of-${id}`)
+    assert.partialDeepStrictEqual(await adminRequest(restored, 'GET', 'mode'), { mode: 'etcd' })
   })
 
   it('is defragmented after session churn near its quota, without losing a lease', async () => {

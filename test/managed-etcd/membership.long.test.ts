@@ -60,6 +60,37 @@ describe('the members of a managed etcd', function () {
     await cluster.healthy()
   })
 
+  it('use only one cluster after init --force on two voters at once', async () => {
+    const founders = ['a', 'b']
+    for (const id of founders) await cluster.request(id, 'init --force')
+    await Promise.all(founders.map(id => cluster.supervise(id)))
+    await eventually(() =>
+      assert.equal(
+        founders.filter(id => /belongs to a different cluster|request-ignored/.test(cluster.log(id))).length,
+        1,
+      ),
+    )
+    assert.doesNotMatch((await cluster.status()).warnings.join(), /runs a different etcd cluster/)
+  })
+
+  it('name the remedy for a disk that was rolled back', async () => {
+    await cluster.form()
+    await cluster.stop('c')
+    await cp(cluster.path('c'), cluster.path('snapshot'), { recursive: true })
+    await cluster.supervise('c')
+    await cluster.healthy()
+    await cluster.destroy('c')
+    await rename(cluster.path('snapshot'), cluster.path('c'))
+    await cluster.supervise('c')
+    // Only a leader that saw the lost writes notices the rollback. After an election, the member just catches up.
+    await eventually(async () => {
+      if (/etcd join --force.*etcd.member-exited/.test(cluster.log('c')))
+        await cluster.request('c', 'join --force')
+      else assert.deepEqual((await cluster.status()).warnings, [])
+    })
+    await cluster.healthy()
+  })
+
   it('do not revive the old cluster when its majority returns after init --force', async () => {
     await cluster.form()
     await assert.rejects(cluster.request('a', 'init --force'), /already running/)

@@ -56,7 +56,13 @@ const initCommand: Subcommand<{ force: boolean }> = {
       describe:
         'replace an etcd whose quorum is permanently lost with an empty one; the lost voters must be wiped or off for good',
     }),
-  handler: argv => submit(argv, argv.force ? 'init --force' : 'init', 'creates the etcd cluster'),
+  handler: async argv => {
+    await submit(argv, argv.force ? 'init --force' : 'init', 'creates the etcd cluster')
+    if (argv.force)
+      console.log(
+        'warning: the lost nodes will not fail over; their sessions and queue partitions return only from a backup',
+      )
+  },
 }
 
 const joinCommand: Subcommand<{ force: boolean }> = {
