@@ -92,6 +92,30 @@ describe('rules in a cluster', function () {
     await request(1, 'DELETE', 'connectors/in')
   })
 
+  it('do not return a rewritten or copied import over its bridge', async () => {
+    const far = await RealMesh.start({ nodeIds: ['far'], store: 'shared' })
+    try {
+      const next = await subscribe('alerts/#')
+      const remote = await far.connect(0, 'remote')
+      await remote.publishAsync('old/7/temp', HOT, { qos: 1, retain: true })
+      await remote.subscribeAsync(['telemetry/#', 'alerts/#'], { qos: 1 })
+      const firstExport = new Promise(resolve => remote.once('message', resolve))
+      const topics = [
+        { filter: 'old/#', direction: 'in' },
+        ...['telemetry/#', 'alerts/#'].map(filter => ({ filter, direction: 'out' })),
+      ]
+      const definition = { type: 'mqtt', urls: [`mqtt://${far.node(0).mqttAddress}`], topics }
+      await request(1, 'PUT', 'connectors/far', { definition })
+      assert.equal((await next(1))[0]?.topic, 'alerts/7')
+      await mesh.node(1).publish({ topic: 'telemetry/own', payload: '{"celsius":1}', qos: 1, retain: true })
+      assert.equal(await firstExport, 'telemetry/own')
+    } finally {
+      await request(1, 'DELETE', 'connectors/far')
+      await request(1, 'DELETE', 'retained?filter=telemetry/%23')
+      await far.close()
+    }
+  })
+
   it('report a rejection to each source that can be told, and keep clients connected', async () => {
     const next = await subscribe('telemetry/#')
     const [modern, legacy] = [
