@@ -10,6 +10,7 @@ export class LogLevel {
   untilMs: number | undefined
   /** False if `log.level` hides the audit log. `set` has no effect on it, so that an admin request cannot switch off its own record. */
   isAudited = false
+  readonly #listeners = new Set<(level: LogLevelName) => void>()
   #permanent: LogLevelName
   #timer: NodeJS.Timeout | undefined
 
@@ -31,6 +32,14 @@ export class LogLevel {
     this.untilMs = seconds === undefined ? undefined : Date.now() + seconds * 1000
     if (seconds === undefined) this.#permanent = level
     else this.#timer = setTimeout(() => this.set(this.#permanent), seconds * 1000).unref()
+    for (const listener of this.#listeners) listener(level)
+  }
+
+  /** Calls `listener` now and after each change. Returns a function that removes it. */
+  watch(listener: (level: LogLevelName) => void): () => void {
+    listener(this.current)
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
   }
 
   includes(level: LogLevelName): boolean {

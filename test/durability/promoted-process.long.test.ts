@@ -131,4 +131,13 @@ describe('The process of a promoted replica', function () {
     }
     await assertFailoverCompletes()
   })
+
+  it('follows the log level of its host', async () => {
+    const host = await holdFailoverOpen()
+    const headers = { 'content-type': 'application/json' }
+    await fetch(`${host.adminUrl}/api/v1/log-level`, { method: 'POST', headers, body: '{"level":"debug"}' })
+    // The replica closes its links at the end of the failover, which it logs at this level.
+    await boot('c', LEASE)
+    await until(() => /"level":"debug".*"standsInFor":"a"/.test(host.output))
+  })
 })

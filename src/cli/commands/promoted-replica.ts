@@ -1,6 +1,7 @@
 import type { CommandModule } from 'yargs'
 import type { PromoteMessage, ToPromotionProcess } from '../../node/wiring/promotion-processes.ts'
-import { createLogger } from '../../observability/logger.ts'
+import { LogLevel } from '../../observability/log-level.ts'
+import { createLogger, logLevelOf } from '../../observability/logger.ts'
 import { untilStopped } from '../process-handlers.ts'
 
 /** Internal command: runs one promoted replica as a child process of its replica host. */
@@ -13,8 +14,10 @@ export const promotedReplicaCommand: CommandModule = {
     process.on('disconnect', () => process.exit(1))
     const ordered = Promise.withResolvers<PromoteMessage>()
     const stopped = Promise.withResolvers<void>()
+    const hostLevel = new LogLevel('info')
     process.on('message', (message: ToPromotionProcess) => {
       if (message.type === 'promote') ordered.resolve(message)
+      else if (message.type === 'log-level') hostLevel.set(message.level)
       else stopped.resolve()
     })
     const { servePromotion } = await import('../../node/wiring/serve-promotion.ts')
@@ -22,6 +25,7 @@ export const promotedReplicaCommand: CommandModule = {
     tuneProcess()
     const order = await ordered.promise
     const logger = createLogger(order.config.log).child({ node: order.config.node.id })
+    hostLevel.watch(level => logLevelOf(logger)?.set(level))
     // A promoted replica has nothing to reload on SIGHUP.
     const signalled = untilStopped(logger, () => undefined)
     await servePromotion(order, logger, {

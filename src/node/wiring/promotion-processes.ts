@@ -6,6 +6,8 @@ import type { Incarnation } from '../../../core/ids.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import type { HostedReplica } from '../../../core/ports/replication/store-replication.ts'
+import type { LogLevelName } from '../../observability/log-level.ts'
+import { logLevelOf } from '../../observability/logger.ts'
 import { onChildExit } from '../../system/child-exit.ts'
 import { remainingHeapFlags } from '../../system/heap-flags.ts'
 import type { HostSettings, Promotion } from './promoted-broker.ts'
@@ -18,7 +20,8 @@ export interface PromoteMessage extends HostSettings {
 }
 
 /** IPC messages to the child. A child whose channel closes exits at once. */
-export type ToPromotionProcess = PromoteMessage | { readonly type: 'stop' }
+export type ToPromotionProcess =
+  PromoteMessage | { readonly type: 'stop' } | { readonly type: 'log-level'; readonly level: LogLevelName }
 
 /** IPC messages from the child, which exits after `drained` or `failed`. */
 export type FromPromotionProcess =
@@ -64,6 +67,8 @@ export class PromotionProcesses {
     const clock = this.#clock
     const child = this.#spare?.isRunning === true ? this.#spare : new PromotionProcess(this.#command, clock)
     this.#spare = undefined
+    const unwatch = logLevelOf(this.#logger)?.watch(level => child.send({ type: 'log-level', level }))
+    void child.ended.then(unwatch, unwatch)
     child.send({ type: 'promote', ...this.#host, replica, clockOriginMs: clock.wallNow() - clock.now() })
     this.#logger.info('the promoted replica runs in a child process', {
       event: 'failover.process-started',
