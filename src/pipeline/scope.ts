@@ -7,6 +7,8 @@ import { asBuffer } from '../mqtt/wire/utf8.ts'
 /** Parsing blocks the event loop, so a larger payload is not read as text or JSON. */
 const READABLE_BYTES_MAX = 1024 * 1024
 const JSON_DEPTH_MAX = 64
+/** JSON may escape any letter of a name. */
+const MAY_NAME_CONSTRUCTOR = /constructor"|\\u00[67]/
 
 /** CEL types, by variable name. */
 export type Variables = Readonly<Record<string, string>>
@@ -64,7 +66,7 @@ export class PayloadScope {
 
   /** The CEL library reads an object's `constructor` to find its type, so a document with such a field is converted to maps. */
   get json(): unknown {
-    return (this.#json ??= this.text.includes('constructor"') ? withMaps(this.document) : this.document)
+    return (this.#json ??= MAY_NAME_CONSTRUCTOR.test(this.text) ? withMaps(this.document) : this.document)
   }
 }
 

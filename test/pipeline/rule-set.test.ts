@@ -53,8 +53,9 @@ describe('rules', () => {
       [{ schema: { items: { uniqueItems: true } } }, /uniqueItems/],
       [{ schema: { $async: true } }, /async/],
       [{ schema: { $ref: 'other.json' } }, /must have the form/],
+      [{ schema: { $ref: '#/$defs/missing' } }, /name a definition/],
       [{ schema: { $defs: { a: { items: { $ref: '#/$defs/a' } } } } }, /recursive/],
-      [{ schema: { $defs: doubling } }, /more than 2000/],
+      [{ schema: { $defs: { ...doubling, d30: {} } } }, /more than 2000/],
       [{ schema: { description: 'x'.repeat(70_000) } }, /exceeds 65536/],
     ] as const)
       assert.throws(() => rulesSchema.parse(named([rule])), error)
@@ -146,5 +147,29 @@ describe('rules', () => {
     const rules = compile({ filters: ['a'], decode: 'avro', onError: 'skip' })
     assert.equal(rules.test(sample()).reasonCode, 0x83)
     assert.equal(rules.run(client, message({ topic: 'b' })), undefined)
+  })
+
+  it('bound the work of a schema that applies to every item or property', () => {
+    const values = Array.from({ length: 100 }, (_, at) => 99 - at)
+    const $defs = { code: { anyOf: values.map(value => ({ const: value })) } }
+    const code = { $ref: '#/$defs/code' }
+    const stepOf = (schema: object, document: unknown) =>
+      compile({ schema: { ...schema, $defs } }).test(sample({ payload: JSON.stringify(document) })).steps[0]
+    const long = Array<number>(60_000).fill(0)
+    for (const [schema, document] of [
+      [{ items: code }, long],
+      [{ not: { contains: code } }, long],
+      [{ items: { enum: values } }, long],
+      [{ additionalProperties: code }, Object.fromEntries(long.entries())],
+    ] as const)
+      assert.match(stepOf(schema, document)?.detail ?? '', /too long for the schema/)
+    assert.equal(stepOf({ items: { type: 'number' } }, long)?.result, 'passed')
+    assert.equal(stepOf({ items: code }, values)?.result, 'passed')
+    assert.equal(stepOf({ items: code }, [100])?.result, 'applied')
+  })
+
+  it('cannot be evaded with an escaped field named constructor', () => {
+    const rules = compile({ where: 'json.x > 0', republish: { topic: 'audit' } })
+    assert.equal(rules.test(sample({ payload: '{"x":1,"\\u0063onstructor":1}' })).copies.length, 1)
   })
 })
