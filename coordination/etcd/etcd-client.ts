@@ -1,3 +1,5 @@
+import { isIP } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
 import { castGrpcError, Etcd3, type IOptions } from 'etcd3'
 import type {
   CoordinationStoreStatus,
@@ -7,6 +9,14 @@ import { decodeStatusResponse } from './status-response.ts'
 import { decodeTxnResponse } from './txn-response.ts'
 
 type CallOptions = NonNullable<Parameters<Etcd3['kv']['txn']>[1]>
+
+interface PoolInternals {
+  readonly hosts: readonly { readonly channelCredentials: CredentialsInternals }[]
+}
+
+interface CredentialsInternals {
+  _createSecureConnector?: (...args: unknown[]) => { readonly connectionOptions?: ConnectionOptions }
+}
 
 const EMPTY = Buffer.alloc(0)
 
@@ -21,6 +31,8 @@ export class EtcdClient extends Etcd3 {
   constructor(options: Omit<IOptions, 'defaultCallOptions'>, callOptions: CallOptions) {
     super({ ...options, defaultCallOptions: callOptions })
     this.#callOptions = callOptions
+    for (const host of (this.pool as unknown as PoolInternals).hosts)
+      omitIpServerName(host.channelCredentials)
   }
 
   /** Sends a transaction encoded by `encodeTxnRequest`. Rejects with etcd3's error types. */
@@ -60,5 +72,20 @@ export class EtcdClient extends Etcd3 {
           )
         }),
     )
+  }
+}
+
+/**
+ * grpc-js sends an IP address as the TLS server name and has no option to omit it. Node.js 24 warns of that, and later versions throw.
+ * Without a server name, the certificate is verified against `host`, which is the same address.
+ */
+function omitIpServerName(credentials: CredentialsInternals): void {
+  const create = credentials._createSecureConnector?.bind(credentials)
+  if (create === undefined) return
+  credentials._createSecureConnector = (...args) => {
+    const connector = create(...args)
+    const options = connector.connectionOptions
+    if (options?.servername !== undefined && isIP(options.servername) !== 0) delete options.servername
+    return connector
   }
 }

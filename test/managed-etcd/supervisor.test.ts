@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { get } from 'node:https'
+import { createServer } from 'node:tls'
 import { votersOf } from '../../src/config/etcd-voters.ts'
 import { createCertificates } from '../../src/managed-etcd/create-certificates.ts'
 import { ownVoter } from '../../src/managed-etcd/operator-commands.ts'
@@ -71,6 +72,19 @@ describe('a managed etcd', function () {
     await assert.rejects(createCertificates(dir, [], Date.now()), { code: 'ETCD_FILES_UNUSABLE' })
   })
 
+  it('is not trusted at an IP address that its certificate lacks', async () => {
+    const [cert, key] = await Promise.all(
+      ['node.pem', 'node.key'].map(name => readFile(cluster.path('certs/voters/a', name))),
+    )
+    const { clientPort } = ownVoter(cluster.config('a'))
+    const server = createServer({ cert, key }).listen(clientPort, '127.0.0.2')
+    cluster.etcd = { managed: undefined, endpoints: [`https://127.0.0.2:${clientPort}`] }
+    const ports = { clock, random: new SystemRandom(), logger: silentLogger }
+    await assert
+      .rejects(connectEtcd(cluster.config('d'), ports), /127\.0\.0\.2 is not in the cert/)
+      .finally(() => server.close())
+  })
+
   it('is used once a majority has joined, requires certificates, is founded once, and is not orphaned by kill -9', async () => {
     cluster.etcd = { timeoutMs: 1500 }
     const connect = async (): Promise<void> =>
@@ -86,6 +100,7 @@ describe('a managed etcd', function () {
     await assert.rejects(cluster.request('c', 'init'), { code: 'CLUSTER_CONFLICT' })
     await cluster.supervise('b')
     await eventually(connect)
+    assert.doesNotMatch(cluster.log('a'), /TLS ServerName/)
     assert.match(cluster.log('b'), /etcd.request-ignored/)
     await assert.rejects(cluster.request('b', 'join --force'), /no quorum without b/)
 
