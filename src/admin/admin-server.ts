@@ -37,7 +37,7 @@ import { addRuleRoutes } from './routes/rule-routes.ts'
 import { addQueueRoutes } from './routes/queue-routes.ts'
 import { addRebalanceRoutes } from './rebalance/rebalance-routes.ts'
 import { serveBothNames } from './renamed-api.ts'
-import { errorBody, responseSchemas, routeSpec, schemaErrorFormatter, sendError } from './route-schemas.ts'
+import { errorBody, responseSchemas, schemaErrorFormatter, sendError } from './route-schemas.ts'
 import { addEtcdRoutes } from './routes/etcd-routes.ts'
 import { addRecoveryRoutes, type Recovery } from './routes/recovery-routes.ts'
 import { addRoutingRoutes } from './routes/routing-routes.ts'
@@ -59,6 +59,7 @@ import {
   readinessView,
 } from './routes/status-schemas.ts'
 import { addTenantGateway } from './tenants/tenant-gateway.ts'
+import { adminApi, type AdminApi } from './admin-api.ts'
 
 /**
  * If any token is configured, every request needs one, except for the dashboard's files, `/health` and the status code
@@ -164,26 +165,27 @@ export async function createAdminServer(options: AdminServerOptions): Promise<Ad
       security: callers.requiresToken ? [{ token: [] }] : [],
     })
     const nodeId = (): string => source.clusterStatus().nodeId
-    addRoutes(app, options, metrics, openApi)
-    addLogLevelRoutes(app, nodeId, options.logger)
-    addRebalanceRoutes(app, nodeId, options.rebalancing)
-    addAccessRoutes(app, nodeId, options)
-    addRecoveryRoutes(app, nodeId, options.recovery)
-    addEtcdRoutes(app, options.etcdStatus)
-    addModeRoutes(app, nodeId, options.control)
-    addRoutingRoutes(app, nodeId, options.routing, options.queues, options.rules)
-    addTraceRoutes(app, nodeId, options.routing, options.tracing)
-    addMessageRoutes(app, nodeId, options.routing, options.messages)
     const askMember = addMemberProxy(app, nodeId, options.others, callers, options.memberIdOf)
-    addControlRoutes(app, source, options.control, askMember)
-    addClientRoutes(app, options, askMember)
-    addHistoryRoutes(app, source, options.stories, askMember)
-    addStatsRoutes(app, source, stats, askMember)
-    addTopicRoutes(app, source, options.routing, options.topics, askMember)
-    addQueueRoutes(app, source, options.queues, askMember)
-    addConnectorRoutes(app, options, askMember)
-    if (options.rules !== undefined) addRuleRoutes(app, options, options.rules, askMember)
-    if (options.users !== undefined) addDirectoryRoutes(app, nodeId, options.users, askMember)
+    const api = adminApi(app, source, askMember)
+    addRoutes(api, options, metrics, openApi)
+    addLogLevelRoutes(api, options.logger)
+    addRebalanceRoutes(api, options.rebalancing)
+    addAccessRoutes(api, options)
+    addRecoveryRoutes(api, options.recovery)
+    addEtcdRoutes(api, options.etcdStatus)
+    addModeRoutes(api, options.control)
+    addRoutingRoutes(api, options.routing, options.queues, options.rules)
+    addTraceRoutes(api, options.routing, options.tracing)
+    addMessageRoutes(api, options.routing, options.messages)
+    addControlRoutes(api, options.control)
+    addClientRoutes(api, options)
+    addHistoryRoutes(api, options.stories)
+    addStatsRoutes(api, stats)
+    addTopicRoutes(api, options.routing, options.topics)
+    addQueueRoutes(api, options.queues)
+    addConnectorRoutes(api, options.queues, options.connectors)
+    if (options.rules !== undefined) addRuleRoutes(api, options.routing, options.rules)
+    if (options.users !== undefined) addDirectoryRoutes(api, options.users)
     if (isListening && workers.length > 1) mergeWorkerResponses(app, workers, askMember)
     addDashboard(app)
     if (isListening) await app.listen({ host: options.host, port: options.port })
@@ -221,12 +223,12 @@ function guard(app: FastifyInstance, callers: Callers): void {
 }
 
 function addRoutes(
-  app: FastifyInstance,
+  api: AdminApi,
   { source, warnings = () => [] }: AdminServerOptions,
   metrics: MetricsRegistry,
   openApi: () => object,
 ): void {
-  app.get(
+  api.server.get(
     '/health',
     {
       serializerCompiler: plainJson,
@@ -234,7 +236,7 @@ function addRoutes(
     },
     () => ({ status: 'ok' }),
   )
-  app.get(
+  api.server.get(
     '/ready',
     {
       serializerCompiler: plainJson,
@@ -249,25 +251,26 @@ function addRoutes(
       return reply.code(ready ? 200 : 503).send({ ready, checks: request.caller !== undefined ? checks : [] })
     },
   )
-  app.get(
-    '/cluster/status',
-    routeSpec('Show the cluster as this node sees it', { 200: clusterStatusSchema }),
-    () => clusterStatusView(source.clusterStatus()),
+  api.get('/cluster/status', 'Show the cluster as this node sees it', { response: clusterStatusSchema }, () =>
+    clusterStatusView(source.clusterStatus()),
   )
-  app.get('/metrics', { schema: { summary: 'Metrics in Prometheus text format' } }, (_request, reply) =>
-    reply.type(metrics.contentType).send(metrics.text()),
+  api.server.get(
+    '/metrics',
+    { schema: { summary: 'Metrics in Prometheus text format' } },
+    (_request, reply) => reply.type(metrics.contentType).send(metrics.text()),
   )
-  app.get('/api/v1/status', routeSpec('Show readiness and cluster status', { 200: nodeStatusSchema }), () => {
+  api.get('/api/v1/status', 'Show readiness and cluster status', { response: nodeStatusSchema }, () => {
     const { ready, checks } = readinessView(source.readiness())
     checks.push(...warnings().map(warning => ({ ...warning, ok: true, warns: true })))
     return { ready, checks, cluster: clusterStatusView(source.clusterStatus()) }
   })
-  app.get(
+  api.get(
     '/api/v1/whoami',
-    routeSpec('Show the name and role of the caller', { 200: callerSchema }),
-    ({ caller }) => ({ nodeId: source.clusterStatus().nodeId, ...caller }),
+    'Show the name and role of the caller',
+    { response: callerSchema },
+    ({ caller }) => ({ nodeId: api.nodeId(), ...caller }),
   )
-  app.get('/api/v1/openapi.json', { schema: { summary: 'Get this OpenAPI document' } }, openApi)
+  api.server.get('/api/v1/openapi.json', { schema: { summary: 'Get this OpenAPI document' } }, openApi)
 }
 
 function urlOf(app: FastifyInstance): string {

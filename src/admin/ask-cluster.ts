@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
 import type { Caller } from './callers.ts'
-import type { AskMember } from './member-proxy.ts'
+import type { AdminApi } from './admin-api.ts'
 
 /** The response fields that name the nodes or workers whose data is missing from a cluster-wide response. */
 export const coverageShape = {
@@ -26,12 +26,14 @@ export function adminNodes({ nodeId, members }: ClusterStatus): string[] {
  * the workers that a 200 response names as silent.
  */
 export async function askCluster<View extends { readonly silent?: readonly string[] | undefined }>(
-  ask: AskMember,
-  nodes: readonly string[],
+  api: AdminApi,
   url: string,
   caller: Caller | undefined,
+  nodes = adminNodes(api.clusterStatus()),
 ): Promise<ClusterResponses<View>> {
-  const answers = await Promise.all(nodes.map(async node => caller && (await ask(node, { url, caller }))))
+  const answers = await Promise.all(
+    nodes.map(async node => caller && (await api.askMember(node, { url, caller }))),
+  )
   const found = { views: [] as View[], silent: [] as string[], outdated: [] as string[] }
   for (const [index, node] of nodes.entries()) {
     const answer = answers[index]

@@ -2,8 +2,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { ClusterStatus } from '../../core/ports/operator/node-status.ts'
 import { adminNodes } from './ask-cluster.ts'
-import type { AskMember } from './member-proxy.ts'
 import { sendError } from './route-schemas.ts'
+import type { AdminApi } from './admin-api.ts'
 
 /** The route of one node's listing, and the field of its response that has the items. */
 interface NodeListing<Field extends string> {
@@ -19,13 +19,13 @@ export function sendPageUnknown(reply: FastifyReply): FastifyReply {
 
 /** Responds with the next page of every node, adding `nodeId` to each item. A node that fails is named on this page and then left out. */
 export async function sendClusterPage<Field extends string>(
+  api: AdminApi,
   { path, field }: NodeListing<Field>,
-  status: ClusterStatus,
-  ask: AskMember,
   { query, caller }: FastifyRequest,
   reply: FastifyReply,
 ): Promise<FastifyReply> {
   const { next, limit, all: _, ...filters } = query as Record<string, string>
+  const status = api.clusterStatus()
   const nodes = adminNodes(status)
   const cursors = new Map(
     next?.split(',').map(part => part.split(':', 2) as [string, string | undefined]) ??
@@ -38,7 +38,7 @@ export async function sendClusterPage<Field extends string>(
       const url = `${path}?${new URLSearchParams({ ...filters, limit: share, ...(cursor && { next: cursor }) })}`
       return {
         nodeId,
-        response: caller && nodes.includes(nodeId) ? await ask(nodeId, { url, caller }) : undefined,
+        response: caller && nodes.includes(nodeId) ? await api.askMember(nodeId, { url, caller }) : undefined,
       }
     }),
   )

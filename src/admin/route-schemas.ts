@@ -1,4 +1,4 @@
-import type { FastifyReply, FastifySchema, FastifySchemaValidationError } from 'fastify'
+import type { FastifyReply, FastifySchemaValidationError } from 'fastify'
 import { z } from 'zod'
 import type { ErrorCode } from '../../core/errors.ts'
 import { adminErrorCodes, type AdminErrorCode } from './error-codes.ts'
@@ -24,23 +24,6 @@ export function responseSchemas(byStatus: Readonly<Record<number, z.ZodType>>): 
         : z.toJSONSchema(schema, { target: 'openapi-3.0' }),
     ]),
   )
-}
-
-/** Returns Fastify's options for a documented route. `responses` is keyed by HTTP status. */
-export function routeSpec(
-  summary: string,
-  responses: Readonly<Record<number, z.ZodType>>,
-  { params, querystring, body }: Partial<Record<'params' | 'querystring' | 'body', z.ZodType>> = {},
-): { readonly schema: FastifySchema } {
-  return {
-    schema: {
-      summary,
-      ...(params && { params: jsonSchema(params) }),
-      ...(querystring && { querystring: jsonSchema(querystring) }),
-      ...(body && { body: jsonSchema(body) }),
-      response: responseSchemas(responses),
-    },
-  }
 }
 
 /** Returns the body of an error response. Admin API codes are defined in error-codes.ts. */

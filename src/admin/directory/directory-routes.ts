@@ -1,11 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { FastifyInstance } from 'fastify'
-import type { z } from 'zod'
 import type { DirectoryHead } from '../../../core/ports/directory.ts'
 import type { UserControl } from '../../../core/ports/operator/users.ts'
 import type { Caller } from '../callers.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import {
   batchSchema,
   batchWrittenSchema,
@@ -20,10 +17,10 @@ import {
   userSchema,
   type Confirmation,
   type DirectoryView,
-  type PageQuery,
 } from './directory-schemas.ts'
 import { addRecordRoutes, pageOf, writeOptions, type DirectoryApi } from './record-routes.ts'
 import { addTenantRoutes } from '../tenants/tenant-routes.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 /** A message from the member that handles an admin request to all members. */
 interface Notice {
@@ -39,28 +36,23 @@ const MEMBER: Caller = { name: 'directory', role: 'operator', from: '', isWorker
 const USER_DEFAULTS = { roles: [], acl: [], clientIds: [], superuser: false, disabled: false }
 
 /** Adds the routes for users, roles and tenants. */
-export function addDirectoryRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
-  control: UserControl,
-  ask: AskMember,
-): void {
+export function addDirectoryRoutes(admin: AdminApi, control: UserControl): void {
   const broadcast = (body: Notice): Promise<DirectoryView['members']> => {
     const late = delay(CONFIRM_TIMEOUT_MS, undefined, { ref: false })
     const request = { method: 'POST', url: NOTICE_URL, body, caller: MEMBER }
     return Promise.all(
       control.memberIds().map(async member => {
-        const response = await Promise.race([ask(member, request), late])
+        const response = await Promise.race([admin.askMember(member, request), late])
         return { nodeId: member, sequence: response?.status === 200 ? Number(response.body) : null }
       }),
     )
   }
   const notify = async (body: Notice): Promise<Confirmation> => {
     const pending = (await broadcast(body)).flatMap(member => (member.sequence === null ? member.nodeId : []))
-    return { nodeId: nodeId(), enabled: control.isEnabled, pending }
+    return { nodeId: admin.nodeId(), enabled: control.isEnabled, pending }
   }
   // The sender has audited the request that caused the notice.
-  app.post<{ Body: Notice }>(
+  admin.server.post<{ Body: Notice }>(
     NOTICE_URL,
     { config: { isReadOnly: true } },
     async ({ caller, body }, reply) => {
@@ -70,17 +62,18 @@ export function addDirectoryRoutes(
       return control.directory.cache.sequence
     },
   )
-  app.get(
+  admin.get(
     '/api/v1/directory',
-    routeSpec('Show the state of the directory on each member', { 200: directorySchema }),
+    'Show the state of the directory on each member',
+    { response: directorySchema },
     async () => ({
       tenants: control.tenants.isEnforced(),
       members: control.isEnabled || control.directory.cache.sequence > 0 ? await broadcast({}) : [],
     }),
   )
 
-  const api: DirectoryApi = { control, nodeId, confirm: head => notify({ head }) }
-  addRecordRoutes(app, api, {
+  const api: DirectoryApi = { ...admin, control, confirm: head => notify({ head }) }
+  addRecordRoutes(api, {
     kind: 'users',
     unknownCode: 'USER_UNKNOWN',
     editor: control.users,
@@ -92,15 +85,12 @@ export function addDirectoryRoutes(
       hasPassword: passwordHash !== undefined,
     }),
   })
-  addBulkRoutes(app, api)
-  addTenantRoutes(app, api, control.tenants, ask)
-  app.post<{ Params: { name: string } }>(
+  addBulkRoutes(api)
+  addTenantRoutes(api, control.tenants)
+  api.post(
     '/api/v1/users/:name/refresh',
-    routeSpec(
-      'Make all members reread a user from PostgreSQL',
-      { 200: confirmationSchema },
-      { params: nameSchema },
-    ),
+    'Make all members reread a user from PostgreSQL',
+    { params: nameSchema, response: confirmationSchema },
     async ({ params }, reply) =>
       control.refresh === undefined
         ? sendError(
@@ -110,7 +100,7 @@ export function addDirectoryRoutes(
           )
         : notify({ refresh: params.name }),
   )
-  addRecordRoutes(app, api, {
+  addRecordRoutes(api, {
     kind: 'roles',
     unknownCode: 'ROLE_UNKNOWN',
     editor: control.roles,
@@ -120,29 +110,20 @@ export function addDirectoryRoutes(
   })
 }
 
-function addBulkRoutes(app: FastifyInstance, api: DirectoryApi): void {
-  app.post<{ Body: z.output<typeof batchSchema> }>(
+function addBulkRoutes(api: DirectoryApi): void {
+  api.post(
     '/api/v1/users',
-    {
-      ...routeSpec(
-        'Write a batch of users; if one is invalid, none is written',
-        { 200: batchWrittenSchema },
-        { body: batchSchema },
-      ),
-      ...writeOptions(userSchema, 'USER_UNKNOWN'),
-    },
+    'Write a batch of users; if one is invalid, none is written',
+    { body: batchSchema, response: batchWrittenSchema, ...writeOptions(userSchema, 'USER_UNKNOWN') },
     async ({ body: { users, overwrite } }) => {
       const { head, written } = await api.control.users.putAll(users, overwrite)
       return { ...(await api.confirm(head)), written, skipped: users.length - written }
     },
   )
-  app.post<{ Querystring: PageQuery }>(
+  api.post(
     '/api/v1/directory/export',
-    routeSpec(
-      'List the users with their password hashes',
-      { 200: exportSchema },
-      { querystring: pageQuerySchema },
-    ),
+    'List the users with their password hashes',
+    { query: pageQuerySchema, response: exportSchema },
     ({ query }) => pageOf(api, 'users', query, user => user),
   )
 }

@@ -1,5 +1,5 @@
 /** The routes that every kind of directory record has: list, show, replace, update and delete. */
-import type { FastifyInstance, RouteShorthandOptions } from 'fastify'
+import type { RouteShorthandOptions } from 'fastify'
 import { z } from 'zod'
 import { batches } from '../../../core/collections/batches.ts'
 import {
@@ -11,7 +11,7 @@ import {
 import type { UserControl } from '../../../core/ports/operator/users.ts'
 import type { RecordEditor, Written } from '../../../core/ports/operator/record-editor.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import {
   conditionSchema,
   nameSchema,
@@ -23,10 +23,10 @@ import {
   type PageView,
   type WrittenView,
 } from './directory-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
-export interface DirectoryApi {
+export interface DirectoryApi extends AdminApi {
   readonly control: UserControl
-  nodeId(): string
   /** Sends a write to all members, and waits until they have put it into effect. */
   confirm(head: DirectoryHead | undefined): Promise<Confirmation>
 }
@@ -40,9 +40,6 @@ interface RecordRoutes<Kind extends RecordKind, Input> {
   readonly viewSchema: z.ZodObject
   readonly view: (record: StoredRecord<Kind>, name: string) => object
 }
-
-type Named = z.output<typeof nameSchema>
-type Condition = z.output<typeof conditionSchema>
 
 const PAGE_BYTES_MAX = 512 * 1024
 /** Audited besides the fields of a record's view. */
@@ -59,17 +56,13 @@ const AUDITED_FIELDS = [
 ]
 
 export function addRecordRoutes<Kind extends RecordKind, Input>(
-  app: FastifyInstance,
   api: DirectoryApi,
   { kind, unknownCode, editor, inputSchema, viewSchema, view }: RecordRoutes<Kind, Input>,
 ): void {
   const noun = kind.slice(0, -1)
   const url = `/api/v1/${kind}/:name`
   const params = nameSchema
-  const writeSpec = (summary: string, request: Parameters<typeof routeSpec>[2]) => ({
-    ...routeSpec(summary, { 200: writtenSchema }, { params, ...request }),
-    ...writeOptions(viewSchema, unknownCode),
-  })
+  const writeSpec = { params, response: writtenSchema, ...writeOptions(viewSchema, unknownCode) }
   const confirmed = async (name: string, { head, secret }: Written): Promise<WrittenView> => ({
     ...(await api.confirm(head)),
     name,
@@ -78,33 +71,33 @@ export function addRecordRoutes<Kind extends RecordKind, Input>(
   })
 
   const listSchema = pageSchema.extend({ [kind]: z.array(viewSchema) })
-  app.get<{ Querystring: PageQuery }>(
+  api.get(
     `/api/v1/${kind}`,
-    routeSpec(`List the ${kind} by name`, { 200: listSchema }, { querystring: pageQuerySchema }),
+    `List the ${kind} by name`,
+    { query: pageQuerySchema, response: listSchema },
     ({ query }) => pageOf(api, kind, query, view),
   )
-  app.get<{ Params: Named }>(
-    url,
-    routeSpec(`Show a ${noun}`, { 200: viewSchema }, { params }),
-    ({ params: { name } }, reply) => {
-      const record = api.control.directory.cache.get(kind, name)
-      if (record === undefined)
-        return sendError(reply, unknownCode, `there is no ${noun} ${JSON.stringify(name)}`)
-      return { name, ...view(record, name) }
-    },
-  )
+  api.get(url, `Show a ${noun}`, { params, response: viewSchema }, ({ params: { name } }, reply) => {
+    const record = api.control.directory.cache.get(kind, name)
+    if (record === undefined)
+      return sendError(reply, unknownCode, `there is no ${noun} ${JSON.stringify(name)}`)
+    return { name, ...view(record, name) }
+  })
+  const body = inputSchema.extend(conditionSchema.shape) as z.ZodType<z.output<typeof conditionSchema>>
   for (const isPatch of [false, true]) {
     const summary = isPatch ? `Change the given fields of a ${noun}` : `Create or replace a ${noun}`
-    app[isPatch ? 'patch' : 'put']<{ Params: Named; Body: Condition }>(
+    api[isPatch ? 'patch' : 'put'](
       url,
-      writeSpec(summary, { body: inputSchema.extend(conditionSchema.shape) }),
+      summary,
+      { ...writeSpec, body },
       async ({ params: { name }, body: { revision, ...input } }) =>
         confirmed(name, await editor.put(name, input as Input, { revision, isPatch })),
     )
   }
-  app.delete<{ Params: Named; Querystring: Condition }>(
+  api.delete(
     url,
-    writeSpec(`Delete a ${noun}`, { querystring: conditionSchema }),
+    `Delete a ${noun}`,
+    { ...writeSpec, query: conditionSchema },
     async ({ params: { name }, query }) => confirmed(name, await editor.delete(name, query)),
   )
 }

@@ -1,8 +1,8 @@
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
-import type { RebalanceStep, Rebalancing } from '../../../core/ports/operator/rebalancing.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import type { Rebalancing } from '../../../core/ports/operator/rebalancing.ts'
+import { sendError } from '../route-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const loadSchema = z
   .object({
@@ -31,29 +31,22 @@ const stepResultSchema = z
   .describe('The result of one rebalance step.')
 
 /** Adds the count and step routes of `grapevine rebalance`. They address one member; workers' responses are not merged. */
-export function addRebalanceRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
-  rebalancing: Rebalancing,
-): void {
-  app.get('/api/v1/rebalance', routeSpec('Count the sessions of this member', { 200: loadSchema }), () => ({
-    nodeId: nodeId(),
+export function addRebalanceRoutes(api: AdminApi, rebalancing: Rebalancing): void {
+  api.get('/api/v1/rebalance', 'Count the sessions of this member', { response: loadSchema }, () => ({
+    nodeId: api.nodeId(),
     ...rebalancing.load(),
   }))
-  app.post<{ Body: RebalanceStep }>(
+  api.post(
     '/api/v1/rebalance',
-    routeSpec(
-      'Migrate some offline sessions of this member to another node, or disconnect some clients',
-      { 200: stepResultSchema },
-      { body: stepSchema },
-    ),
+    'Migrate some offline sessions of this member to another node, or disconnect some clients',
+    { body: stepSchema, response: stepResultSchema },
     async ({ body }, reply) => {
       const answer = await rebalancing.step(body)
-      if ('done' in answer) return { nodeId: nodeId(), done: answer.done }
+      if ('done' in answer) return { nodeId: api.nodeId(), done: answer.done }
       const fault =
         answer.refusal === 'source-not-ready'
-          ? `${nodeId()} is starting, draining or stopping`
-          : `${body.to} is not another ready node that ${nodeId()} can reach`
+          ? `${api.nodeId()} is starting, draining or stopping`
+          : `${body.to} is not another ready node that ${api.nodeId()} can reach`
       return sendError(reply, 'REBALANCE_REFUSED', `${fault}; see grapevine nodes`)
     },
   )

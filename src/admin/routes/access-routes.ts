@@ -1,10 +1,10 @@
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { GrapevineError } from '../../../core/errors.ts'
-import type { BanControl, BanTarget } from '../../../core/ports/operator/bans.ts'
-import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import type { BanControl } from '../../../core/ports/operator/bans.ts'
+import { errorBody, sendError } from '../route-schemas.ts'
 import { INVALID_ADDRESS, normalized } from './client-address.ts'
 import { responderSchema } from './common-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const VALUE_LENGTH_MAX = 65_535
 const SECONDS_MAX = 10 * 365 * 86_400
@@ -72,22 +72,17 @@ export type ReloadResult = Omit<ReloadedView, 'nodeId' | 'silent'>
 
 /** Adds the routes that reload the password, ACL and certificate files, and that kick and ban clients. */
 export function addAccessRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
+  api: AdminApi,
   { reload, bans }: { readonly reload: () => Promise<ReloadResult>; readonly bans: BanControl },
 ): void {
-  addBanRoutes(app, nodeId, bans)
-  app.post(
+  addBanRoutes(api, bans)
+  api.post(
     '/api/v1/reload',
-    routeSpec(
-      'Reload limits, log level, users, ACLs and certificates; if a file is invalid, nothing changes',
-      {
-        200: reloadedSchema,
-      },
-    ),
+    'Reload limits, log level, users, ACLs and certificates; if a file is invalid, nothing changes',
+    { response: reloadedSchema },
     async (_request, reply) => {
       try {
-        return { nodeId: nodeId(), ...(await reload()) }
+        return { nodeId: api.nodeId(), ...(await reload()) }
       } catch (error) {
         if (!(error instanceof GrapevineError)) throw error
         return reply.code(409).send(errorBody(error.code, error.message))
@@ -96,47 +91,42 @@ export function addAccessRoutes(
   )
 }
 
-function addBanRoutes(app: FastifyInstance, nodeId: () => string, control: BanControl): void {
-  app.post<{ Body: BanTarget }>(
+function addBanRoutes(api: AdminApi, control: BanControl): void {
+  api.post(
     '/api/v1/kick',
-    routeSpec(
-      'Disconnect matching clients on all nodes, without banning them',
-      { 200: banAnswerSchema },
-      { body: banSchema },
-    ),
+    'Disconnect matching clients on all nodes, without banning them',
+    { body: banSchema, response: banAnswerSchema },
     async ({ body }, reply) => {
       const unwanted = normalized(body)
       if (unwanted === undefined) return sendError(reply, 'BAD_REQUEST', INVALID_ADDRESS)
       await control.kick(unwanted)
-      return { nodeId: nodeId(), ...unwanted }
+      return { nodeId: api.nodeId(), ...unwanted }
     },
   )
-  app.get('/api/v1/bans', routeSpec('List the bans', { 200: bansSchema }), () => ({
-    nodeId: nodeId(),
+  api.get('/api/v1/bans', 'List the bans', { response: bansSchema }, () => ({
+    nodeId: api.nodeId(),
     bans: control.bans().map(ban => ({ ...ban, untilMs: ban.untilMs ?? null })),
   }))
-  app.post<{ Body: BanRequest }>(
+  api.post(
     '/api/v1/bans',
-    routeSpec(
-      'Ban and disconnect matching clients on all nodes',
-      { 200: banAnswerSchema },
-      { body: banRequestSchema },
-    ),
+    'Ban and disconnect matching clients on all nodes',
+    { body: banRequestSchema, response: banAnswerSchema },
     async ({ body: { by, value, seconds } }, reply) => {
       const untilMs = seconds === undefined ? undefined : Date.now() + seconds * 1000
       const unwanted = normalized({ by, value })
       if (unwanted === undefined) return sendError(reply, 'BAD_REQUEST', INVALID_ADDRESS)
-      if (await control.ban({ ...unwanted, untilMs })) return { nodeId: nodeId(), ...unwanted }
+      if (await control.ban({ ...unwanted, untilMs })) return { nodeId: api.nodeId(), ...unwanted }
       return sendError(reply, 'BANS_MAX', 'there are too many bans; lift some first')
     },
   )
-  app.delete<{ Querystring: BanTarget }>(
+  api.delete(
     '/api/v1/bans',
-    routeSpec('Lift a ban', { 200: banAnswerSchema }, { querystring: banSchema }),
+    'Lift a ban',
+    { query: banSchema, response: banAnswerSchema },
     async ({ query }, reply) => {
       // The value is first tried as given, because a node of an older version may have stored a ban in IPv4-mapped form.
       for (const value of new Set([query.value, normalized(query)?.value ?? query.value]))
-        if (await control.lift({ by: query.by, value })) return { nodeId: nodeId(), ...query }
+        if (await control.lift({ by: query.by, value })) return { nodeId: api.nodeId(), ...query }
       return sendError(reply, 'BAN_UNKNOWN', 'there is no such ban')
     },
   )

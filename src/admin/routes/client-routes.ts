@@ -1,19 +1,18 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import type {
   ClientControl,
   RemovalRefusal,
   SessionRemoval,
 } from '../../../core/ports/operator/client-control.ts'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
 import { coverageShape } from '../ask-cluster.ts'
 import { sendClusterPage, sendPageUnknown } from '../cluster-listing.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import { dryRunSchema, qosSchema, responderSchema } from './common-schemas.ts'
 import { sessionPageSchema, sessionPathSchema, sessionsQuerySchema } from './control-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const subscribersQuerySchema = z.strictObject({
   topic: z.string().describe('A topic name, without wildcards.'),
@@ -61,10 +60,7 @@ const removedSchema = z
 export type SubscribersView = z.output<typeof subscribersSchema>
 export type RemovedView = z.output<typeof removedSchema>
 
-type SubscribersRequest = FastifyRequest<{ Querystring: z.output<typeof subscribersQuerySchema> }>
-
 interface ClientPorts {
-  readonly source: NodeStatusSource
   readonly control: { readonly clients: ClientControl }
   readonly routing: Pick<RoutingControl, 'topicFault'>
 }
@@ -80,58 +76,49 @@ const REFUSALS: Readonly<Record<RemovalRefusal, readonly [code: AdminErrorCode, 
 }
 
 /** Adds the routes that list a topic's subscribers, and that remove a session or a subscription. */
-export function addClientRoutes(app: FastifyInstance, ports: ClientPorts, askMember: AskMember): void {
-  addSubscriberRoutes(app, ports, askMember)
-  addRemovalRoutes(app, ports, askMember)
+export function addClientRoutes(api: AdminApi, ports: ClientPorts): void {
+  addSubscriberRoutes(api, ports)
+  addRemovalRoutes(api, ports)
 }
 
-function addSubscriberRoutes(
-  app: FastifyInstance,
-  { source, control: { clients }, routing }: ClientPorts,
-  askMember: AskMember,
-): void {
+function addSubscriberRoutes(api: AdminApi, { control: { clients }, routing }: ClientPorts): void {
   const here = { path: '/api/v1/subscribers/here', field: 'subscribers' }
-  const spec = (summary: string) =>
-    routeSpec(summary, { 200: subscribersSchema }, { querystring: subscribersQuerySchema })
+  const spec = { query: subscribersQuerySchema, response: subscribersSchema }
   const refuse = (topic: string, reply: FastifyReply): FastifyReply | undefined => {
     const fault = routing.topicFault(topic)
     return fault === undefined ? undefined : sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
   }
-  app.get(
+  api.get(
     here.path,
-    spec('List the subscribers of a topic on this node, paginated'),
-    ({ query: { topic, limit, next } }: SubscribersRequest, reply) => {
+    'List the subscribers of a topic on this node, paginated',
+    spec,
+    ({ query: { topic, limit, next } }, reply) => {
       if (refuse(topic, reply) !== undefined) return reply
       const page = next === undefined ? clients.subscribers(topic, limit) : clients.moreSubscribers(next)
       if (page === undefined) return sendPageUnknown(reply)
-      return { nodeId: source.clusterStatus().nodeId, subscribers: page.items, next: page.next ?? null }
+      return { nodeId: api.nodeId(), subscribers: page.items, next: page.next ?? null }
     },
   )
-  app.get(
+  api.get(
     '/api/v1/subscribers',
-    spec('List the subscribers of a topic on all nodes, paginated'),
-    (request: SubscribersRequest, reply) =>
-      refuse(request.query.topic, reply) ??
-      sendClusterPage(here, source.clusterStatus(), askMember, request, reply),
+    'List the subscribers of a topic on all nodes, paginated',
+    spec,
+    (request, reply) => refuse(request.query.topic, reply) ?? sendClusterPage(api, here, request, reply),
   )
 }
 
-function addRemovalRoutes(
-  app: FastifyInstance,
-  { source, control: { clients } }: ClientPorts,
-  askMember: AskMember,
-): void {
+function addRemovalRoutes(api: AdminApi, { control: { clients } }: ClientPorts): void {
   const remove = async (
     { method, url, query, caller }: FastifyRequest<{ Querystring: SessionRemoval }>,
     reply: FastifyReply,
   ) => {
     const outcome = await clients.remove(query)
     if (typeof outcome === 'string') return sendError(reply, ...REFUSALS[outcome])
-    if (!('owner' in outcome)) return { nodeId: source.clusterStatus().nodeId, ...query, ...outcome }
+    if (!('owner' in outcome)) return { nodeId: api.nodeId(), ...query, ...outcome }
     // `isWorker` marks a request for this member alone, which is not forwarded again.
     if (caller === undefined || caller.isWorker === true) return sendError(reply, ...REFUSALS.unavailable)
     const { owner } = outcome
-    const response = await askMember(owner, { method, url, caller: { ...caller, isWorker: true } })
+    const response = await api.askMember(owner, { method, url, caller: { ...caller, isWorker: true } })
     if (response === undefined)
       return sendError(
         reply,
@@ -146,22 +133,16 @@ function addRemovalRoutes(
       )
     return reply.code(response.status).type(response.type).send(response.body)
   }
-  app.delete(
+  api.delete(
     '/api/v1/session',
-    routeSpec(
-      'Disconnect a client on any node, and end its session as if it had expired',
-      { 200: removedSchema },
-      { querystring: deletionSchema },
-    ),
+    'Disconnect a client on any node, and end its session as if it had expired',
+    { query: deletionSchema, response: removedSchema },
     remove,
   )
-  app.delete(
+  api.delete(
     '/api/v1/session/subscriptions',
-    routeSpec(
-      'Remove a subscription of a session on any node; the client is not told',
-      { 200: removedSchema },
-      { querystring: unsubscriptionSchema },
-    ),
+    'Remove a subscription of a session on any node; the client is not told',
+    { query: unsubscriptionSchema, response: removedSchema },
     remove,
   )
 }

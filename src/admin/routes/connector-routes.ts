@@ -1,15 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { commonKeys } from '../../connectors/common-keys.ts'
 import { connectorSchema } from '../../connectors/connector-types.ts'
 import type { ConnectorControl } from '../../../core/ports/connectors.ts'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import type { QueueControl, ConnectorDefinition } from '../../../core/ports/queues.ts'
-import { adminNodes, askCluster } from '../ask-cluster.ts'
+import { askCluster } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { errorBody, sendError } from '../route-schemas.ts'
 import {
   appliedSchema,
   connectorsSchema,
@@ -28,6 +25,7 @@ import {
   type ResyncView,
 } from './connector-views.ts'
 import { overflowOf } from './queue-views.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const ROUTED_TIMEOUT_MS = 5000
 const POLL_MS = 50
@@ -49,68 +47,52 @@ const testRequestSchema = z.strictObject({
   definition: definitionSchema.optional().describe('Default: the stored definition.'),
 })
 
-interface Named<Body = unknown> {
-  Params: z.output<typeof nameSchema>
-  Body: Body
-}
-
-interface ConnectorSources {
-  readonly source: NodeStatusSource
-  readonly queues: QueueControl
-  readonly connectors: ConnectorControl
-}
-
-export function addConnectorRoutes(
-  app: FastifyInstance,
-  { source, queues, connectors }: ConnectorSources,
-  askMember: AskMember,
-): void {
-  const nodeId = (): string => source.clusterStatus().nodeId
+export function addConnectorRoutes(api: AdminApi, queues: QueueControl, connectors: ConnectorControl): void {
   const declared = (): ConnectorDeclaration[] => queues.declared().filter(isConnector)
   const find = (name: string): ConnectorDeclaration | undefined => declared().find(one => one.name === name)
   const views = async (caller: Caller | undefined): Promise<ConnectorView[]> => {
     if (declared().length === 0) return []
-    const nodes = adminNodes(source.clusterStatus())
     const url = '/api/v1/connector-partitions'
-    const found = await askCluster<ConnectorsHereView & { silent?: string[] }>(askMember, nodes, url, caller)
+    const found = await askCluster<ConnectorsHereView & { silent?: string[] }>(api, url, caller)
     const partitions = found.views.flatMap(view => view.partitions)
     return declared().map(declaration => connectorViewOf(declaration, partitions))
   }
   const viewOf = async (name: string, caller: Caller | undefined): Promise<ConnectorView | undefined> =>
     (await views(caller)).find(view => view.name === name)
-  const route = (summary: string, response: z.ZodType, body?: z.ZodType) =>
-    routeSpec(summary, { 200: response }, { params: nameSchema, ...(body && { body }) })
 
   // Reject changes to a connector's backlog queue, which would contradict its definition or remove unsent messages.
-  app.addHook<Partial<Named>>('preHandler', async ({ method, routeOptions: { url = '' }, params }, reply) => {
-    if (method === 'GET' || method === 'HEAD' || !url.startsWith('/api/v1/queues/:name')) return
-    if (find(params?.name ?? '') === undefined) return
-    const message = 'this queue is the backlog of a connector; use grapevine connectors apply or delete'
-    await sendError(reply, 'CONNECTOR_CONFLICT', message)
-  })
-  app.get(
+  api.server.addHook<{ Params?: { name?: string } }>(
+    'preHandler',
+    async ({ method, routeOptions: { url = '' }, params }, reply) => {
+      if (method === 'GET' || method === 'HEAD' || !url.startsWith('/api/v1/queues/:name')) return
+      if (find(params?.name ?? '') === undefined) return
+      const message = 'this queue is the backlog of a connector; use grapevine connectors apply or delete'
+      await sendError(reply, 'CONNECTOR_CONFLICT', message)
+    },
+  )
+  api.get(
     '/api/v1/connectors',
-    routeSpec('Connectors of the cluster', { 200: connectorsSchema }),
-    async ({ caller }) => ({ nodeId: nodeId(), connectors: await views(caller) }),
+    'Connectors of the cluster',
+    { response: connectorsSchema },
+    async ({ caller }) => ({ nodeId: api.nodeId(), connectors: await views(caller) }),
   )
-  app.get(
+  api.get(
     '/api/v1/connector-partitions',
-    routeSpec('Partitions of connectors on this node', { 200: hereSchema }),
-    () => ({ nodeId: nodeId(), partitions: connectors.here().map(partitionViewOf) }),
+    'Partitions of connectors on this node',
+    { response: hereSchema },
+    () => ({ nodeId: api.nodeId(), partitions: connectors.here().map(partitionViewOf) }),
   )
-  app.get<Named>(
+  api.get(
     '/api/v1/connectors/:name',
-    route('The definition and status of a connector', connectorViewSchema),
+    'The definition and status of a connector',
+    { params: nameSchema, response: connectorViewSchema },
     async ({ params: { name }, caller }, reply) =>
       (await viewOf(name, caller)) ?? reply.code(404).send(UNKNOWN),
   )
-  app.put<Named<z.output<typeof applySchema>>>(
+  api.put(
     '/api/v1/connectors/:name',
-    route(
-      'Create a connector, or replace its definition and keep its backlog; responds once every node routes to it',
-      appliedSchema,
-      applySchema,
-    ),
+    'Create a connector, or replace its definition and keep its backlog; responds once every node routes to it',
+    { params: nameSchema, body: applySchema, response: appliedSchema },
     async ({ params: { name }, body, caller }, reply) => {
       const definition = parseDefinition(name, body.definition)
       if ('error' in definition) return reply.code(400).send(definition)
@@ -130,49 +112,49 @@ export function addConnectorRoutes(
       }
     },
   )
-  app.post<Named<z.output<typeof testRequestSchema>>>(
+  api.post(
     '/api/v1/connectors/:name/test',
-    route(
-      'Connect to the destination from this node, without sending a message',
-      testSchema,
-      testRequestSchema,
-    ),
+    'Connect to the destination from this node, without sending a message',
+    { params: nameSchema, body: testRequestSchema, response: testSchema },
     async ({ params: { name }, body }, reply) => {
       const definition = body.definition ? parseDefinition(name, body.definition) : find(name)?.connector
       if (definition === undefined) return reply.code(404).send(UNKNOWN)
       if ('error' in definition) return reply.code(400).send(definition)
       const error = await connectors.test(definition)
-      return { nodeId: nodeId(), ok: error === undefined, error }
+      return { nodeId: api.nodeId(), ok: error === undefined, error }
     },
   )
-  app.post<Named>(
+  api.post(
     '/api/v1/connectors/:name/resync',
-    route('Send the retained messages that match a bridge or link again', resyncSchema),
+    'Send the retained messages that match a bridge or link again',
+    { params: nameSchema, response: resyncSchema },
     async ({ params: { name }, caller }, reply) => {
       const view = await viewOf(name, caller)
       if (view === undefined || caller === undefined) return reply.code(404).send(UNKNOWN)
       const request = { method: 'POST', url: `/api/v1/connectors/${name}/resync/here`, body: {}, caller }
       const owners = new Set(view.partitions.map(partition => partition.nodeId))
-      const responses = await Promise.all(Array.from(owners, owner => askMember(owner, request)))
+      const responses = await Promise.all(Array.from(owners, owner => api.askMember(owner, request)))
       const counts = responses.map(one =>
         one?.status === 200 ? (JSON.parse(one.body) as ResyncView).partitions : 0,
       )
       const partitions = counts.reduce((sum, count) => sum + count, 0)
       const missed = Math.max(view.partitions.length, find(name)?.partitions ?? 1) - partitions
-      return { nodeId: nodeId(), partitions, ...(missed > 0 && { missed }) }
+      return { nodeId: api.nodeId(), partitions, ...(missed > 0 && { missed }) }
     },
   )
-  app.post<Named>(
+  api.post(
     '/api/v1/connectors/:name/resync/here',
-    route('Resync only the partitions that this node or worker owns', resyncSchema),
-    ({ params: { name } }) => ({ nodeId: nodeId(), partitions: connectors.resync(name) }),
+    'Resync only the partitions that this node or worker owns',
+    { params: nameSchema, response: resyncSchema },
+    ({ params: { name } }) => ({ nodeId: api.nodeId(), partitions: connectors.resync(name) }),
   )
-  app.delete<Named>(
+  api.delete(
     '/api/v1/connectors/:name',
-    route('Delete a connector and its backlog', deletedSchema),
+    'Delete a connector and its backlog',
+    { params: nameSchema, response: deletedSchema },
     async ({ params: { name } }, reply) =>
       find(name) !== undefined && (await queues.delete(name))
-        ? { nodeId: nodeId(), deleted: name }
+        ? { nodeId: api.nodeId(), deleted: name }
         : reply.code(404).send(UNKNOWN),
   )
 }

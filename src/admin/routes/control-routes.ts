@@ -1,6 +1,4 @@
-import type { FastifyInstance } from 'fastify'
 import type { NodeControl } from '../../../core/ports/operator/node-control.ts'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import {
   drainRequestSchema,
   drainStatusSchema,
@@ -18,24 +16,13 @@ import {
   sessionPageView,
   sessionPathSchema,
   sessionsQuerySchema,
-  type DrainRequest,
-  type ForgetQuery,
   type SessionDetailsView,
-  type SessionsQuery,
 } from './control-schemas.ts'
 import type { Caller } from '../callers.ts'
 import { sendClusterPage, sendPageUnknown } from '../cluster-listing.ts'
-import type { AskMember } from '../member-proxy.ts'
 import { INVALID_ADDRESS, normalized } from './client-address.ts'
-import { responseSchemas, routeSpec, sendError } from '../route-schemas.ts'
-
-interface NodeIdParameter {
-  readonly nodeId: string
-}
-
-interface ClientIdParameter {
-  readonly clientId: string
-}
+import { sendError } from '../route-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const REFUSALS = {
   'not-serving': 'this node is starting or stopping; retry when /ready returns 200',
@@ -51,107 +38,82 @@ const FORGET_REFUSALS = {
 } as const
 
 /** Adds the routes for nodes, the leader, sessions and draining. */
-export function addControlRoutes(
-  app: FastifyInstance,
-  source: NodeStatusSource,
-  control: NodeControl,
-  askMember: AskMember,
-): void {
-  const nodeId = (): string => source.clusterStatus().nodeId
-  app.get('/api/v1/nodes', routeSpec('List the members of the cluster', { 200: nodesSchema }), () =>
-    nodesView(source.clusterStatus()),
+export function addControlRoutes(api: AdminApi, control: NodeControl): void {
+  api.get('/api/v1/nodes', 'List the members of the cluster', { response: nodesSchema }, () =>
+    nodesView(api.clusterStatus()),
   )
-  app.delete<{ Params: NodeIdParameter; Querystring: ForgetQuery }>(
+  api.delete(
     '/api/v1/nodes/:nodeId',
-    routeSpec(
-      'Discard, on all members, the data kept for a permanently lost node',
-      { 200: forgottenSchema },
-      { params: nodePathSchema, querystring: forgetQuerySchema },
-    ),
+    'Discard, on all members, the data kept for a permanently lost node',
+    { params: nodePathSchema, query: forgetQuerySchema, response: forgottenSchema },
     async ({ params, query }, reply) => {
       const outcome = await control.forgetNode(params.nodeId, query.force)
-      if (outcome === 'forgotten') return { nodeId: nodeId(), forgotten: params.nodeId }
-      if (outcome === 'over') return { nodeId: nodeId(), forgotten: params.nodeId, hadNothing: true }
+      if (outcome === 'forgotten') return { nodeId: api.nodeId(), forgotten: params.nodeId }
+      if (outcome === 'over') return { nodeId: api.nodeId(), forgotten: params.nodeId, hadNothing: true }
       return outcome === 'unknown'
         ? sendError(reply, 'NODE_UNKNOWN', FORGET_REFUSALS.unknown)
         : sendError(reply, 'NODE_LIVE', FORGET_REFUSALS[outcome])
     },
   )
-  app.get('/api/v1/leader', routeSpec('Show the leader of the cluster', { 200: leaderSchema }), () =>
-    leaderView(nodeId(), control.leader(), control.leaderDuties(), control.census()),
+  api.get('/api/v1/leader', 'Show the leader of the cluster', { response: leaderSchema }, () =>
+    leaderView(api.nodeId(), control.leader(), control.leaderDuties(), control.census()),
   )
-  addSessionRoutes(app, source, control, askMember)
-  addDrainRoutes(app, control, nodeId)
+  addSessionRoutes(api, control)
+  addDrainRoutes(api, control)
 }
 
-function addSessionRoutes(
-  app: FastifyInstance,
-  source: NodeStatusSource,
-  control: NodeControl,
-  askMember: AskMember,
-): void {
-  const nodeId = (): string => source.clusterStatus().nodeId
+function addSessionRoutes(api: AdminApi, control: NodeControl): void {
   const listing = { path: '/api/v1/sessions', field: 'sessions' }
-  app.get<{ Querystring: SessionsQuery }>(
+  api.get(
     listing.path,
-    routeSpec(
-      'List the sessions of this node or of all nodes, paginated',
-      { 200: sessionPageSchema },
-      { querystring: sessionsQuerySchema },
-    ),
+    'List the sessions of this node or of all nodes, paginated',
+    { query: sessionsQuerySchema, response: sessionPageSchema },
     (request, reply) => {
       const { next, all, address: given, connected, ...query } = request.query
       const address = given === undefined ? undefined : normalized({ by: 'address', value: given })?.value
       if (given !== undefined && address === undefined)
         return sendError(reply, 'BAD_REQUEST', INVALID_ADDRESS)
-      if (all === true) return sendClusterPage(listing, source.clusterStatus(), askMember, request, reply)
+      if (all === true) return sendClusterPage(api, listing, request, reply)
       const page =
         next === undefined
           ? control.sessions({ ...query, connected, ...(address && { address }) })
           : control.moreSessions(next)
-      return page === undefined ? sendPageUnknown(reply) : sessionPageView(nodeId(), page)
+      return page === undefined ? sendPageUnknown(reply) : sessionPageView(api.nodeId(), page)
     },
   )
   const details = async (clientId: string, caller: Caller | undefined): Promise<SessionDetailsView> =>
-    sessionDetailsView(nodeId(), await control.session(clientId), caller)
-  app.get<{ Params: ClientIdParameter }>(
+    sessionDetailsView(api.nodeId(), await control.session(clientId), caller)
+  api.get(
     '/api/v1/sessions/:clientId',
-    routeSpec('Show a session on any node', { 200: sessionDetailsSchema }, { params: sessionPathSchema }),
+    'Show a session on any node',
+    { params: sessionPathSchema, response: sessionDetailsSchema },
     ({ params: { clientId }, caller }) => details(clientId, caller),
   )
-  app.get<{ Querystring: ClientIdParameter }>(
+  api.get(
     '/api/v1/session',
-    routeSpec(
-      'Show a session on any node, also for client ids that cannot be in a path ("." and "..")',
-      { 200: sessionDetailsSchema },
-      { querystring: sessionPathSchema },
-    ),
+    'Show a session on any node, also for client ids that cannot be in a path ("." and "..")',
+    { query: sessionPathSchema, response: sessionDetailsSchema },
     ({ query: { clientId }, caller }) => details(clientId, caller),
   )
 }
 
-function addDrainRoutes(app: FastifyInstance, control: NodeControl, nodeId: () => string): void {
-  const response = responseSchemas({ 200: drainStatusSchema })
-  app.get('/api/v1/drain', { schema: { summary: 'Show the drain progress of this node', response } }, () =>
-    drainStatusView(nodeId(), control.drainStatus()),
+function addDrainRoutes(api: AdminApi, control: NodeControl): void {
+  const response = drainStatusSchema
+  api.get('/api/v1/drain', 'Show the drain progress of this node', { response }, () =>
+    drainStatusView(api.nodeId(), control.drainStatus()),
   )
-  app.post<{ Body: DrainRequest }>(
+  api.post(
     '/api/v1/drain',
-    routeSpec(
-      'Start migrating the clients and sessions of this node to the other nodes',
-      { 202: drainStatusSchema },
-      { body: drainRequestSchema },
-    ),
+    'Start migrating the clients and sessions of this node to the other nodes',
+    { body: drainRequestSchema, response: drainStatusSchema, statuses: [202] },
     ({ body: { ratePerSecond, force } }, reply) => {
       const answer = control.drain({ ratePerSecond, isForced: force })
       return answer.isStarted
-        ? reply.code(202).send(drainStatusView(nodeId(), answer.status))
+        ? reply.code(202).send(drainStatusView(api.nodeId(), answer.status))
         : sendError(reply, 'DRAIN_REFUSED', REFUSALS[answer.refusal])
     },
   )
-  app.delete(
-    '/api/v1/drain',
-    { schema: { summary: 'Cancel the drain and accept clients again', response } },
-    () => drainStatusView(nodeId(), control.cancelDrain()),
+  api.delete('/api/v1/drain', 'Cancel the drain and accept clients again', { response }, () =>
+    drainStatusView(api.nodeId(), control.cancelDrain()),
   )
 }

@@ -284,7 +284,6 @@ const clientIdSchema = z.string().min(1).describe('Any client id, percent-encode
 export const sessionPathSchema = z.strictObject({ clientId: clientIdSchema })
 
 export type NodesView = z.output<typeof nodesSchema>
-export type ForgetQuery = z.output<typeof forgetQuerySchema>
 export type ForgottenView = z.output<typeof forgottenSchema>
 export type LeaderView = z.output<typeof leaderSchema>
 export type LocalSessionView = z.output<typeof localSessionSchema>

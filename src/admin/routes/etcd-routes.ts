@@ -1,7 +1,6 @@
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import type { ManagedEtcdStatus } from '../../../core/ports/managed-etcd.ts'
-import { routeSpec } from '../route-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const memberSchema = z.object({
   nodeId: z.string(),
@@ -20,13 +19,11 @@ const etcdSchema = z
   })
   .describe('The managed etcd as the responding node sees it.')
 
-export function addEtcdRoutes(
-  app: FastifyInstance,
-  status: (() => Promise<ManagedEtcdStatus>) | undefined,
-): void {
-  app.get(
+export function addEtcdRoutes(api: AdminApi, status: (() => Promise<ManagedEtcdStatus>) | undefined): void {
+  api.get(
     '/api/v1/etcd',
-    routeSpec('List the members of the managed etcd', { 200: etcdSchema }),
+    'List the members of the managed etcd',
+    { response: etcdSchema },
     async () => (await status?.()) ?? { members: [], warnings: [] },
   )
 }

@@ -1,12 +1,9 @@
-import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import type { ClientHistoryEvent, ClientHistorySource } from '../../../core/ports/operator/client-history.ts'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import { sessionPathSchema } from './control-schemas.ts'
-import { adminNodes, askCluster } from '../ask-cluster.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { responseSchemas, jsonSchema } from '../route-schemas.ts'
+import { askCluster } from '../ask-cluster.ts'
 import { responderSchema } from './common-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const eventSchema = z.object({
   atMs: z.number().describe('Unix time in milliseconds, by the clock of that node.'),
@@ -47,44 +44,30 @@ const clientHistorySchema = z
 
 export type ClientHistoryView = z.output<typeof clientHistorySchema>
 
-type HistoryRequest = FastifyRequest<{ Querystring: { readonly clientId: string } }>
-
 /** Adds the routes for a client's history, on this node and across the cluster. */
-export function addHistoryRoutes(
-  app: FastifyInstance,
-  source: NodeStatusSource,
-  history: ClientHistorySource,
-  askMember: AskMember,
-): void {
+export function addHistoryRoutes(api: AdminApi, history: ClientHistorySource): void {
   const here = (clientId: string): ClientHistoryView => {
-    const { nodeId } = source.clusterStatus()
+    const nodeId = api.nodeId()
     const events = history.historyOf(clientId).map(({ atMs, event }) => ({ atMs, nodeId, ...viewOf(event) }))
     return { nodeId, clientId, events, silent: [] }
   }
-  const schema = {
-    querystring: jsonSchema(sessionPathSchema),
-    response: responseSchemas({ 200: clientHistorySchema }),
-  }
-  app.get(
+  const spec = { query: sessionPathSchema, response: clientHistorySchema }
+  api.get(
     '/api/v1/history/here',
-    { schema: { summary: 'Show the recent history of a client on this node', ...schema } },
-    ({ query: { clientId } }: HistoryRequest) => here(clientId),
+    'Show the recent history of a client on this node',
+    spec,
+    ({ query: { clientId } }) => here(clientId),
   )
-  app.get(
+  api.get(
     '/api/v1/history',
-    { schema: { summary: 'Show the recent history of a client on all nodes', ...schema } },
-    async ({ query: { clientId }, caller }: HistoryRequest) => {
-      const status = source.clusterStatus()
+    'Show the recent history of a client on all nodes',
+    spec,
+    async ({ query: { clientId }, caller }) => {
       // The former path, which members of every release serve.
       const url = `/api/v1/story/here?${new URLSearchParams({ clientId })}`
-      const { views, silent, outdated } = await askCluster<ClientHistoryView>(
-        askMember,
-        adminNodes(status),
-        url,
-        caller,
-      )
+      const { views, silent, outdated } = await askCluster<ClientHistoryView>(api, url, caller)
       const events = views.flatMap(view => view.events).sort((a, b) => a.atMs - b.atMs)
-      return { nodeId: status.nodeId, clientId, events, silent: [...silent, ...outdated] }
+      return { nodeId: api.nodeId(), clientId, events, silent: [...silent, ...outdated] }
     },
   )
 }

@@ -1,10 +1,11 @@
-import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { LOG_LEVELS, LOG_LEVEL_SECONDS_MAX } from '../../observability/log-level.ts'
 import { logLevelOf } from '../../observability/logger.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import { responderSchema, timeSchema } from './common-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const changeSchema = z.strictObject({
   level: z.enum(LOG_LEVELS),
@@ -27,24 +28,22 @@ const logLevelSchema = z
 
 export type LogLevelView = z.output<typeof logLevelSchema>
 
-export function addLogLevelRoutes(app: FastifyInstance, nodeId: () => string, logger: Logger): void {
+export function addLogLevelRoutes(api: AdminApi, logger: Logger): void {
   const level = logLevelOf(logger)
   const respond = (reply: FastifyReply): FastifyReply =>
     level === undefined
       ? sendError(reply, 'LOG_LEVEL_FIXED', 'this node uses the logger of the program that embeds it')
-      : reply.send({ nodeId: nodeId(), level: level.current, untilMs: level.untilMs ?? null })
-  app.get(
+      : reply.send({ nodeId: api.nodeId(), level: level.current, untilMs: level.untilMs ?? null })
+  api.get(
     '/api/v1/log-level',
-    routeSpec('Show the log level of this node', { 200: logLevelSchema }),
+    'Show the log level of this node',
+    { response: logLevelSchema },
     (_request, reply) => respond(reply),
   )
-  app.post<{ Body: z.output<typeof changeSchema> }>(
+  api.post(
     '/api/v1/log-level',
-    routeSpec(
-      'Change the log level of this node and its workers',
-      { 200: logLevelSchema },
-      { body: changeSchema },
-    ),
+    'Change the log level of this node and its workers',
+    { body: changeSchema, response: logLevelSchema },
     ({ body }, reply) => {
       level?.set(body.level, body.seconds)
       return respond(reply)

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer'
-import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { FastifyReply } from 'fastify'
 import type {
   MessageControl,
   OperatorMessage,
@@ -18,18 +18,12 @@ import {
   retainedTopicSchema,
   retainedView,
   retainedWithPayloadSchema,
-  type PublishRequest,
-  type RetainedDeletion,
-  type RetainedParameters,
 } from './message-schemas.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
 import { sendPageUnknown } from '../cluster-listing.ts'
 import { deleteRetained } from '../retained-deletion.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
-
-interface TopicParameter {
-  readonly topic: string
-}
+import { sendError } from '../route-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const REFUSALS: Readonly<
   Record<
@@ -57,8 +51,7 @@ const PUBLISH_BODY_BYTES_MAX = 2 * limits.packetBytesMax
 
 /** Adds the routes that publish messages and browse retained messages. */
 export function addMessageRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
+  api: AdminApi,
   routing: Pick<RoutingControl, 'topicFault' | 'filterFault'>,
   messages: MessageControl,
 ): void {
@@ -69,7 +62,7 @@ export function addMessageRoutes(
         : sendError(reply, 'TOPIC_INVALID', outcome.topicFault)
     if (outcome === 'accepted' || outcome === 'under-way') {
       const accepted = outcome === 'accepted'
-      return reply.code(accepted ? 200 : 202).send({ nodeId: nodeId(), ...fields, accepted })
+      return reply.code(accepted ? 200 : 202).send({ nodeId: api.nodeId(), ...fields, accepted })
     }
     return sendError(reply, ...REFUSALS[outcome])
   }
@@ -77,15 +70,14 @@ export function addMessageRoutes(
     respond(reply, await messages.publish(message, reply.request.method === 'DELETE'), {
       topic: message.topic,
     })
-  app.post<{ Body: PublishRequest }>(
+  api.post(
     '/api/v1/publish',
+    'Publish a message, bypassing ACLs',
     {
+      body: publishRequestSchema,
+      response: publishedSchema,
+      statuses: [200, 202],
       bodyLimit: PUBLISH_BODY_BYTES_MAX,
-      ...routeSpec(
-        'Publish a message, bypassing ACLs',
-        { 200: publishedSchema, 202: publishedSchema },
-        { body: publishRequestSchema },
-      ),
     },
     ({ body: { payload, encoding, ...message } }, reply) => {
       if (encoding === 'base64' && !BASE64.test(payload))
@@ -94,27 +86,21 @@ export function addMessageRoutes(
       return publish(reply, { ...message, payload: bytes })
     },
   )
-  app.get<{ Querystring: RetainedParameters }>(
+  api.get(
     '/api/v1/retained',
-    routeSpec(
-      'List retained messages without their payloads',
-      { 200: retainedPageSchema },
-      { querystring: retainedQuerySchema },
-    ),
+    'List retained messages without their payloads',
+    { query: retainedQuerySchema, response: retainedPageSchema },
     ({ query }, reply) => {
       const fault = routing.filterFault(query.filter)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
       const page = query.next === undefined ? messages.retained(query) : messages.moreRetained(query.next)
-      return page === undefined ? sendPageUnknown(reply) : retainedPageView(nodeId(), page)
+      return page === undefined ? sendPageUnknown(reply) : retainedPageView(api.nodeId(), page)
     },
   )
-  app.get<{ Querystring: TopicParameter }>(
+  api.get(
     '/api/v1/retained/message',
-    routeSpec(
-      'Show the retained message of a topic',
-      { 200: retainedWithPayloadSchema },
-      { querystring: retainedTopicSchema },
-    ),
+    'Show the retained message of a topic',
+    { query: retainedTopicSchema, response: retainedWithPayloadSchema },
     async ({ query: { topic } }, reply) => {
       const fault = routing.topicFault(topic)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
@@ -124,16 +110,13 @@ export function addMessageRoutes(
       const { payload } = found
       const encoding = payload === undefined || isUtf8(payload) ? 'text' : 'base64'
       const text = payload && Buffer.from(payload).toString(encoding === 'text' ? 'utf8' : 'base64')
-      return reply.send({ nodeId: nodeId(), ...retainedView(found), payload: text ?? null, encoding })
+      return reply.send({ nodeId: api.nodeId(), ...retainedView(found), payload: text ?? null, encoding })
     },
   )
-  app.delete<{ Querystring: RetainedDeletion }>(
+  api.delete(
     '/api/v1/retained',
-    routeSpec(
-      'Delete retained messages by publishing empty ones, which subscribers receive',
-      { 200: retainedDeletedSchema, 202: retainedDeletedSchema },
-      { querystring: retainedDeletionSchema },
-    ),
+    'Delete retained messages by publishing empty ones, which subscribers receive',
+    { query: retainedDeletionSchema, response: retainedDeletedSchema, statuses: [200, 202] },
     async ({ query }, reply) => {
       const { topic, filter = topic, dryRun } = query
       if (filter === undefined || (topic !== undefined && query.filter !== undefined))

@@ -97,13 +97,10 @@ export const retainedDeletedSchema = publishedSchema
   })
   .describe('The deletions have been routed to all nodes.')
 
-export type RetainedDeletion = z.output<typeof retainedDeletionSchema>
 export type RetainedDeletedView = z.output<typeof retainedDeletedSchema>
-export type PublishRequest = z.output<typeof publishRequestSchema>
 export type PublishedView = z.output<typeof publishedSchema>
 export type RetainedPageView = z.output<typeof retainedPageSchema>
 export type WholeRetainedView = z.output<typeof retainedWithPayloadSchema>
-export type RetainedParameters = z.output<typeof retainedQuerySchema>
 
 export function retainedPageView(nodeId: string, { messages, next }: RetainedPage): RetainedPageView {
   return { nodeId, messages: messages.map(retainedView), next: next ?? null }

@@ -1,13 +1,7 @@
-import type { FastifyInstance } from 'fastify'
 import type { NodeControl } from '../../../core/ports/operator/node-control.ts'
-import {
-  modeAnswerSchema,
-  modeRequestSchema,
-  modeStatusSchema,
-  modeStatusView,
-  type ModeRequest,
-} from './mode-schemas.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { modeAnswerSchema, modeRequestSchema, modeStatusSchema, modeStatusView } from './mode-schemas.ts'
+import { sendError } from '../route-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const ADVICE = {
   busy: 'wait until it has ended (grapevine mode get), then retry',
@@ -16,23 +10,17 @@ const ADVICE = {
 } as const
 
 /** Adds the routes that show and switch how subscription changes propagate. */
-export function addModeRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
-  control: Pick<NodeControl, 'mode' | 'setMode'>,
-): void {
-  app.get(
+export function addModeRoutes(api: AdminApi, control: Pick<NodeControl, 'mode' | 'setMode'>): void {
+  api.get(
     '/api/v1/mode',
-    routeSpec('Show the subscription mode and the progress of a switch', { 200: modeStatusSchema }),
-    () => modeStatusView(nodeId(), control.mode()),
+    'Show the subscription mode and the progress of a switch',
+    { response: modeStatusSchema },
+    () => modeStatusView(api.nodeId(), control.mode()),
   )
-  app.post<{ Body: ModeRequest }>(
+  api.post(
     '/api/v1/mode',
-    routeSpec(
-      'Start switching the subscription mode of the whole cluster',
-      { 200: modeAnswerSchema, 202: modeAnswerSchema },
-      { body: modeRequestSchema },
-    ),
+    'Start switching the subscription mode of the whole cluster',
+    { body: modeRequestSchema, response: modeAnswerSchema, statuses: [200, 202] },
     async ({ body: { mode } }, reply) => {
       const answer = await control.setMode(mode)
       if (!answer.isAccepted) {
@@ -40,7 +28,7 @@ export function addModeRoutes(
         return sendError(reply, 'MODE_REFUSED', message)
       }
       const { isChange: change, epoch } = answer
-      return reply.code(change ? 202 : 200).send({ nodeId: nodeId(), to: mode, change, epoch })
+      return reply.code(change ? 202 : 200).send({ nodeId: api.nodeId(), to: mode, change, epoch })
     },
   )
 }

@@ -52,7 +52,6 @@ export const modeRequestSchema = z.strictObject({ mode: modeSchema })
 
 export type ModeStatusView = z.output<typeof modeStatusSchema>
 export type ModeAnswerView = z.output<typeof modeAnswerSchema>
-export type ModeRequest = z.output<typeof modeRequestSchema>
 
 export function modeStatusView(nodeId: string, { mode, epoch, current, last }: ModeStatus): ModeStatusView {
   return {

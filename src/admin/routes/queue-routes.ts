@@ -1,10 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { queueOptions, queueSchema } from '../../schemas/queue-schema.ts'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
-import type { QueueControl, QueueOptions } from '../../../core/ports/queues.ts'
-import type { AskMember } from '../member-proxy.ts'
+import type { QueueControl } from '../../../core/ports/queues.ts'
 import { askCluster } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
 import {
@@ -16,7 +13,7 @@ import {
   unreportedPartitions,
   viewOf,
 } from './queue-views.ts'
-import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { errorBody, sendError } from '../route-schemas.ts'
 import {
   deletedSchema,
   hereSchema,
@@ -32,6 +29,7 @@ import {
   type QueuesHereView,
   type QueueView,
 } from './queue-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 function partitionsUnknown(members: readonly string[]): ReturnType<typeof errorBody> {
   return errorBody(
@@ -53,10 +51,6 @@ const UPDATE_REFUSALS = {
   unsupported: 'QUEUE_UPDATE_UNSUPPORTED',
 } as const
 
-interface NameParameter {
-  readonly name: string
-}
-
 const ROUTED_TIMEOUT_MS = 5000
 const PEEK_MAX = 50
 const UNKNOWN = errorBody('QUEUE_UNKNOWN', 'there is no queue of that name, or its owner is unreachable')
@@ -71,24 +65,15 @@ const BUSY = errorBody(
 const POLL_MS = 50
 
 /** Adds the routes that list, create, change and delete durable queues. */
-export function addQueueRoutes(
-  app: FastifyInstance,
-  source: NodeStatusSource,
-  queues: QueueControl,
-  askMember: AskMember,
-): void {
-  const nodeId = (): string => source.clusterStatus().nodeId
+export function addQueueRoutes(api: AdminApi, queues: QueueControl): void {
   const statuses = async (
     caller: Caller | undefined,
     onSilent?: (silent: string[]) => void,
   ): Promise<ReadonlyMap<string, NonNullable<QueueView['status']>>> => {
-    const members = new Set([nodeId(), ...source.clusterStatus().members.map(member => member.nodeId)])
-    const { views, silent } = await askCluster<QueuesHereView>(
-      askMember,
-      [...members],
-      '/api/v1/queues/here',
-      caller,
-    )
+    const members = new Set([api.nodeId(), ...api.clusterStatus().members.map(member => member.nodeId)])
+    const { views, silent } = await askCluster<QueuesHereView>(api, '/api/v1/queues/here', caller, [
+      ...members,
+    ])
     if (silent.length > 0) onSilent?.(silent)
     const declared = new Map(queues.declared().map(queue => [queue.name, queue]))
     const byName = Map.groupBy(
@@ -114,26 +99,24 @@ export function addQueueRoutes(
     const count = declaration === undefined ? 0 : unreportedPartitions(declaration, status)
     return count === 0 ? {} : { unreachablePartitions: count }
   }
-  app.get('/api/v1/queues/here', routeSpec('Durable queues of this node', { 200: hereSchema }), () => ({
-    nodeId: nodeId(),
+  api.get('/api/v1/queues/here', 'Durable queues of this node', { response: hereSchema }, () => ({
+    nodeId: api.nodeId(),
     queues: queues.here().map(statusViewOf),
   }))
-  app.get(
+  api.get(
     '/api/v1/queues',
-    routeSpec('Durable queues of the cluster', { 200: queuesSchema }),
+    'Durable queues of the cluster',
+    { response: queuesSchema },
     async ({ caller }) => {
       let silent: string[] | undefined
       const found = await statuses(caller, names => (silent = names))
-      return { nodeId: nodeId(), queues: queues.declared().map(queue => viewOf(queue, found)), silent }
+      return { nodeId: api.nodeId(), queues: queues.declared().map(queue => viewOf(queue, found)), silent }
     },
   )
-  app.put<{ Params: NameParameter; Body: Omit<QueueOptions, 'name'> }>(
+  api.put(
     '/api/v1/queues/:name',
-    routeSpec(
-      'Create a durable queue; responds once every node routes messages to it',
-      { 201: queueViewSchema },
-      { params: nameSchema, body: z.strictObject(queueOptions) },
-    ),
+    'Create a durable queue; responds once every node routes messages to it',
+    { params: nameSchema, body: z.strictObject(queueOptions), response: queueViewSchema, statuses: [201] },
     async ({ params: { name }, body, caller }, reply) => {
       // Apply the checks that JSON Schema cannot express, such as valid topic filters.
       const { error } = queueSchema.safeParse({ ...body, name })
@@ -156,13 +139,10 @@ export function addQueueRoutes(
         : reply.code(201).send(view)
     },
   )
-  app.post<{ Params: NameParameter; Body: z.output<typeof updateSchema> }>(
+  api.post(
     '/api/v1/queues/:name/update',
-    routeSpec(
-      'Change options of a durable queue and keep its messages; responds once its owners have applied them',
-      { 200: queueViewSchema },
-      { params: nameSchema, body: updateSchema },
-    ),
+    'Change options of a durable queue and keep its messages; responds once its owners have applied them',
+    { params: nameSchema, body: updateSchema, response: queueViewSchema },
     async ({ params: { name }, body, caller }, reply) => {
       // Validate again with zod, because the route's JSON Schema cannot check topic filters and queue names.
       const { error } = updateSchema.safeParse(body)
@@ -185,13 +165,10 @@ export function addQueueRoutes(
       )
     },
   )
-  app.post<{ Params: NameParameter; Body: Pick<QueueOptions, 'partitions'> }>(
+  api.post(
     '/api/v1/queues/:name/resize',
-    routeSpec(
-      'Change the number of partitions; an ordered queue delivers its existing messages first',
-      { 200: queueViewSchema },
-      { params: nameSchema, body: resizeSchema },
-    ),
+    'Change the number of partitions; an ordered queue delivers its existing messages first',
+    { params: nameSchema, body: resizeSchema, response: queueViewSchema },
     async ({ params: { name }, body: { partitions = 1 }, caller }, reply) => {
       const outcome = await queues.resize(name, partitions)
       if (outcome === 'busy') return reply.code(409).send(BUSY)
@@ -201,30 +178,28 @@ export function addQueueRoutes(
       )
     },
   )
-  app.get<{ Params: NameParameter }>(
+  api.get(
     '/api/v1/queues/:name/here',
-    routeSpec(
-      'The first messages of a queue that this node owns',
-      { 200: lookSchema },
-      { params: nameSchema },
-    ),
+    'The first messages of a queue that this node owns',
+    { params: nameSchema, response: lookSchema },
     ({ params: { name } }, reply) => {
       const messages = queues.look(name, PEEK_MAX)
       return messages === undefined
         ? reply.code(404).send(UNKNOWN)
-        : { nodeId: nodeId(), messages: messages.map(messageViewOf) }
+        : { nodeId: api.nodeId(), messages: messages.map(messageViewOf) }
     },
   )
-  app.get<{ Params: NameParameter }>(
+  api.get(
     '/api/v1/queues/:name/messages',
-    routeSpec('The first messages of a queue on any node', { 200: lookSchema }, { params: nameSchema }),
+    'The first messages of a queue on any node',
+    { params: nameSchema, response: lookSchema },
     async ({ params: { name }, caller }, reply) => {
       const status = (await statuses(caller)).get(name)
       const url = `/api/v1/queues/${name}/here`
       const owners = new Set(status?.partitions.map(partition => partition.nodeId))
       const looks = await Promise.all(
         Array.from(owners, async owner => {
-          const answer = caller && (await askMember(owner, { url, caller }))
+          const answer = caller && (await api.askMember(owner, { url, caller }))
           return answer?.status === 200 ? (JSON.parse(answer.body) as QueueLookView).messages : []
         }),
       )
@@ -233,32 +208,26 @@ export function addQueueRoutes(
       return { nodeId: status.nodeId, messages: messages.slice(0, PEEK_MAX) }
     },
   )
-  app.post<{ Params: NameParameter }>(
+  api.post(
     '/api/v1/queues/:name/republish',
-    routeSpec(
-      'Republish the messages of a queue to their original topics, and remove them',
-      { 200: republishSchema },
-      { params: nameSchema },
-    ),
+    'Republish the messages of a queue to their original topics, and remove them',
+    { params: nameSchema, response: republishSchema },
     async ({ params: { name }, caller }, reply) => {
       const status = (await statuses(caller)).get(name)
       if (status === undefined) return reply.code(404).send(UNKNOWN)
       const published = await queues.putBack(name, status.messages)
       return {
-        nodeId: nodeId(),
+        nodeId: api.nodeId(),
         published,
         remaining: status.messages - published,
         ...unreachableOf(name, status),
       }
     },
   )
-  app.post<{ Params: NameParameter }>(
+  api.post(
     '/api/v1/queues/:name/redrive',
-    routeSpec(
-      'Return the dead letters in a queue to their source queues, and to no other queue or subscriber',
-      { 200: redriveSchema },
-      { params: nameSchema },
-    ),
+    'Return the dead letters in a queue to their source queues, and to no other queue or subscriber',
+    { params: nameSchema, response: redriveSchema },
     async ({ params: { name }, caller }, reply) => {
       const found = await statuses(caller)
       const status = found.get(name)
@@ -267,16 +236,17 @@ export function addQueueRoutes(
       const available = queues.declared().filter(queue => isComplete(queue, found.get(queue.name)))
       const sources = new Set(available.map(queue => queue.name))
       return {
-        nodeId: nodeId(),
+        nodeId: api.nodeId(),
         ...(await queues.redrive(name, status.messages, sources)),
         ...unreachableOf(name, status),
       }
     },
   )
-  app.delete<{ Params: NameParameter }>(
+  api.delete(
     '/api/v1/queues/:name',
-    routeSpec('Delete a durable queue and its messages', { 200: deletedSchema }, { params: nameSchema }),
+    'Delete a durable queue and its messages',
+    { params: nameSchema, response: deletedSchema },
     async ({ params: { name } }, reply) =>
-      (await queues.delete(name)) ? { nodeId: nodeId(), deleted: name } : reply.code(404).send(UNKNOWN),
+      (await queues.delete(name)) ? { nodeId: api.nodeId(), deleted: name } : reply.code(404).send(UNKNOWN),
   )
 }

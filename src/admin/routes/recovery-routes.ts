@@ -1,10 +1,10 @@
 import type { Readable } from 'node:stream'
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { BACKUP_PAUSE_MS_MAX, SNAPSHOT_AGE_HEADER } from '../../../core/backup-pause.ts'
 import { GrapevineError } from '../../../core/errors.ts'
-import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { errorBody, sendError } from '../route-schemas.ts'
 import { responderSchema } from './common-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 /** Operator actions for disaster recovery. Both can reject with COORDINATION_UNAVAILABLE. */
 export interface Recovery {
@@ -47,14 +47,11 @@ const fencedSchema = z
 export type FencedView = z.output<typeof fencedSchema>
 
 /** Adds the routes for backups and fencing. Both use POST, which restricts them to operators and audits them. */
-export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, recovery: Recovery): void {
-  app.post<{ Querystring: z.output<typeof backupQuery> }>(
+export function addRecoveryRoutes(api: AdminApi, recovery: Recovery): void {
+  api.post(
     '/api/v1/backup',
-    routeSpec(
-      'Download a consistent backup of this node and its workers; the input is in the query string',
-      { 200: backupSchema },
-      { querystring: backupQuery },
-    ),
+    'Download a consistent backup of this node and its workers; the input is in the query string',
+    { query: backupQuery, response: backupSchema },
     async (request, reply) => {
       // The member proxy buffers a whole response in memory, which a backup may not fit in.
       if (request.caller?.through !== undefined)
@@ -77,9 +74,10 @@ export function addRecoveryRoutes(app: FastifyInstance, nodeId: () => string, re
       return reply.type('application/gzip').header(SNAPSHOT_AGE_HEADER, snapshotAgeMs).send(bytes)
     },
   )
-  app.post(
+  api.post(
     '/api/v1/fence',
-    routeSpec('Declare that the earlier processes of all members have ended', { 200: fencedSchema }),
-    async (): Promise<FencedView> => ({ nodeId: nodeId(), fenced: await recovery.fence() }),
+    'Declare that the earlier processes of all members have ended',
+    { response: fencedSchema },
+    async (): Promise<FencedView> => ({ nodeId: api.nodeId(), fenced: await recovery.fence() }),
   )
 }

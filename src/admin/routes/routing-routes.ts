@@ -1,4 +1,3 @@
-import type { FastifyInstance } from 'fastify'
 import type { Bounded, Explanation, RoutingControl } from '../../../core/ports/operator/routing-control.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import type { RuleControl } from '../../../core/ports/rules.ts'
@@ -6,7 +5,7 @@ import type { QoS } from '../../../core/qos.ts'
 import { queueBase, queueNameOf, queuePrefix, routedFilters } from '../../../core/queue-names.ts'
 import { isPartitionRoute } from '../../../core/queue-partitions.ts'
 import { topicMatches } from '../../../core/topic.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import {
   explainQuerySchema,
   explanationSchema,
@@ -17,26 +16,20 @@ import {
   routesQuerySchema,
   routesSchema,
   routesView,
-  type ExplainParameters,
-  type HoldersParameters,
-  type RoutesParameters,
 } from './routing-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 /** Adds the read-only routes that explain how a message would be routed and show which nodes subscribe to which filters. */
 export function addRoutingRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
+  api: AdminApi,
   routing: RoutingControl,
   queues: Pick<QueueControl, 'declared'>,
   rules: RuleControl | undefined,
 ): void {
-  app.get<{ Querystring: ExplainParameters }>(
+  api.get(
     '/api/v1/explain',
-    routeSpec(
-      'Explain how a message would be routed, without publishing it',
-      { 200: explanationSchema },
-      { querystring: explainQuerySchema },
-    ),
+    'Explain how a message would be routed, without publishing it',
+    { query: explainQuerySchema, response: explanationSchema },
     ({ query: { topic: published, qos, publisher } }, reply) => {
       const fault = routing.topicFault(published)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
@@ -50,7 +43,7 @@ export function addRoutingRoutes(
       })
       const explanation = routing.explain({ topic, qos: Number(qos) as QoS, publisher })
       return {
-        ...explanationView(nodeId(), withoutQueueSessions(explanation)),
+        ...explanationView(api.nodeId(), withoutQueueSessions(explanation)),
         ...pipeline,
         topic: published,
         queues: matching.filter(({ type }) => type === undefined),
@@ -58,27 +51,21 @@ export function addRoutingRoutes(
       }
     },
   )
-  app.get<{ Querystring: RoutesParameters }>(
+  api.get(
     '/api/v1/routes',
-    routeSpec(
-      'Show the known interest of each node, with its wildcard filters paginated',
-      { 200: routesSchema },
-      { querystring: routesQuerySchema },
-    ),
+    'Show the known interest of each node, with its wildcard filters paginated',
+    { query: routesQuerySchema, response: routesSchema },
     ({ query: { node, offset, limit } }) =>
-      routesView(nodeId(), offset, routing.routes({ nodeId: node, offset, limit })),
+      routesView(api.nodeId(), offset, routing.routes({ nodeId: node, offset, limit })),
   )
-  app.get<{ Querystring: HoldersParameters }>(
+  api.get(
     '/api/v1/routes/holders',
-    routeSpec(
-      'List the nodes that subscribe to a given filter',
-      { 200: holdersSchema },
-      { querystring: holdersQuerySchema },
-    ),
+    'List the nodes that subscribe to a given filter',
+    { query: holdersQuerySchema, response: holdersSchema },
     ({ query: { filter } }, reply) => {
       const fault = routing.filterFault(filter)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
-      return holdersView(nodeId(), filter, routing.holders(filter))
+      return holdersView(api.nodeId(), filter, routing.holders(filter))
     },
   )
 }

@@ -216,9 +216,6 @@ export const holdersQuerySchema = z.strictObject({
 export type ExplanationView = z.output<typeof explanationSchema>
 export type RoutesView = z.output<typeof routesSchema>
 export type HoldersView = z.output<typeof holdersSchema>
-export type ExplainParameters = z.output<typeof explainQuerySchema>
-export type RoutesParameters = z.output<typeof routesQuerySchema>
-export type HoldersParameters = z.output<typeof holdersQuerySchema>
 
 export function explanationView(nodeId: string, explanation: Explanation): ExplanationView {
   const { topic, qos, local, nodes, groups, nodesLeftOut, retained, waitsFor } = explanation

@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { FastifyInstance, FastifyReply } from 'fastify'
+import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
 import type {
   RuleControl,
@@ -12,10 +11,9 @@ import type {
   RuleSample,
 } from '../../../core/ports/rules.ts'
 import { actionOf, ruleName, rulesSchema } from '../../pipeline/rule-schema.ts'
-import { adminNodes, askCluster } from '../ask-cluster.ts'
+import { askCluster } from '../ask-cluster.ts'
 import type { Caller } from '../callers.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import {
   applyRulesSchema,
   dryRunSchema,
@@ -25,6 +23,7 @@ import {
   type RulesHereView,
   type RulesView,
 } from './rule-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const PROPAGATION_TIMEOUT_MS = 2000
 const POLL_MS = 50
@@ -34,20 +33,9 @@ const REFUSALS = {
   unknown: 'RULE_UNKNOWN',
 } as const
 
-export function addRuleRoutes(
-  app: FastifyInstance,
-  { source, routing }: { readonly source: NodeStatusSource; readonly routing: RoutingControl },
-  control: RuleControl,
-  askMember: AskMember,
-): void {
+export function addRuleRoutes(api: AdminApi, routing: RoutingControl, control: RuleControl): void {
   const viewOf = async ({ revision, rules }: RuleList, caller: Caller | undefined): Promise<RulesView> => {
-    const status = source.clusterStatus()
-    const { views, silent, outdated } = await askCluster<RulesHereView>(
-      askMember,
-      adminNodes(status),
-      '/api/v1/rules/here',
-      caller,
-    )
+    const { views, silent, outdated } = await askCluster<RulesHereView>(api, '/api/v1/rules/here', caller)
     const members = views.flatMap(view => view.members)
     const counters = Map.groupBy(
       members.flatMap(member => member.rules),
@@ -55,7 +43,7 @@ export function addRuleRoutes(
     )
     const behind = members.filter(member => member.revision < revision).map(({ nodeId }) => nodeId)
     return {
-      nodeId: status.nodeId,
+      nodeId: api.nodeId(),
       revision,
       rules: rules.map(rule => ruleView(rule, counters.get(rule.name) ?? [])),
       pending: [...behind, ...silent, ...outdated],
@@ -71,27 +59,25 @@ export function addRuleRoutes(
     }
   }
 
-  app.get(
+  api.get(
     '/api/v1/rules',
-    routeSpec('The rules of the cluster, with their counters', { 200: rulesViewSchema }),
+    'The rules of the cluster, with their counters',
+    { response: rulesViewSchema },
     ({ caller }) => viewOf(control.list, caller),
   )
-  app.get('/api/v1/rules/here', routeSpec('Rule counters of this node', { 200: rulesHereSchema }), () => ({
+  api.get('/api/v1/rules/here', 'Rule counters of this node', { response: rulesHereSchema }, () => ({
     members: [
       {
-        nodeId: source.clusterStatus().nodeId,
+        nodeId: api.nodeId(),
         revision: control.list.revision,
         rules: control.compiled.counters,
       },
     ],
   }))
-  app.put<{ Body: z.output<typeof applyRulesSchema> }>(
+  api.put(
     '/api/v1/rules',
-    routeSpec(
-      'Replace all rules; waits up to two seconds for every member to apply them',
-      { 200: rulesViewSchema },
-      { body: applyRulesSchema },
-    ),
+    'Replace all rules; waits up to two seconds for every member to apply them',
+    { body: applyRulesSchema, response: rulesViewSchema },
     async ({ body }, reply) => {
       const { data, error } = rulesSchema.safeParse(body.rules)
       if (data !== undefined) return respondWhenApplied(await control.apply(data, body.revision), reply)
@@ -101,25 +87,20 @@ export function addRuleRoutes(
       return sendError(reply, 'BAD_REQUEST', faults.join('; '))
     },
   )
-  app.delete<{ Params: { name: string } }>(
+  api.delete(
     '/api/v1/rules/:name',
-    routeSpec('Delete a rule', { 200: rulesViewSchema }, { params: z.strictObject({ name: ruleName }) }),
+    'Delete a rule',
+    { params: z.strictObject({ name: ruleName }), response: rulesViewSchema },
     async ({ params }, reply) => respondWhenApplied(await control.delete(params.name), reply),
   )
-  app.post<{ Body: RuleSample }>(
+  api.post(
     '/api/v1/rules/test',
-    {
-      ...routeSpec(
-        'Run the rules on a sample message, without publishing it',
-        { 200: dryRunSchema },
-        { body: sampleSchema },
-      ),
-      config: { isReadOnly: true },
-    },
+    'Run the rules on a sample message, without publishing it',
+    { body: sampleSchema, response: dryRunSchema, config: { isReadOnly: true } },
     ({ body }, reply) => {
       const fault = routing.topicFault(body.topic)
       return fault === undefined
-        ? control.compiled.test(body)
+        ? control.compiled.test(body as RuleSample)
         : sendError(reply, 'TOPIC_INVALID', `the topic ${fault}`)
     },
   )

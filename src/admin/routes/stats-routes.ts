@@ -1,11 +1,8 @@
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import { STATS_INTERVAL_MS, type StatsHistory } from '../../observability/stats-history.ts'
-import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { responseSchemas } from '../route-schemas.ts'
+import { askCluster, coverageShape } from '../ask-cluster.ts'
 import { responderSchema } from './common-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const statsSchema = z
   .object({
@@ -40,34 +37,30 @@ const statsSchema = z
 export type StatsView = z.output<typeof statsSchema>
 
 /** Adds the routes behind the dashboard's charts and node table. */
-export function addStatsRoutes(
-  app: FastifyInstance,
-  source: NodeStatusSource,
-  stats: StatsHistory,
-  askMember: AskMember,
-): void {
-  const response = responseSchemas({ 200: statsSchema })
-  app.get(
+export function addStatsRoutes(api: AdminApi, stats: StatsHistory): void {
+  const response = statsSchema
+  api.get(
     '/api/v1/stats/here',
-    { schema: { summary: 'Show the resource use and recent message rates of this node', response } },
+    'Show the resource use and recent message rates of this node',
+    { response },
     (): StatsView => {
-      const { nodeId } = source.clusterStatus()
+      const nodeId = api.nodeId()
       const { series: history, process } = stats
       const rates = { received: history.received.at(-1) ?? 0, sent: history.sent.at(-1) ?? 0 }
       const nodes = [{ nodeId, ...process, ...rates }]
       return { nodeId, nodes, intervalMs: STATS_INTERVAL_MS, history, silent: [], outdated: [] }
     },
   )
-  app.get(
+  api.get(
     '/api/v1/stats',
-    { schema: { summary: 'Show the resource use and recent message rates of all nodes', response } },
+    'Show the resource use and recent message rates of all nodes',
+    { response },
     async ({ caller }): Promise<StatsView> => {
-      const status = source.clusterStatus()
       const url = '/api/v1/stats/here'
-      const { views, ...coverage } = await askCluster<StatsView>(askMember, adminNodes(status), url, caller)
+      const { views, ...coverage } = await askCluster<StatsView>(api, url, caller)
       const nodes = views.flatMap(view => view.nodes)
       const history = mergeHistories(views)
-      return { nodeId: status.nodeId, nodes, intervalMs: STATS_INTERVAL_MS, history, ...coverage }
+      return { nodeId: api.nodeId(), nodes, intervalMs: STATS_INTERVAL_MS, history, ...coverage }
     },
   )
 }

@@ -1,15 +1,14 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
-import type { NodeStatusSource } from '../../../core/ports/operator/node-status.ts'
 import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
 import type { TopicSamples, TopicSampling } from '../../../core/ports/operator/topic-samples.ts'
 import { isSharedFilter } from '../../../core/topic.ts'
 import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 import { responderSchema } from './common-schemas.ts'
+import type { AdminApi } from '../admin-api.ts'
 
 const PREVIEW_BYTES = 80
 const TOPICS_MAX = 2000
@@ -57,14 +56,12 @@ export type TopicsView = z.output<typeof topicsSchema>
 type TopicsRequest = FastifyRequest<{ Querystring: z.output<typeof querySchema> }>
 
 export function addTopicRoutes(
-  app: FastifyInstance,
-  source: NodeStatusSource,
+  api: AdminApi,
   routing: Pick<RoutingControl, 'filterFault'>,
   sampling: TopicSampling,
-  askMember: AskMember,
 ): void {
   const viewOf = ({ topics, hasMore, hasSkipped }: TopicSamples, request: TopicsRequest): TopicsView => ({
-    nodeId: source.clusterStatus().nodeId,
+    nodeId: api.nodeId(),
     topics: topics.map(({ head, bytes, atMs, publisher, ...rest }) => ({
       ...rest,
       atMs: atMs ?? null,
@@ -81,23 +78,19 @@ export function addTopicRoutes(
     const fault = isSharedFilter(filter) ? 'must not begin with $share/' : routing.filterFault(filter)
     if (fault !== undefined) await sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
   }
-  const options = (summary: string) => ({
-    preHandler: checkFilter,
-    ...routeSpec(summary, { 200: topicsSchema }, { querystring: querySchema }),
-  })
-  app.get(
-    '/api/v1/topics/here',
-    options('Sample the messages published on this node'),
-    (request: TopicsRequest) => viewOf(sampling.live(request.query.filter, request.query.limit), request),
+  const spec = { query: querySchema, response: topicsSchema, preHandler: checkFilter }
+  api.get('/api/v1/topics/here', 'Sample the messages published on this node', spec, request =>
+    viewOf(sampling.live(request.query.filter, request.query.limit), request),
   )
-  app.get(
+  api.get(
     '/api/v1/topics',
-    options('Sample the messages published on all nodes, and add retained messages'),
-    async (request: TopicsRequest): Promise<TopicsView> => {
+    'Sample the messages published on all nodes, and add retained messages',
+    spec,
+    async (request): Promise<TopicsView> => {
       const { filter, limit } = request.query
-      const nodes = adminNodes(source.clusterStatus())
+      const nodes = adminNodes(api.clusterStatus())
       const url = topicsUrl(request.query, nodes.length)
-      const { views, ...coverage } = await askCluster<TopicsView>(askMember, nodes, url, request.caller)
+      const { views, ...coverage } = await askCluster<TopicsView>(api, url, request.caller, nodes)
       const retained = viewOf(sampling.retained(filter, Math.ceil(limit / TOPICS_PER_RETAINED)), request)
       return { ...mergeTopics([retained, ...views]), ...coverage }
     },

@@ -1,8 +1,7 @@
-import type { FastifyInstance } from 'fastify'
 import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
 import type { TraceControl } from '../../../core/ports/tracing.ts'
 import { isSharedFilter } from '../../../core/topic.ts'
-import { errorBody, routeSpec, sendError } from '../route-schemas.ts'
+import { errorBody, sendError } from '../route-schemas.ts'
 import {
   tracePageSchema,
   tracePageView,
@@ -10,33 +9,21 @@ import {
   traceQuerySchema,
   traceRequestSchema,
   traceStartedSchema,
-  type TraceQuery,
-  type TraceStart,
 } from './trace-schemas.ts'
-
-interface TraceName {
-  readonly name: string
-}
+import type { AdminApi } from '../admin-api.ts'
 
 const UNKNOWN = errorBody('TRACE_UNKNOWN', 'this node has no such trace; it may have expired')
 
 /** Adds the routes that trace live messages through the cluster. */
 export function addTraceRoutes(
-  app: FastifyInstance,
-  nodeId: () => string,
+  api: AdminApi,
   routing: Pick<RoutingControl, 'filterFault'>,
   tracing: TraceControl,
 ): void {
-  app.post<{ Body: TraceStart }>(
+  api.post(
     '/api/v1/traces',
-    {
-      config: { isReadOnly: true },
-      ...routeSpec(
-        'Start tracing messages that match a filter, on all nodes',
-        { 201: traceStartedSchema },
-        { body: traceRequestSchema },
-      ),
-    },
+    'Start tracing messages that match a filter, on all nodes',
+    { body: traceRequestSchema, response: traceStartedSchema, statuses: [201], config: { isReadOnly: true } },
     ({ body }, reply) => {
       const fault = isSharedFilter(body.filter)
         ? 'must not begin with $share/'
@@ -45,28 +32,23 @@ export function addTraceRoutes(
       const name = tracing.start(body)
       return name === undefined
         ? sendError(reply, 'TRACES_TOO_MANY', 'too many traces are running; wait until one has ended')
-        : reply.code(201).send({ nodeId: nodeId(), name })
+        : reply.code(201).send({ nodeId: api.nodeId(), name })
     },
   )
-  app.get<{ Params: TraceName; Querystring: TraceQuery }>(
+  api.get(
     '/api/v1/traces/:name',
-    routeSpec(
-      'Read the spans of a trace that was started on this node',
-      { 200: tracePageSchema },
-      { params: tracePathSchema, querystring: traceQuerySchema },
-    ),
+    'Read the spans of a trace that was started on this node',
+    { params: tracePathSchema, query: traceQuerySchema, response: tracePageSchema },
     ({ params: { name }, query: { from } }, reply) => {
       const page = tracing.read(name, from)
-      return page === undefined ? reply.code(404).send(UNKNOWN) : tracePageView(nodeId(), name, page)
+      return page === undefined ? reply.code(404).send(UNKNOWN) : tracePageView(api.nodeId(), name, page)
     },
   )
-  app.delete<{ Params: TraceName }>(
+  api.delete(
     '/api/v1/traces/:name',
-    {
-      config: { isReadOnly: true },
-      ...routeSpec('Stop a trace', { 200: traceStartedSchema }, { params: tracePathSchema }),
-    },
+    'Stop a trace',
+    { params: tracePathSchema, response: traceStartedSchema, config: { isReadOnly: true } },
     ({ params: { name } }, reply) =>
-      tracing.stop(name) ? { nodeId: nodeId(), name } : reply.code(404).send(UNKNOWN),
+      tracing.stop(name) ? { nodeId: api.nodeId(), name } : reply.code(404).send(UNKNOWN),
   )
 }

@@ -69,7 +69,6 @@ export type TraceSpanView = z.output<typeof spanSchema>
 export type TraceStartedView = z.output<typeof traceStartedSchema>
 export type TracePageView = z.output<typeof tracePageSchema>
 export type TraceStart = z.output<typeof traceRequestSchema>
-export type TraceQuery = z.output<typeof traceQuerySchema>
 
 export function tracePageView(nodeId: string, name: string, page: TracePage): TracePageView {
   const { spans, next, isOver: over, dropped } = page

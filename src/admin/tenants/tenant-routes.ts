@@ -1,12 +1,10 @@
-import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import type { TenantControl } from '../../../core/ports/operator/tenant-control.ts'
 import type { TenantCounts, TenantReport } from '../../../core/ports/tenants.ts'
 import type { Caller } from '../callers.ts'
 import { confirmationSchema, roleSchema } from '../directory/directory-schemas.ts'
 import { addRecordRoutes, writeOptions, type DirectoryApi } from '../directory/record-routes.ts'
-import type { AskMember } from '../member-proxy.ts'
-import { routeSpec, sendError } from '../route-schemas.ts'
+import { sendError } from '../route-schemas.ts'
 
 const quota = (what: string) => z.int().min(0).max(1_000_000_000).describe(`${what}; 0 sets no quota.`)
 const role = z.enum(['viewer', 'operator'])
@@ -34,7 +32,6 @@ const tokenSchema = confirmationSchema.extend({
 
 export type TenantView = z.output<typeof tenantSchema>
 export type TokenView = z.output<typeof tokenSchema>
-type TokenPath = z.output<typeof tokenPathSchema>
 
 const DEFAULTS = { sessionsMax: 0, usersMax: 0, retainedMax: 0, publishesPerSecond: 0, deleting: false }
 const TOKEN_URL = '/api/v1/tenants/:tenant/tokens/:name'
@@ -42,13 +39,8 @@ const CENSUS_URL = '/api/v1/directory/census'
 const LEADER: Caller = { name: 'leader', role: 'operator', from: '', isWorker: true }
 
 /** Adds the routes for tenants and their tokens, and starts the census. */
-export function addTenantRoutes(
-  app: FastifyInstance,
-  api: DirectoryApi,
-  { editor, census }: TenantControl,
-  ask: AskMember,
-): void {
-  addRecordRoutes(app, api, {
+export function addTenantRoutes(api: DirectoryApi, { editor, census }: TenantControl): void {
+  addRecordRoutes(api, {
     kind: 'tenants',
     unknownCode: 'TENANT_UNKNOWN',
     editor,
@@ -65,32 +57,27 @@ export function addTenantRoutes(
   const params = tokenPathSchema
   const options = writeOptions(params.extend({ role }), 'TENANT_UNKNOWN')
   const body = z.strictObject({ role: role.default('operator') })
-  app.put<{ Params: TokenPath; Body: z.output<typeof body> }>(
+  api.put(
     TOKEN_URL,
-    {
-      ...routeSpec(
-        'Create or replace an admin token that is limited to a tenant',
-        { 200: tokenSchema },
-        { params, body },
-      ),
-      ...options,
-    },
+    'Create or replace an admin token that is limited to a tenant',
+    { params, body, response: tokenSchema, ...options },
     async request => {
       const { tenant, name } = request.params
       const { head, secret } = await editor.putToken(tenant, name, request.body.role)
       return { ...(await api.confirm(head)), name, token: secret }
     },
   )
-  app.delete<{ Params: TokenPath }>(
+  api.delete(
     TOKEN_URL,
-    { ...routeSpec('Revoke a token of a tenant', { 200: tokenSchema }, { params }), ...options },
+    'Revoke a token of a tenant',
+    { params, response: tokenSchema, ...options },
     async ({ params: { tenant, name } }) => {
       const { head } = await editor.deleteToken(tenant, name)
       return { ...(await api.confirm(head)), name }
     },
   )
 
-  app.post<{ Body: { readonly sessions: TenantCounts } }>(
+  api.server.post<{ Body: { readonly sessions: TenantCounts } }>(
     CENSUS_URL,
     { config: { isReadOnly: true } },
     (request, reply) =>
@@ -99,7 +86,7 @@ export function addTenantRoutes(
         : sendError(reply, 'FORBIDDEN', 'only members may use this route'),
   )
   census.start(async (member, sessions) => {
-    const response = await ask(member, {
+    const response = await api.askMember(member, {
       method: 'POST',
       url: CENSUS_URL,
       body: { sessions },
