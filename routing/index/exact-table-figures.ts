@@ -1,9 +1,20 @@
 import { BLOCK_POSITIONS, HASH_POSITIONS, SEGMENT_POSITIONS } from '../../core/interest-hash.ts'
-import type { ExactTable } from '../../core/ports/operator/routing-control.ts'
 
 /** Number of evenly spaced segments to sample. Smaller tables are read completely. */
 const SAMPLED_SEGMENTS_MAX = 8
 const SEGMENT_BLOCKS = SEGMENT_POSITIONS / BLOCK_POSITIONS
+
+/** Statistics of the local copy of a peer's Bloom filter of exact and hashed wildcard filters. A large Bloom filter is only sampled. */
+export interface ExactTable {
+  /** The Bloom filter has 2^bits positions. */
+  readonly bits: number
+  /** Number of positions that are set. */
+  readonly setPositions: number
+  /** Number of topic filters, estimated from `setPositions`. */
+  readonly estimatedFilters: number
+  /** Probability of a false match when looking up one topic filter that the peer does not have. */
+  readonly falsePositiveRate: number
+}
 
 /**
  * Estimates a Bloom filter's fill, number of topic filters and false-positive rate. `segment` returns one bit per position.

@@ -13,11 +13,10 @@ import {
   SEGMENT_POSITIONS,
 } from '../../core/interest-hash.ts'
 import type { RemoteNodeInterest } from '../../core/ports/routing.ts'
-import type { ExactTable } from '../../core/ports/operator/routing-control.ts'
 import { filterOfOffline, offlineFilter } from '../../core/shared-members.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { BloomTable } from './bloom-table.ts'
-import { exactTableFigures } from './exact-table-figures.ts'
+import { exactTableFigures, type ExactTable } from './exact-table-figures.ts'
 
 /** Counters that increase whenever cached match results may have become stale. */
 export interface AnswerStamps {

@@ -37,7 +37,7 @@ export async function deleteRetained(
       : messages.moreRetained(next)
   while (page !== undefined) {
     // The filter is checked again, because the cursor may come from another listing.
-    const batch = page.messages.filter(({ topic }) => topicMatches(filter, topic) && !isReservedTopic(topic))
+    const batch = page.items.filter(({ topic }) => topicMatches(filter, topic) && !isReservedTopic(topic))
     const outcomes = dryRun
       ? []
       : await Promise.all(

@@ -7,7 +7,6 @@ import type {
   OperatorMessage,
   PublishOutcome,
   RetainedMessage,
-  RetainedPage,
   RetainedQuery,
   WholeRetained,
 } from '../../core/ports/operator/message-control.ts'
@@ -24,7 +23,6 @@ import type {
   LocalSession,
   NodeControl,
   SessionDetails,
-  SessionPage,
   SessionQuery,
 } from '../../core/ports/operator/node-control.ts'
 import type {
@@ -35,7 +33,7 @@ import type {
   RoutesQuery,
   RouteTable,
   RoutingControl,
-} from '../../core/ports/operator/routing-control.ts'
+} from '../../src/schemas/admin/routing-control.ts'
 import type { FinishedSpan, TraceControl, TracePage, TraceRequest } from '../../core/ports/tracing.ts'
 import { topicFilterFault, topicNameFault } from '../../core/topic.ts'
 import type {
@@ -48,6 +46,7 @@ import { silentLogger } from '../support/silent-logger.ts'
 import { MqttHarness } from '../mqtt/support/mqtt-harness.ts'
 import { sources } from '../../src/mqtt/publish-origin.ts'
 import { brokerMessage } from '../../src/mqtt/own-publications.ts'
+import type { Page } from '../../core/ports/operator/page.ts'
 
 export class FakeNode implements NodeStatusSource {
   checks: ReadinessCheck[] = [{ name: 'mesh', ok: true, detail: '2 of 2 links up' }]
@@ -99,12 +98,12 @@ export class FakeMessages implements MessageControl {
     return Promise.resolve(this.outcome)
   }
 
-  retained({ filter, text }: RetainedQuery): RetainedPage {
-    return { messages: filter === '#' && this.#lamp.topic.includes(text) ? [this.#lamp] : [], next: 'page-2' }
+  retained({ filter, text }: RetainedQuery): Page<RetainedMessage> {
+    return { items: filter === '#' && this.#lamp.topic.includes(text) ? [this.#lamp] : [], next: 'page-2' }
   }
 
-  moreRetained(next: string): RetainedPage | undefined {
-    return next === 'page-2' ? { messages: [], next: undefined } : undefined
+  moreRetained(next: string): Page<RetainedMessage> | undefined {
+    return next === 'page-2' ? { items: [], next: undefined } : undefined
   }
 
   retainedAt(topic: string): Promise<WholeRetained | undefined> {
@@ -208,13 +207,13 @@ export class FakeControl implements NodeControl {
     return this.found
   }
 
-  sessions(query: SessionQuery): SessionPage {
+  sessions(query: SessionQuery): Page<LocalSession> {
     this.queries.push(query)
-    return { sessions: [localSession('one')], next: 'page-2' }
+    return { items: [localSession('one')], next: 'page-2' }
   }
 
-  moreSessions(next: string): SessionPage | undefined {
-    return next === 'page-2' ? { sessions: [], next: undefined } : undefined
+  moreSessions(next: string): Page<LocalSession> | undefined {
+    return next === 'page-2' ? { items: [], next: undefined } : undefined
   }
 
   session(clientId: string): Promise<SessionDetails> {
@@ -288,10 +287,10 @@ export class FakeRouting implements RoutingControl {
     {
       group: 'g',
       filter: 'a/b',
-      members: [{ nodeId: 'node-1', members: 2, isConnected: true, isLive: false }],
-      chosenNode: undefined,
-      chosenClient: undefined,
-      clientHere: undefined,
+      members: [{ nodeId: 'node-1', members: 2, connected: true, live: false }],
+      chosenNode: null,
+      chosenClient: null,
+      clientHere: null,
       because: 'drawn',
     },
   ]
@@ -310,31 +309,31 @@ export class FakeRouting implements RoutingControl {
       topic: query.topic,
       qos: query.qos,
       local: {
-        items: [
+        clients: [
           {
             clientId: 'near',
             filters: ['a/+'],
             qos: query.qos,
             noLocal: true,
-            isSkipped: true,
-            isDenied: false,
+            skipped: true,
+            denied: false,
           },
         ],
         total: 101,
       },
       nodes: {
-        items: [
+        list: [
           {
             nodeId: 'node-1',
-            incarnation: undefined,
-            sequence: undefined,
-            isKnown: true,
+            incarnation: null,
+            sequence: null,
+            known: true,
             presence: 'away',
-            isLinkUp: false,
+            linkUp: false,
             waiting: 3,
             outboxMessages: 2,
             outboxBytes: 512,
-            isThroughOutbox: true,
+            throughOutbox: true,
             reasons: [
               { kind: 'pattern', filter: 'a/#' },
               { kind: 'exact', falsePositiveRate: 0.0031 },
@@ -345,11 +344,11 @@ export class FakeRouting implements RoutingControl {
         total: 1,
       },
       groups: {
-        items: this.groups,
+        list: this.groups,
         total: this.groups.length,
       },
       nodesLeftOut: 4,
-      retained: { bytes: 7, qos: 1, expiresAtMs: undefined },
+      retained: { bytes: 7, qos: 1, expiresAtMs: null },
       waitsFor: ['the outbox'],
     }
   }
@@ -357,21 +356,27 @@ export class FakeRouting implements RoutingControl {
   routes({ nodeId, offset, limit }: RoutesQuery): RouteTable {
     const all = ['a/+', 'b/+', 'c/+'].map(filter => ({
       nodeId: nodeId ?? 'node-1',
-      group: undefined,
+      group: null,
       filter,
       members: 1,
     }))
-    const table = { bits: 15, setPositions: 8192, estimatedFilters: 1300, falsePositiveRate: 0.00006 }
-    const node = { incarnation: 7, sequence: 12, isKnown: true, isMember: true, patterns: 3 }
+    const table = {
+      bits: 15,
+      setPositions: 8192,
+      load: 0.25,
+      estimatedFilters: 1300,
+      falsePositiveRate: 0.00006,
+    }
+    const node = { incarnation: 7, sequence: 12, known: true, member: true, patterns: 3 }
     return {
-      nodes: [{ ...node, nodeId: 'node-1', isSelf: false, exactFilters: 1299, table }],
-      patterns: { items: all.slice(offset, offset + limit), total: 3 },
+      nodes: [{ ...node, nodeId: 'node-1', self: false, exactFilters: 1299, table }],
+      patterns: { list: all.slice(offset, offset + limit), offset, total: 3 },
     }
   }
 
   holders(filter: string): readonly FilterHolder[] {
     return filter === 'a/b'
-      ? [{ nodeId: 'node-1', isSelf: false, members: 1, isCertain: false, falsePositiveRate: 0.0031 }]
+      ? [{ nodeId: 'node-1', self: false, members: 1, certain: false, falsePositiveRate: 0.0031 }]
       : []
   }
 }

@@ -4,7 +4,7 @@ import { deleteRetained } from '../../src/admin/retained-deletion.ts'
 
 describe('deleting an endless retained subtree', () => {
   const message = { topic: 'a/b', qos: 1, bytes: 1, publishedAtMs: 0, expiresAtMs: undefined } as const
-  const page = () => ({ messages: [message, message], next: 'more' })
+  const page = () => ({ items: [message, message], next: 'more' })
   const deleteWith = (publish: MessageControl['publish']) =>
     deleteRetained(
       { publish, retained: page, moreRetained: page, retainedAt: () => Promise.resolve(undefined) },

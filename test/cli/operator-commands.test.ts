@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createAdminServer, type AdminServer } from '../../src/admin/admin-server.ts'
 import type { ClusterStatus, MemberStatus } from '../../core/ports/operator/node-status.ts'
-import type { DrainStatus, SessionDetails, SessionPage } from '../../core/ports/operator/node-control.ts'
+import type { DrainStatus, SessionDetails, LocalSession } from '../../core/ports/operator/node-control.ts'
 import {
   adminOptions,
   census,
@@ -15,6 +15,7 @@ import {
 } from '../admin/fake-node.ts'
 import { refusingPort } from '../support/refusing-port.ts'
 import { cleanEnvironment, grapevine, runCli } from './run-cli.ts'
+import type { Page } from '../../core/ports/operator/page.ts'
 
 /** A node of the fake cluster, with its own admin server. */
 class OperatedNode extends FakeNode {
@@ -86,14 +87,14 @@ class SteeredControl extends FakeControl {
     this.nodeId = nodeId
   }
 
-  override sessions(): SessionPage {
-    return { sessions: [...this.held.values()], next: 'page-2' }
+  override sessions(): Page<LocalSession> {
+    return { items: [...this.held.values()], next: 'page-2' }
   }
 
-  override moreSessions(next: string): SessionPage | undefined {
+  override moreSessions(next: string): Page<LocalSession> | undefined {
     return next === 'page-2'
-      ? { sessions: [localSession('esc\u001b[31m')], next: 'page-3' }
-      : { sessions: [localSession('last')], next: undefined }
+      ? { items: [localSession('esc\u001b[31m')], next: 'page-3' }
+      : { items: [localSession('last')], next: undefined }
   }
 
   override async session(clientId: string): Promise<SessionDetails> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { ExplanationView, HoldersView, RoutesView } from '../../src/admin/routes/routing-schemas.ts'
+import type { ExplanationView, HoldersView, RoutesView } from '../../src/schemas/admin/routing-schemas.ts'
 import type { TracePageView, TraceStartedView } from '../../src/admin/routes/trace-schemas.ts'
 import { RealMesh, strictBarrier } from '../support/real-mesh.ts'
 

@@ -1,5 +1,6 @@
 import type { ClientId, NodeId } from '../../ids.ts'
 import type { QoS } from '../../qos.ts'
+import type { Page } from './page.ts'
 
 /** A subscription whose filter matches a topic. */
 export interface TopicSubscriber {
@@ -10,12 +11,6 @@ export interface TopicSubscriber {
   readonly connected: boolean
   /** True if the client's ACL does not let it read the topic. */
   readonly denied: boolean
-}
-
-/** One page of a listing, with the same semantics as `SessionPage`. */
-export interface SubscriberPage {
-  readonly items: readonly TopicSubscriber[]
-  readonly next: string | undefined
 }
 
 export interface SessionRemoval {
@@ -37,9 +32,9 @@ export type RemovalRefusal = 'no-session' | 'no-subscription' | 'internal' | 'un
 
 /** Admin operations on the sessions of one member. */
 export interface ClientControl {
-  subscribers(topic: string, limit: number): SubscriberPage
+  subscribers(topic: string, limit: number): Page<TopicSubscriber>
   /** Returns the next page, or undefined if the cursor is unknown. */
-  moreSubscribers(next: string): SubscriberPage | undefined
+  moreSubscribers(next: string): Page<TopicSubscriber> | undefined
   /**
    * Resolves once the removal is committed, or with the session's owner if that is another member. Rejects with COORDINATION_UNAVAILABLE
    * if the session record cannot be read.

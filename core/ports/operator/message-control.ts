@@ -1,4 +1,5 @@
 import type { QoS } from '../../qos.ts'
+import type { Page } from './page.ts'
 
 /** A message published by an operator. The topic is valid and not reserved for the broker. */
 export interface OperatorMessage {
@@ -51,18 +52,12 @@ export interface WholeRetained extends RetainedMessage {
   readonly payload: Uint8Array | undefined
 }
 
-/** One page of a listing, with the same semantics as `SessionPage`. */
-export interface RetainedPage {
-  readonly messages: readonly RetainedMessage[]
-  readonly next: string | undefined
-}
-
 /** Operator commands for publishing and for inspecting retained messages. */
 export interface MessageControl {
   /** With `isDeletion`, the message skips the rules and the hook. */
   publish(message: OperatorMessage, isDeletion?: boolean): Promise<PublishOutcome>
-  retained(query: RetainedQuery): RetainedPage
+  retained(query: RetainedQuery): Page<RetainedMessage>
   /** Returns the next page, or undefined if the cursor is unknown. */
-  moreRetained(next: string): RetainedPage | undefined
+  moreRetained(next: string): Page<RetainedMessage> | undefined
   retainedAt(topic: string): Promise<WholeRetained | undefined>
 }

@@ -3,6 +3,7 @@ import type { QoS } from '../../qos.ts'
 import type { ModeAnswer, ModeStatus, SubscriptionMode } from '../subscription-mode.ts'
 import type { CoordinationStoreStatus } from '../coordination-store.ts'
 import type { ClientControl } from './client-control.ts'
+import type { Page } from './page.ts'
 
 /** Current state of a session on the queried node. */
 export interface LocalSession {
@@ -87,16 +88,6 @@ export interface SessionQuery {
   readonly address?: string | undefined
   /** Maximum page size, ≥ 1. */
   readonly limit: number
-}
-
-/**
- * One page of a listing. A session that matches throughout the listing appears on exactly one page; one created or
- * removed meanwhile may be missing. A page may be short or empty even if more pages follow.
- */
-export interface SessionPage {
-  readonly sessions: readonly LocalSession[]
-  /** Single-use cursor for the next page; undefined on the last page. */
-  readonly next: string | undefined
 }
 
 /** The owner of a client id according to the coordination store, regardless of which node is queried. */
@@ -227,9 +218,9 @@ export interface NodeControl {
   /** Returns undefined unless this node is the leader. */
   census(): LeaderCensus | undefined
   /** Returns the first page of this node's sessions. */
-  sessions(query: SessionQuery): SessionPage
+  sessions(query: SessionQuery): Page<LocalSession>
   /** Returns the next page, or undefined if the cursor is unknown: already used, or evicted by later listings. */
-  moreSessions(next: string): SessionPage | undefined
+  moreSessions(next: string): Page<LocalSession> | undefined
   /**
    * Makes all current and future members discard the interest and pending QoS ≥ 1 messages kept for a permanently lost node and its
    * workers. Rejects with COORDINATION_UNAVAILABLE if the outcome is unknown.

@@ -1,5 +1,5 @@
 // @ts-check
-/** @import { ExplanationView } from '../routes/routing-schemas.ts' */
+/** @import { ExplanationView } from '../../schemas/admin/routing-schemas.ts' */
 /** @import { TracePageView, TraceSpanView, TraceStartedView } from '../routes/trace-schemas.ts' */
 /** @import { Page } from './page.js' */
 import { ask } from './api.js'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { directoryLimits } from '../../../core/ports/directory.ts'
-import { responderSchema } from '../routes/common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 
 const name = z.string()
 const revision = z.int().min(0).describe('The sequence number of the write that last changed the record.')

@@ -3,7 +3,7 @@ import { GrapevineError } from '../../../core/errors.ts'
 import type { BanControl } from '../../../core/ports/operator/bans.ts'
 import { errorBody, sendError } from '../route-schemas.ts'
 import { INVALID_ADDRESS, normalized } from './client-address.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 const VALUE_LENGTH_MAX = 65_535

@@ -5,12 +5,12 @@ import type {
   RemovalRefusal,
   SessionRemoval,
 } from '../../../core/ports/operator/client-control.ts'
-import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import { coverageShape } from '../ask-cluster.ts'
 import { sendClusterPage, sendPageUnknown } from '../cluster-listing.ts'
 import type { AdminErrorCode } from '../error-codes.ts'
 import { sendError } from '../route-schemas.ts'
-import { dryRunSchema, qosSchema, responderSchema } from './common-schemas.ts'
+import { dryRunSchema, qosSchema, responderSchema } from '../../schemas/admin/common-schemas.ts'
 import { sessionPageSchema, sessionPathSchema, sessionsQuerySchema } from './control-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 

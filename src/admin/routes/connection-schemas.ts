@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
 import type { SessionWill } from '../../../core/ports/operator/node-control.ts'
 import type { Caller } from '../callers.ts'
-import { qosSchema, timeSchema } from './common-schemas.ts'
+import { qosSchema, timeSchema } from '../../schemas/admin/common-schemas.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 
 export const connectionSchema = z

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import type { ConnectorStatus } from '../../../core/ports/connectors.ts'
 import type { QueueDeclaration, ConnectorDefinition } from '../../../core/ports/queues.ts'
 import { partsOf } from '../../../core/queue-partitions.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 
 const countersShape = {
   messages: z.number().describe('The backlog: messages that the destination has not accepted yet.'),

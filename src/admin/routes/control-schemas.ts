@@ -10,7 +10,6 @@ import type {
   SessionDetails,
   SessionMessage,
   SessionOwner,
-  SessionPage,
 } from '../../../core/ports/operator/node-control.ts'
 import type { ClusterStatus } from '../../../core/ports/operator/node-status.ts'
 import { coverageShape } from '../ask-cluster.ts'
@@ -18,7 +17,8 @@ import { connectionSchema, willSchema, willView } from './connection-schemas.ts'
 import type { Caller } from '../callers.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
 import { goneNodesSchema, memberSchema } from './status-schemas.ts'
-import { responderSchema, timeSchema } from './common-schemas.ts'
+import { responderSchema, timeSchema } from '../../schemas/admin/common-schemas.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 const PAGE_SESSIONS_MAX = 1000
 const PAGE_SESSIONS_DEFAULT = 100
@@ -328,8 +328,8 @@ function censusView({ sessionsOfNode, countedAtMs, store, dead }: LeaderCensus):
   }
 }
 
-export function sessionPageView(nodeId: string, { sessions, next }: SessionPage): SessionPageView {
-  return { nodeId, sessions: sessions.map(localSessionView), next: next ?? null }
+export function sessionPageView(nodeId: string, { items, next }: Page<LocalSession>): SessionPageView {
+  return { nodeId, sessions: items.map(localSessionView), next: next ?? null }
 }
 
 export function sessionDetailsView(

@@ -2,7 +2,7 @@ import { z } from 'zod'
 import type { ClientHistoryEvent, ClientHistorySource } from '../../../core/ports/operator/client-history.ts'
 import { sessionPathSchema } from './control-schemas.ts'
 import { askCluster } from '../ask-cluster.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 const eventSchema = z.object({

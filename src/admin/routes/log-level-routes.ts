@@ -4,7 +4,7 @@ import type { Logger } from '../../../core/ports/logger.ts'
 import { LOG_LEVELS, LOG_LEVEL_SECONDS_MAX } from '../../observability/log-level.ts'
 import { logLevelOf } from '../../observability/logger.ts'
 import { sendError } from '../route-schemas.ts'
-import { responderSchema, timeSchema } from './common-schemas.ts'
+import { responderSchema, timeSchema } from '../../schemas/admin/common-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 const changeSchema = z.strictObject({

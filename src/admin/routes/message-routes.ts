@@ -6,7 +6,7 @@ import type {
   PublishOutcome,
 } from '../../../core/ports/operator/message-control.ts'
 import { limits } from '../../../core/limits.ts'
-import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import {
   publishedSchema,
   publishRequestSchema,

@@ -1,6 +1,7 @@
 import { z } from 'zod'
-import type { RetainedMessage, RetainedPage } from '../../../core/ports/operator/message-control.ts'
-import { dryRunSchema, qosSchema, responderSchema } from './common-schemas.ts'
+import type { RetainedMessage } from '../../../core/ports/operator/message-control.ts'
+import { dryRunSchema, qosSchema, responderSchema } from '../../schemas/admin/common-schemas.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 const TOPIC_LENGTH_MAX = 65_535
 const PAGE_MESSAGES_MAX = 1000
@@ -102,8 +103,8 @@ export type PublishedView = z.output<typeof publishedSchema>
 export type RetainedPageView = z.output<typeof retainedPageSchema>
 export type WholeRetainedView = z.output<typeof retainedWithPayloadSchema>
 
-export function retainedPageView(nodeId: string, { messages, next }: RetainedPage): RetainedPageView {
-  return { nodeId, messages: messages.map(retainedView), next: next ?? null }
+export function retainedPageView(nodeId: string, { items, next }: Page<RetainedMessage>): RetainedPageView {
+  return { nodeId, messages: items.map(retainedView), next: next ?? null }
 }
 
 export function retainedView(message: RetainedMessage): RetainedPageView['messages'][number] {

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { ModeStatus } from '../../../core/ports/subscription-mode.ts'
-import { responderSchema, timeSchema } from './common-schemas.ts'
+import { responderSchema, timeSchema } from '../../schemas/admin/common-schemas.ts'
 
 const modeSchema = z
   .enum(['gossip', 'etcd'])

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { queueOptions, queueSchema } from '../../schemas/queue-schema.ts'
 import { coverageShape } from '../ask-cluster.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 
 const declarationSchema = z.object(queueSchema.shape)
 

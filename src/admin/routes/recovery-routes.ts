@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { BACKUP_PAUSE_MS_MAX, SNAPSHOT_AGE_HEADER } from '../../../core/backup-pause.ts'
 import { GrapevineError } from '../../../core/errors.ts'
 import { errorBody, sendError } from '../route-schemas.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 /** Operator actions for disaster recovery. Both can reject with COORDINATION_UNAVAILABLE. */

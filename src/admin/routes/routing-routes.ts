@@ -1,4 +1,4 @@
-import type { Bounded, Explanation, RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { Explanation, RoutingControl } from '../../schemas/admin/routing-control.ts'
 import type { QueueControl } from '../../../core/ports/queues.ts'
 import type { RuleControl } from '../../../core/ports/rules.ts'
 import type { QoS } from '../../../core/qos.ts'
@@ -9,14 +9,11 @@ import { sendError } from '../route-schemas.ts'
 import {
   explainQuerySchema,
   explanationSchema,
-  explanationView,
   holdersQuerySchema,
   holdersSchema,
-  holdersView,
   routesQuerySchema,
   routesSchema,
-  routesView,
-} from './routing-schemas.ts'
+} from '../../schemas/admin/routing-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 /** Adds the read-only routes that explain how a message would be routed and show which nodes subscribe to which filters. */
@@ -43,7 +40,8 @@ export function addRoutingRoutes(
       })
       const explanation = routing.explain({ topic, qos: Number(qos) as QoS, publisher })
       return {
-        ...explanationView(api.nodeId(), withoutQueueSessions(explanation)),
+        nodeId: api.nodeId(),
+        ...withoutQueueSessions(explanation),
         ...pipeline,
         topic: published,
         queues: matching.filter(({ type }) => type === undefined),
@@ -55,8 +53,10 @@ export function addRoutingRoutes(
     '/api/v1/routes',
     'Show the known interest of each node, with its wildcard filters paginated',
     { query: routesQuerySchema, response: routesSchema },
-    ({ query: { node, offset, limit } }) =>
-      routesView(api.nodeId(), offset, routing.routes({ nodeId: node, offset, limit })),
+    ({ query: { node, offset, limit } }) => ({
+      nodeId: api.nodeId(),
+      ...routing.routes({ nodeId: node, offset, limit }),
+    }),
   )
   api.get(
     '/api/v1/routes/holders',
@@ -65,21 +65,18 @@ export function addRoutingRoutes(
     ({ query: { filter } }, reply) => {
       const fault = routing.filterFault(filter)
       if (fault !== undefined) return sendError(reply, 'TOPIC_INVALID', `the filter ${fault}`)
-      return holdersView(api.nodeId(), filter, routing.holders(filter))
+      return { nodeId: api.nodeId(), filter, holders: routing.holders(filter) }
     },
   )
 }
 
 /** Removes the sessions and routes that implement queues and connectors, which the response lists by name instead. */
 function withoutQueueSessions({ local, groups, ...explanation }: Explanation): Explanation {
+  const clients = local.clients.filter(({ clientId }) => queueNameOf(clientId) === undefined)
+  const list = groups.list.filter(({ group }) => !isPartitionRoute(group))
   return {
     ...explanation,
-    local: without(local, ({ clientId }) => queueNameOf(clientId) !== undefined),
-    groups: without(groups, ({ group }) => isPartitionRoute(group)),
+    local: { clients, total: local.total - (local.clients.length - clients.length) },
+    groups: { list, total: groups.total - (groups.list.length - list.length) },
   }
-}
-
-function without<T>({ items, total }: Bounded<T>, isLeftOut: (item: T) => boolean): Bounded<T> {
-  const kept = items.filter(item => !isLeftOut(item))
-  return { items: kept, total: total - (items.length - kept.length) }
 }

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FastifyReply } from 'fastify'
 import { z } from 'zod'
-import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import type {
   RuleControl,
   RuleCounters,

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { RULES_MAX } from '../../pipeline/rule-schema.ts'
 import { coverageShape } from '../ask-cluster.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 
 const revision = z.number().describe('Number of changes of the list; 0 until one is stored.')
 const definition = z.looseObject({}).describe('An entry of `rules` in the configuration.')

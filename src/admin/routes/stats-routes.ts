@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { STATS_INTERVAL_MS, type StatsHistory } from '../../observability/stats-history.ts'
 import { askCluster, coverageShape } from '../ask-cluster.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 const statsSchema = z

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import type { ClusterStatus, ReadinessCheck } from '../../../core/ports/operator/node-status.ts'
-import { responderSchema, timeSchema } from './common-schemas.ts'
+import { responderSchema, timeSchema } from '../../schemas/admin/common-schemas.ts'
 
 const readinessCheckSchema = z.object({
   name: z.string().describe('Name of the check.'),

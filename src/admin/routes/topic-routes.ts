@@ -1,13 +1,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { z } from 'zod'
 import { limits } from '../../../core/limits.ts'
-import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import type { TopicSamples, TopicSampling } from '../../../core/ports/operator/topic-samples.ts'
 import { isSharedFilter } from '../../../core/topic.ts'
 import { adminNodes, askCluster, coverageShape } from '../ask-cluster.ts'
 import { sendError } from '../route-schemas.ts'
 import { payloadShape, payloadView } from './payload-view.ts'
-import { responderSchema } from './common-schemas.ts'
+import { responderSchema } from '../../schemas/admin/common-schemas.ts'
 import type { AdminApi } from '../admin-api.ts'
 
 const PREVIEW_BYTES = 80

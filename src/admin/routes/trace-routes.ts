@@ -1,4 +1,4 @@
-import type { RoutingControl } from '../../../core/ports/operator/routing-control.ts'
+import type { RoutingControl } from '../../schemas/admin/routing-control.ts'
 import type { TraceControl } from '../../../core/ports/tracing.ts'
 import { isSharedFilter } from '../../../core/topic.ts'
 import { errorBody, sendError } from '../route-schemas.ts'

@@ -9,7 +9,7 @@ import type {
   SessionDetailsView,
 } from '../../admin/routes/control-schemas.ts'
 import type { PublishedView } from '../../admin/routes/message-schemas.ts'
-import type { ExplanationView, HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
+import type { ExplanationView, HoldersView, RoutesView } from '../../schemas/admin/routing-schemas.ts'
 import type { ClientHistoryView } from '../../admin/routes/history-routes.ts'
 import type { NodeStatusView } from '../../admin/routes/status-schemas.ts'
 import type { TracePageView, TraceStart, TraceStartedView } from '../../admin/routes/trace-schemas.ts'

@@ -1,4 +1,4 @@
-import type { ExplanationView } from '../../admin/routes/routing-schemas.ts'
+import type { ExplanationView } from '../../schemas/admin/routing-schemas.ts'
 import type { AdminClient } from './admin-client.ts'
 import { clientOf, fetchExplanation } from './admin-requests.ts'
 

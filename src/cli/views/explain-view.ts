@@ -1,4 +1,4 @@
-import type { ExplanationView } from '../../admin/routes/routing-schemas.ts'
+import type { ExplanationView } from '../../schemas/admin/routing-schemas.ts'
 import { duration, indentedTable, printable, printableName } from './table.ts'
 
 type NodeView = ExplanationView['nodes']['list'][number]

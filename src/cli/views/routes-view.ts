@@ -1,4 +1,4 @@
-import type { HoldersView, RoutesView } from '../../admin/routes/routing-schemas.ts'
+import type { HoldersView, RoutesView } from '../../schemas/admin/routing-schemas.ts'
 import { isPartitionRoute, partitionOfRoute } from '../../../core/queue-partitions.ts'
 import { percent } from './explain-view.ts'
 import { indentedTable, markedNodeId, printableName, table } from './table.ts'

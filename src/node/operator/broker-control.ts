@@ -22,7 +22,7 @@ import type {
   NodeControl,
   SessionDetails,
   SessionOwner,
-  SessionPage,
+  LocalSession,
   SessionQuery,
 } from '../../../core/ports/operator/node-control.ts'
 import type { ClientControl } from '../../../core/ports/operator/client-control.ts'
@@ -44,6 +44,7 @@ import { MemberRebalancing } from '../rebalance/member-rebalancing.ts'
 import { readSessionContents } from './session-contents.ts'
 import { describeWill } from './session-will.ts'
 import { SessionListings } from './session-listings.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 /** Timeout for the other members to confirm that they no longer route to a drained node; the drain then retries. */
 const CONFIRM_TIMEOUT_MS = 5000
@@ -181,11 +182,11 @@ export class BrokerControl implements NodeControl {
     return this.#context.coordinator.duties.census
   }
 
-  sessions(query: SessionQuery): SessionPage {
+  sessions(query: SessionQuery): Page<LocalSession> {
     return this.#listings.first(query)
   }
 
-  moreSessions(next: string): SessionPage | undefined {
+  moreSessions(next: string): Page<LocalSession> | undefined {
     return this.#listings.more(next)
   }
 

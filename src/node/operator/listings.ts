@@ -6,12 +6,7 @@
  */
 import { limits } from '../../../core/limits.ts'
 import type { Random } from '../../../core/ports/random.ts'
-
-export interface Page<Item> {
-  readonly items: readonly Item[]
-  /** Single-use cursor of the next page; undefined on the last page. */
-  readonly next: string | undefined
-}
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 /** A live iterator. It can yield undefined for an item that the query excludes, so that the item counts toward a page's step limit. */
 type Items<Item> = Iterator<Item | undefined, unknown>

@@ -7,7 +7,6 @@ import type {
   ClientControl,
   RemovalCounts,
   SessionRemoval,
-  SubscriberPage,
   TopicSubscriber,
 } from '../../../core/ports/operator/client-control.ts'
 import type { ClientEvent } from '../../../core/ports/operator/client-events.ts'
@@ -17,6 +16,7 @@ import { levelsMatch } from '../../../core/topic.ts'
 import type { Session } from '../../mqtt/session/session.ts'
 import type { SessionRegistry } from '../../mqtt/session/session-registry.ts'
 import { Listings } from './listings.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 interface OperatorClientsContext {
   readonly nodeId: NodeId
@@ -37,11 +37,11 @@ export class OperatorClients implements ClientControl {
     this.#listings = new Listings(context.random)
   }
 
-  subscribers(topic: string, limit: number): SubscriberPage {
+  subscribers(topic: string, limit: number): Page<TopicSubscriber> {
     return this.#listings.first(this.#matching(topic), limit)
   }
 
-  moreSubscribers(next: string): SubscriberPage | undefined {
+  moreSubscribers(next: string): Page<TopicSubscriber> | undefined {
     return this.#listings.more(next)
   }
 

@@ -5,7 +5,6 @@ import type {
   OperatorMessage,
   PublishOutcome,
   RetainedMessage,
-  RetainedPage,
   RetainedQuery,
   WholeRetained,
 } from '../../../core/ports/operator/message-control.ts'
@@ -17,11 +16,12 @@ import type { Timeline } from '../../../core/timeline.ts'
 import { levelsMatch } from '../../../core/topic.ts'
 import type { OwnPublications } from '../../mqtt/own-publications.ts'
 import type { RetainedMessages } from '../../mqtt/retained/retained-messages.ts'
-import { Listings, type Page } from './listings.ts'
+import { Listings } from './listings.ts'
 import { widenedForWalk } from './topic-sampler.ts'
 import { sources } from '../../mqtt/publish-origin.ts'
 import { refusals, type Refusal } from '../../mqtt/publish-refusals.ts'
 import { reason } from '../../mqtt/reason-codes.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 /** Time to wait for a published message to be accepted before reporting it as `under-way`. */
 const ACCEPTED_MS = 3000
@@ -73,13 +73,12 @@ export class OperatorMessages implements MessageControl {
     return outcome
   }
 
-  retained(query: RetainedQuery): RetainedPage {
-    return pageOf(this.#listings.first(this.#matching(query), query.limit))
+  retained(query: RetainedQuery): Page<RetainedMessage> {
+    return this.#listings.first(this.#matching(query), query.limit)
   }
 
-  moreRetained(next: string): RetainedPage | undefined {
-    const page = this.#listings.more(next)
-    return page && pageOf(page)
+  moreRetained(next: string): Page<RetainedMessage> | undefined {
+    return this.#listings.more(next)
   }
 
   async retainedAt(topic: string): Promise<WholeRetained | undefined> {
@@ -137,8 +136,4 @@ function outcomeOf(refusal: Refusal | undefined): PublishOutcome {
       if (refusal.isPolicy === true) return { refusal: refusal.detail }
       return refusal.reasonCode === reason.packetTooLarge ? 'too-large' : { topicFault: refusal.detail }
   }
-}
-
-function pageOf({ items, next }: Page<RetainedMessage>): RetainedPage {
-  return { messages: items, next }
 }

@@ -20,27 +20,24 @@ import type {
   SharedGroup,
 } from '../../../core/ports/routing.ts'
 import type {
-  Bounded,
   ExplainQuery,
   Explanation,
   FilterHolder,
   GroupChoice,
   LocalRecipient,
   NodeRoutes,
-  PeerRoute,
   RecipientNode,
-  RetainedFact,
-  RoutePattern,
   RouteReason,
   RoutesQuery,
   RouteTable,
   RoutingControl,
-} from '../../../core/ports/operator/routing-control.ts'
+} from '../../schemas/admin/routing-control.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { RetainedEntry } from '../../../core/ports/retained.ts'
 import { payloadBytesOf } from '../../../core/retained-entry.ts'
 import type { Timeline } from '../../../core/timeline.ts'
 import { hasWildcard, isSharedFilter, topicFilterFault, topicNameFault } from '../../../core/topic.ts'
+import type { ForwardQueueStatus } from '../../../routing/forward/forwarder-stats.ts'
 
 export interface InspectedNode {
   readonly nodeId: NodeId
@@ -53,15 +50,10 @@ export interface InspectedNode {
   readonly retained: { match(filter: string): readonly Publication[] }
   readonly timeline: Pick<Timeline, 'wallAt'>
   readonly transport: { isUp(nodeId: NodeId): boolean }
-  readonly peers: { queues(): readonly QueueStatus[] }
+  readonly peers: { queues(): readonly ForwardQueueStatus[] }
   incarnation(): Incarnation | undefined
   mayAcknowledge(): boolean
 }
-
-type QueueStatus = Pick<
-  PeerRoute,
-  'nodeId' | 'presence' | 'waiting' | 'outboxMessages' | 'outboxBytes' | 'isThroughOutbox'
-> & { readonly isFull: boolean }
 
 export class RoutingInspector implements RoutingControl {
   readonly #node: InspectedNode
@@ -103,21 +95,21 @@ export class RoutingInspector implements RoutingControl {
     const { remoteIndex, localIndex } = this.#node
     const nodes = this.#nodeRoutes()
     const wanted = nodes.filter(node => nodeId === undefined || node.nodeId === nodeId)
-    const items: RoutePattern[] = []
+    const items: RouteTable['patterns']['list'] = []
     let passed = 0
-    for (const { nodeId: name, isSelf, patterns } of wanted) {
+    for (const { nodeId: name, self, patterns } of wanted) {
       if (passed + patterns > offset && items.length < limit) {
-        const all = isSelf ? ownPatterns(localIndex) : (remoteIndex.nodes.get(name)?.subscriptions() ?? [])
+        const all = self ? ownPatterns(localIndex) : (remoteIndex.nodes.get(name)?.subscriptions() ?? [])
         let at = passed
         for (const { group, filter, members } of all) {
           if (at++ < offset) continue
-          items.push({ nodeId: name, group: group === '' ? undefined : group, filter, members })
+          items.push({ nodeId: name, group: group === '' ? null : group, filter, members })
           if (items.length === limit) break
         }
       }
       passed += patterns
     }
-    return { nodes, patterns: { items, total: passed } }
+    return { nodes, patterns: { list: items, offset, total: passed } }
   }
 
   holders(filter: string): readonly FilterHolder[] {
@@ -126,22 +118,22 @@ export class RoutingInspector implements RoutingControl {
     const holders: FilterHolder[] = []
     const own =
       group === '' ? Number(localIndex.hasFilter(rest)) : (localIndex.sharedGroup(group, rest)?.size ?? 0)
-    if (own > 0) holders.push({ nodeId, isSelf: true, members: own, isCertain: true, falsePositiveRate: 0 })
+    if (own > 0) holders.push({ nodeId, self: true, members: own, certain: true, falsePositiveRate: 0 })
     const hashed = group === '' ? remoteIndex.holdersOfHashed(rest) : []
     for (const node of remoteIndex.nodes.values()) {
       const members = node.membersOf(group, rest)
-      const holder = { nodeId: node.nodeId, isSelf: false }
-      if (members > 0) holders.push({ ...holder, members, isCertain: true, falsePositiveRate: 0 })
+      const holder = { nodeId: node.nodeId, self: false }
+      if (members > 0) holders.push({ ...holder, members, certain: true, falsePositiveRate: 0 })
       else if (hashed.includes(node)) {
         const falsePositiveRate = node.table?.falsePositiveRate ?? 0
-        holders.push({ ...holder, members: 1, isCertain: false, falsePositiveRate })
+        holders.push({ ...holder, members: 1, certain: false, falsePositiveRate })
       }
     }
     return holders
   }
 
-  #localRecipients({ topic, qos, publisher }: ExplainQuery): Bounded<LocalRecipient> {
-    const found = new Map<LocalMatch['subscriber'], LocalRecipient & { filters: string[] }>()
+  #localRecipients({ topic, qos, publisher }: ExplainQuery): Explanation['local'] {
+    const found = new Map<LocalMatch['subscriber'], LocalRecipient>()
     const others = new Set<LocalMatch['subscriber']>()
     for (const { subscriber, filter, qos: subscribed, noLocal } of this.#node.localIndex.subscriptionsFor(
       topic,
@@ -160,11 +152,11 @@ export class RoutingInspector implements RoutingControl {
         filters,
         qos: highest,
         noLocal: hasNoLocal,
-        isSkipped: hasNoLocal && publisher !== '' && subscriber.clientId === publisher,
-        isDenied: before?.isDenied ?? subscriber.mayRead?.(topic) === false,
+        skipped: hasNoLocal && publisher !== '' && subscriber.clientId === publisher,
+        denied: before?.denied ?? subscriber.mayRead?.(topic) === false,
       })
     }
-    return { items: [...found.values()], total: found.size + others.size }
+    return { clients: [...found.values()], total: found.size + others.size }
   }
 
   #recipientNodes({ patterns, isComplete, exact, unknown }: RemoteMatch): RecipientNode[] {
@@ -205,7 +197,7 @@ export class RoutingInspector implements RoutingControl {
   }
 
   /** Returns a function that describes a peer, using one snapshot of the interest and queue status. */
-  #peerRoutes(): (node: RemoteNode) => PeerRoute {
+  #peerRoutes(): (node: RemoteNode) => Omit<RecipientNode, 'reasons' | 'reasonsLeftOut'> {
     const { interest, peers, transport } = this.#node
     const interests = new Map(interest.status().map(status => [status.nodeId, status]))
     const queues = new Map(peers.queues().map(queue => [queue.nodeId, queue]))
@@ -214,15 +206,15 @@ export class RoutingInspector implements RoutingControl {
       const queue = queues.get(nodeId)
       return {
         nodeId,
-        incarnation: status?.incarnation,
-        sequence: status?.sequence,
-        isKnown,
+        incarnation: status?.incarnation ?? null,
+        sequence: status?.sequence ?? null,
+        known: isKnown,
         presence: queue?.presence ?? 'forgotten',
-        isLinkUp: transport.isUp(nodeId),
+        linkUp: transport.isUp(nodeId),
         waiting: queue?.waiting ?? 0,
         outboxMessages: queue?.outboxMessages ?? 0,
         outboxBytes: queue?.outboxBytes ?? 0,
-        isThroughOutbox: queue?.isThroughOutbox ?? false,
+        throughOutbox: queue?.isThroughOutbox ?? false,
       }
     }
   }
@@ -249,26 +241,30 @@ export class RoutingInspector implements RoutingControl {
     }
     return [...groups.values()].map(({ local, remote }) => {
       const group: MatchedGroup = { local, remote }
-      const foresight = sharedGroups.predict(group, publication)
-      const { members } = foresight
-      const chosenNode = isComplete ? foresight.node : undefined
+      const prediction = sharedGroups.predict(group, publication)
+      const members = prediction.members.map(({ isConnected, isLive, ...node }) => ({
+        ...node,
+        connected: isConnected,
+        live: isLive,
+      }))
+      const chosenNode = isComplete ? (prediction.node ?? null) : null
       const ticket = sharedGroups.tickets.predict(publication)
-      const next = foresight.strategy === 'random' ? undefined : local?.peek(ticket, undefined, publication)
-      const clientHere = next?.subscriber.clientId
-      const chosenClient = chosenNode === this.#node.nodeId ? clientHere : undefined
+      const next = prediction.strategy === 'random' ? undefined : local?.peek(ticket, undefined, publication)
+      const clientHere = next?.subscriber.clientId ?? null
+      const chosenClient = chosenNode === this.#node.nodeId ? clientHere : null
       const { group: name, filter } = (local ?? remote) as SharedGroup | RemoteGroup
-      const because = isComplete ? reasonOf(foresight, local !== undefined, publisher) : CUT
+      const because = isComplete ? reasonOf(prediction, local !== undefined, publisher) : CUT
       return { group: name, filter, members, chosenNode, chosenClient, clientHere, because }
     })
   }
 
-  #retained(topic: string): RetainedFact | undefined {
+  #retained(topic: string): Explanation['retained'] {
     const [message] = this.#node.retained.match(topic)
-    if (message === undefined) return undefined
+    if (message === undefined) return null
     const bytes = payloadBytesOf(message as RetainedEntry)
     const { qos, expiresAtMs } = message
     const isLasting = expiresAtMs === undefined
-    return { bytes, qos, expiresAtMs: isLasting ? undefined : this.#node.timeline.wallAt(expiresAtMs) }
+    return { bytes, qos, expiresAtMs: isLasting ? null : this.#node.timeline.wallAt(expiresAtMs) }
   }
 
   #waitsFor(nodes: readonly RecipientNode[], localRecipients: number): string[] {
@@ -281,8 +277,8 @@ export class RoutingInspector implements RoutingControl {
     if (full.length > 0)
       waits.push(`space in the forward queue to ${names(full)}: the publisher is paused until then`)
     if (localRecipients > 0) waits.push('this node to store it for its persistent sessions')
-    const direct = nodes.filter(({ presence, isThroughOutbox }) => presence === 'member' && !isThroughOutbox)
-    const stored = nodes.filter(({ presence, isThroughOutbox }) => presence === 'away' || isThroughOutbox)
+    const direct = nodes.filter(({ presence, throughOutbox }) => presence === 'member' && !throughOutbox)
+    const stored = nodes.filter(({ presence, throughOutbox }) => presence === 'away' || throughOutbox)
     if (direct.length > 0) {
       waits.push(
         `${names(direct)} to accept it or, after ${acceptTimeoutMs} ms, this node to spool it to disk`,
@@ -297,11 +293,7 @@ export class RoutingInspector implements RoutingControl {
     const { nodeId } = this.#node
     return groups.slice(0, limits.explainedReasonsMax).map(({ group, filter, chosenNode }) => {
       const who =
-        chosenNode === undefined
-          ? 'the chosen member'
-          : chosenNode === nodeId
-            ? 'this node’s store'
-            : chosenNode
+        chosenNode === null ? 'the chosen member' : chosenNode === nodeId ? 'this node’s store' : chosenNode
       return `${who} to accept it for $share/${group}/${filter}`
     })
   }
@@ -313,27 +305,28 @@ export class RoutingInspector implements RoutingControl {
     const wildcards = localIndex.wildcardFilterCount - [...partitionOnlyFilters].filter(hasWildcard).length
     const self: NodeRoutes = {
       nodeId,
-      isSelf: true,
-      incarnation: this.#node.incarnation(),
+      self: true,
+      incarnation: this.#node.incarnation() ?? null,
       sequence: interest.sequence,
-      isKnown: true,
-      isMember: this.#node.incarnation() !== undefined,
+      known: true,
+      member: this.#node.incarnation() !== undefined,
       patterns: wildcards + groupCount + partitionFilterCount,
       exactFilters: filterCount - partitionOnlyFilters.size - wildcards - groupCount,
-      table: undefined,
+      table: null,
     }
     const others = [...remoteIndex.nodes.values()].map((node): NodeRoutes => {
       const status = statuses.get(node.nodeId)
+      const { table } = node
       return {
         nodeId: node.nodeId,
-        isSelf: false,
-        incarnation: status?.incarnation,
-        sequence: status?.sequence,
-        isKnown: node.isKnown,
-        isMember: status !== undefined,
+        self: false,
+        incarnation: status?.incarnation ?? null,
+        sequence: status?.sequence ?? null,
+        known: node.isKnown,
+        member: status !== undefined,
         patterns: node.patternCount,
-        exactFilters: status && Math.max(0, status.filters - node.patternCount),
-        table: node.table,
+        exactFilters: status === undefined ? null : Math.max(0, status.filters - node.patternCount),
+        table: table === undefined ? null : { ...table, load: table.setPositions / 2 ** table.bits },
       }
     })
     return [self, ...others.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1))]
@@ -369,8 +362,8 @@ function reasonOf({ strategy, members, node }: Prediction, isHere: boolean, publ
   }
 }
 
-function bounded<T>(all: readonly T[]): Bounded<T> {
-  return { items: all.slice(0, limits.explainedItemsMax), total: all.length }
+function bounded<T>(all: readonly T[]): { list: T[]; total: number } {
+  return { list: all.slice(0, limits.explainedItemsMax), total: all.length }
 }
 
 /** Splits a subscription filter into group and topic filter. The group is empty unless the subscription is shared. */

@@ -2,9 +2,10 @@ import { networkOf, networksWith } from '../../../coordination/members/ban-targe
 import { addressOf } from '../../../core/address-of.ts'
 import { queueNameOf } from '../../../core/queue-names.ts'
 import type { ClientId } from '../../../core/ids.ts'
-import type { LocalSession, SessionPage, SessionQuery } from '../../../core/ports/operator/node-control.ts'
+import type { LocalSession, SessionQuery } from '../../../core/ports/operator/node-control.ts'
 import type { Random } from '../../../core/ports/random.ts'
-import { Listings, type Page } from './listings.ts'
+import { Listings } from './listings.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 export interface ListableSessions {
   /** A live iterator: when resumed, it continues over the sessions that exist then. */
@@ -21,13 +22,12 @@ export class SessionListings {
     this.#listings = new Listings(random)
   }
 
-  first(query: SessionQuery): SessionPage {
-    return pageOf(this.#listings.first(this.#matching(query), query.limit))
+  first(query: SessionQuery): Page<LocalSession> {
+    return this.#listings.first(this.#matching(query), query.limit)
   }
 
-  more(next: string): SessionPage | undefined {
-    const page = this.#listings.more(next)
-    return page && pageOf(page)
+  more(next: string): Page<LocalSession> | undefined {
+    return this.#listings.more(next)
   }
 
   *#matching(query: SessionQuery): Generator<LocalSession | undefined> {
@@ -53,8 +53,4 @@ function detailsMatcher({ limited, user, address }: SessionQuery): (session: Loc
     (limited !== true || session.limited) &&
     (user === undefined || session.username === user) &&
     (address === undefined || (session.remote !== undefined && isAtAddress(session.remote)))
-}
-
-function pageOf({ items, next }: Page<LocalSession>): SessionPage {
-  return { sessions: items, next }
 }

@@ -20,7 +20,7 @@ describe('a listing of retained messages', () => {
     const first = messages.retained({ filter: '+/+/alarm', text: '', limit: 50 })
     const last =
       messages.moreRetained(first.next ?? assert.fail('one page scanned all topics')) ?? assert.fail()
-    const topics = [...first.messages, ...last.messages].map(({ topic }) => topic)
+    const topics = [...first.items, ...last.items].map(({ topic }) => topic)
     assert.deepEqual([topics, last.next], [['site/7/alarm'], undefined])
   })
 })

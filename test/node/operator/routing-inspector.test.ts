@@ -11,7 +11,7 @@ import { VirtualClock } from '../../../sim/ports/virtual-clock.ts'
 import { TopicHasher } from '../../../core/interest-hash.ts'
 import { limits } from '../../../core/limits.ts'
 import type { LocalSubscription, RemoteNodeInterest } from '../../../core/ports/routing.ts'
-import type { RouteReason } from '../../../core/ports/operator/routing-control.ts'
+import type { RouteReason } from '../../../src/schemas/admin/routing-control.ts'
 import type { Publication } from '../../../core/publication.ts'
 import type { QoS } from '../../../core/qos.ts'
 import { RoutingInspector } from '../../../src/node/operator/routing-inspector.ts'
@@ -107,17 +107,17 @@ describe('RoutingInspector', () => {
     node.subscribe('other', 'b/#')
     const { local } = node.explain('a/b', 1, 'deaf')
     assert.equal(local.total, 2)
-    const found = new Map(local.items.map(item => [item.clientId, item]))
+    const found = new Map(local.clients.map(item => [item.clientId, item]))
     assert.deepEqual([...(found.get('both')?.filters ?? [])].sort(), ['a/+', 'a/b'])
     assert.equal(found.get('both')?.qos, 1)
-    assert.equal(found.get('both')?.isSkipped, false)
+    assert.equal(found.get('both')?.skipped, false)
     assert.deepEqual(found.get('deaf'), {
       clientId: 'deaf',
       filters: ['a/#'],
       qos: 0,
       noLocal: true,
-      isSkipped: true,
-      isDenied: false,
+      skipped: true,
+      denied: false,
     })
   })
 
@@ -125,16 +125,16 @@ describe('RoutingInspector', () => {
     const node = new Inspected()
     const { subscriber } = node.subscribe('limited', 'other')
     node.subscribe('limited', 'a/+', { subscriber: { ...subscriber, mayRead: topic => topic !== 'a/keys' } })
-    const isDenied = (topic: string) => node.explain(topic).local.items.map(item => item.isDenied)
-    assert.deepEqual(isDenied('a/keys'), [true])
-    assert.deepEqual(isDenied('a/lamp'), [false])
+    const denied = (topic: string) => node.explain(topic).local.clients.map(item => item.denied)
+    assert.deepEqual(denied('a/keys'), [true])
+    assert.deepEqual(denied('a/lamp'), [false])
   })
 
   it('limits the listed subscribers but counts all of them', () => {
     const node = new Inspected()
     for (let i = 0; i < limits.explainedItemsMax + 30; i++) node.subscribe(`c${i}`, 'a')
     const { local } = node.explain('a')
-    assert.equal(local.items.length, limits.explainedItemsMax)
+    assert.equal(local.clients.length, limits.explainedItemsMax)
     assert.equal(local.total, limits.explainedItemsMax + 30)
   })
 
@@ -147,15 +147,15 @@ describe('RoutingInspector', () => {
     node.queue('n1', { waiting: 7 })
     const { nodes, nodesLeftOut } = node.explain('a/b')
     assert.deepEqual(
-      nodes.items.map(({ nodeId, reasons }) => [nodeId, reasons.map(({ kind }) => kind)]),
+      nodes.list.map(({ nodeId, reasons }) => [nodeId, reasons.map(({ kind }) => kind)]),
       [
         ['n1', ['exact', 'pattern']],
         ['n3', ['unknown']],
       ],
     )
     assert.equal(nodesLeftOut, 1)
-    const [first] = nodes.items
-    assert.deepEqual([first?.incarnation, first?.sequence, first?.isLinkUp, first?.waiting], [5, 12, true, 7])
+    const [first] = nodes.list
+    assert.deepEqual([first?.incarnation, first?.sequence, first?.linkUp, first?.waiting], [5, 12, true, 7])
     const exact = first?.reasons.find(
       (reason): reason is RouteReason & { kind: 'exact' } => reason.kind === 'exact',
     )
@@ -178,7 +178,7 @@ describe('RoutingInspector', () => {
           remote.setKnown(known)
         })
         for (const topic of ['a', 'a/b', 'x', 'q']) {
-          const named = node.explain(topic).nodes.items.map(({ nodeId }) => nodeId)
+          const named = node.explain(topic).nodes.list.map(({ nodeId }) => nodeId)
           assert.deepEqual(named, [...node.remoteIndex.match(topic)].sort())
         }
       }),
@@ -190,8 +190,8 @@ describe('RoutingInspector', () => {
     node.subscribe('one', 'a/+', { group: 'g' })
     node.subscribe('two', 'a/+', { group: 'g' })
     node.remote('n1').setPattern('g', 'a/+', 1)
-    const choice = () => node.explain('a/b').groups.items[0]
-    assert.equal(choice()?.chosenNode, undefined) // the rotation has no starting point yet
+    const choice = () => node.explain('a/b').groups.list[0]
+    assert.equal(choice()?.chosenNode, null) // the rotation has no starting point yet
     const local = node.localIndex.matchShared('a/b')[0]
     const remote = node.remoteIndex.matchShared('a/b')?.[0]
     const message = { topic: 'a/b', publisher: '', qos: 1 } as Publication
@@ -203,7 +203,7 @@ describe('RoutingInspector', () => {
       assert.equal(node.sharedGroups.choose({ local, remote }, message), foretold?.chosenNode)
       if (foretold?.chosenNode === 'self')
         assert.equal(local?.next()?.subscriber.clientId, foretold.chosenClient)
-      else assert.equal(foretold?.chosenClient, undefined)
+      else assert.equal(foretold?.chosenClient, null)
     }
   })
 
@@ -211,7 +211,7 @@ describe('RoutingInspector', () => {
     const node = new Inspected()
     node.subscribe('b', 'a/+', { group: 'g' }).subscriber.mayRead = topic => topic === 'a/b'
     node.subscribe('c', 'a/+', { group: 'g' }).subscriber.mayRead = topic => topic === 'a/c'
-    const clients = ['a/b', 'a/c'].map(topic => node.explain(topic).groups.items[0]?.clientHere)
+    const clients = ['a/b', 'a/c'].map(topic => node.explain(topic).groups.list[0]?.clientHere)
     assert.deepEqual(clients, ['b', 'c'])
   })
 
@@ -219,10 +219,10 @@ describe('RoutingInspector', () => {
     for (const strategy of ['sticky', 'hash-topic'] as const) {
       const node = new Inspected(strategy)
       for (const clientId of ['one', 'two', 'three']) node.subscribe(clientId, 'a/+', { group: 'g' })
-      const named = new Set<string | undefined>()
+      const named = new Set<unknown>()
       for (let i = 0; i < 20; i++) {
         const message = { topic: `a/${i}`, publisher: `p${i}`, qos: 1 } as Publication
-        const { chosenClient } = node.explain(message.topic, 1, message.publisher).groups.items[0] ?? {}
+        const { chosenClient } = node.explain(message.topic, 1, message.publisher).groups.list[0] ?? {}
         const ticket = node.sharedGroups.tickets.draw(message)
         assert.equal(
           node.localIndex.matchShared(message.topic)[0]?.next(ticket)?.subscriber.clientId,
@@ -239,16 +239,16 @@ describe('RoutingInspector', () => {
       const node = new Inspected(strategy)
       node.subscribe('one', 'a', { group: 'g' })
       node.remote('n1').setPattern('g', 'a', 1)
-      const choice = node.explain('a', 1, publisher).groups.items[0]
+      const choice = node.explain('a', 1, publisher).groups.list[0]
       return { node: choice?.chosenNode, because: choice?.because ?? '' }
     }
-    assert.equal(because('random').node, undefined)
+    assert.equal(because('random').node, null)
     assert.match(because('random').because, /random for each message/)
     assert.equal(because('local-first').node, 'self')
     assert.match(because('sticky').because, /always the same member for this publisher/)
     assert.match(because('sticky', '').because, /without a client id/)
     assert.match(because('hash-topic').because, /always the same member for this topic/)
-    assert.notEqual(because('sticky').node, undefined)
+    assert.ok(because('sticky').node)
     assert.equal(because('sticky').node, because('sticky').node)
   })
 
@@ -286,8 +286,8 @@ describe('RoutingInspector', () => {
   it('shows the retained message of the topic', () => {
     const node = new Inspected()
     node.retained = [{ topic: 'a', payload: Buffer.from('xyz'), qos: 1 } as unknown as Publication]
-    assert.deepEqual(node.explain('a').retained, { bytes: 3, qos: 1, expiresAtMs: undefined })
-    assert.equal(node.explain('b').retained, undefined)
+    assert.deepEqual(node.explain('a').retained, { bytes: 3, qos: 1, expiresAtMs: null })
+    assert.equal(node.explain('b').retained, null)
   })
 
   it('lists the patterns (such as wildcard filters) of all nodes in pages, with statistics of their exact filters', () => {
@@ -302,20 +302,22 @@ describe('RoutingInspector', () => {
     const all = node.routing.routes({ nodeId: undefined, offset: 0, limit: 10 })
     assert.deepEqual(all.patterns, {
       total: 4,
-      items: [
-        { nodeId: 'self', group: undefined, filter: 'own/+', members: 1 },
+      offset: 0,
+      list: [
+        { nodeId: 'self', group: null, filter: 'own/+', members: 1 },
         { nodeId: 'self', group: 'g', filter: 'own/#', members: 1 },
-        { nodeId: 'n1', group: undefined, filter: 'x/+', members: 1 },
+        { nodeId: 'n1', group: null, filter: 'x/+', members: 1 },
         { nodeId: 'n1', group: 'g', filter: 'x', members: 4 },
       ],
     })
     const page = node.routing.routes({ nodeId: undefined, offset: 1, limit: 2 })
-    assert.deepEqual(page.patterns.items, all.patterns.items.slice(1, 3))
+    assert.deepEqual(page.patterns.list, all.patterns.list.slice(1, 3))
     assert.equal(node.routing.routes({ nodeId: 'n1', offset: 0, limit: 9 }).patterns.total, 2)
     const [self, other] = all.nodes
     assert.deepEqual([self?.exactFilters, self?.patterns, self?.sequence], [1, 2, 9])
     const { table } = other ?? {}
     assert.equal(table?.bits, 15)
+    assert.equal(table.load, table.setPositions / 2 ** 15)
     assert.ok(Math.abs((table?.estimatedFilters ?? 0) - 1000) < 30, String(table?.estimatedFilters))
   })
 
@@ -327,9 +329,9 @@ describe('RoutingInspector', () => {
     node.subscribe('one', 'both/+')
     const { nodes, patterns } = node.routing.routes({ nodeId: undefined, offset: 0, limit: 10 })
     assert.deepEqual(
-      patterns.items.map(({ group, filter }) => [group, filter]),
+      patterns.list.map(({ group, filter }) => [group, filter]),
       [
-        [undefined, 'both/+'],
+        [null, 'both/+'],
         [partitionRoute, 'a/#'],
         [partitionRoute, 'a/b'],
         [partitionRoute, 'both/+'],
@@ -337,7 +339,7 @@ describe('RoutingInspector', () => {
     )
     assert.deepEqual([patterns.total, nodes[0]?.patterns, nodes[0]?.exactFilters], [4, 4, 1])
     const last = node.routing.routes({ nodeId: undefined, offset: 3, limit: 10 })
-    assert.deepEqual(last.patterns.items, patterns.items.slice(3))
+    assert.deepEqual(last.patterns.list, patterns.list.slice(3))
   })
 
   it('reports a false-positive rate close to the rate measured by lookups', () => {
@@ -358,7 +360,7 @@ describe('RoutingInspector', () => {
     n1.setPattern('', 'a/+', 1)
     n1.setPattern('g', 'a', 3)
     const held = (filter: string) =>
-      node.routing.holders(filter).map(({ nodeId, members, isCertain }) => [nodeId, members, isCertain])
+      node.routing.holders(filter).map(({ nodeId, members, certain }) => [nodeId, members, certain])
     assert.deepEqual(held('a'), [
       ['self', 1, true],
       ['n1', 1, false],

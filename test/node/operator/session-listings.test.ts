@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { SeededRandom } from '../../../sim/ports/seeded-random.ts'
 import { limits } from '../../../core/limits.ts'
-import type { SessionPage, SessionQuery } from '../../../core/ports/operator/node-control.ts'
+import type { LocalSession, SessionQuery } from '../../../core/ports/operator/node-control.ts'
 import { SessionListings } from '../../../src/node/operator/session-listings.ts'
+import type { Page } from '../../../core/ports/operator/page.ts'
 
 const all: SessionQuery = { prefix: '', connected: undefined, limit: 10 }
 
@@ -40,11 +41,14 @@ describe('SessionListings', () => {
     for (let i = 0; i < count; i++)
       sessions.set(`${prefix}-${i}`, { clientId: `${prefix}-${i}`, isConnected })
   }
-  const ids = (page: SessionPage): string[] => page.sessions.map(({ clientId }) => clientId)
+  const ids = (page: Page<LocalSession>): string[] => page.items.map(({ clientId }) => clientId)
   /** Fetches every page of a listing. */
-  const pages = (query: SessionQuery, between: (page: SessionPage) => void = () => {}): SessionPage[] => {
-    const found: SessionPage[] = []
-    let page: SessionPage | undefined = listings.first(query)
+  const pages = (
+    query: SessionQuery,
+    between: (page: Page<LocalSession>) => void = () => {},
+  ): Page<LocalSession>[] => {
+    const found: Page<LocalSession>[] = []
+    let page: Page<LocalSession> | undefined = listings.first(query)
     while (page !== undefined) {
       found.push(page)
       between(page)
@@ -56,7 +60,7 @@ describe('SessionListings', () => {
   it('lists every session once, in pages within the requested limit', () => {
     add(35)
     const listed = pages(all)
-    assert.ok(listed.every(page => page.sessions.length <= 10))
+    assert.ok(listed.every(page => page.items.length <= 10))
     assert.deepEqual(listed.flatMap(ids), [...sessions.keys()])
   })
 
@@ -73,7 +77,7 @@ describe('SessionListings', () => {
   it('lists each remaining session once when sessions are removed between pages', () => {
     add(40)
     const shown = pages(all, page => {
-      if (page.sessions.length === 0) return
+      if (page.items.length === 0) return
       sessions.delete(ids(page)[0] ?? '')
       sessions.delete('client-39')
     }).flatMap(ids)

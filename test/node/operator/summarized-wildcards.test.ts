@@ -13,7 +13,7 @@ describe('Explaining a topic whose per-device wildcard is summarized in a Bloom 
     const recipients = (topic: string): string[] =>
       routing
         .explain({ topic, qos: 1, publisher: '' })
-        .nodes.items.map(({ nodeId, reasons }) => `${nodeId}: ${reasons.map(({ kind }) => kind).join()}`)
+        .nodes.list.map(({ nodeId, reasons }) => `${nodeId}: ${reasons.map(({ kind }) => kind).join()}`)
 
     // A Bloom filter match has the reason `exact`; a wildcard announced verbatim would have `pattern`.
     assert.deepEqual(recipients('devices/1/command/reboot'), ['node-1: exact'])

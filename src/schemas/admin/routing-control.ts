@@ -1,0 +1,42 @@
+import type { NodeId } from '../../../core/ids.ts'
+import type { QoS } from '../../../core/qos.ts'
+import type { ExplanationView, HoldersView, RoutesView } from './routing-schemas.ts'
+
+export type Explanation = Omit<ExplanationView, 'nodeId'>
+export type LocalRecipient = Explanation['local']['clients'][number]
+export type RecipientNode = Explanation['nodes']['list'][number]
+export type RouteReason = RecipientNode['reasons'][number]
+export type GroupChoice = Explanation['groups']['list'][number]
+export type RouteTable = Omit<RoutesView, 'nodeId'>
+export type NodeRoutes = RouteTable['nodes'][number]
+export type FilterHolder = HoldersView['holders'][number]
+
+/** A hypothetical message whose routing is explained without publishing it. */
+export interface ExplainQuery {
+  /** A valid topic name. */
+  readonly topic: string
+  readonly qos: QoS
+  /** The publisher's client id, for No Local and sticky shared subscriptions; empty if unspecified. */
+  readonly publisher: string
+}
+
+export interface RoutesQuery {
+  /** If set, only the patterns of the given node are listed. */
+  readonly nodeId: NodeId | undefined
+  /** Number of patterns to skip. */
+  readonly offset: number
+  /** Maximum number of patterns, ≥ 1. */
+  readonly limit: number
+}
+
+/** Operator queries about routing. They leave round-robin positions and route caches unchanged. */
+export interface RoutingControl {
+  /** Returns why a topic name is invalid, completing "the topic …", or undefined. Reserved topics count as valid. */
+  topicFault(topic: string): string | undefined
+  /** Like `topicFault`, for a filter, which may be shared. */
+  filterFault(filter: string): string | undefined
+  explain(query: ExplainQuery): Explanation
+  routes(query: RoutesQuery): RouteTable
+  /** Returns the nodes subscribed to exactly this filter, which must be valid. */
+  holders(filter: string): readonly FilterHolder[]
+}
