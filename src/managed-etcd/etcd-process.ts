@@ -1,10 +1,11 @@
-import { spawn, type ChildProcess } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Logger } from '../../core/ports/logger.ts'
 import type { Voter } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
 import { etcdEnvironment } from '../system/etcd-environment.ts'
+import { spawnGuarded } from './etcd-program.ts'
 import { bindHost } from './voter-ports.ts'
 
 /** How a member without data finds its cluster. etcd ignores this once the member has data. */
@@ -14,11 +15,6 @@ export interface Bootstrap {
   readonly token?: string
 }
 
-/**
- * Replaces the shell with etcd, beside a subshell that kills their process group when stdin closes. The kernel closes stdin when this
- * process ends, even by SIGKILL, so etcd is never orphaned.
- */
-const GUARD = 'exec 3<&0; (read -r _ <&3; kill -9 0) 2>/dev/null & exec "$@" 3<&- </dev/null'
 /** etcd waits for its clients' watches to end, which they never do. Killing it is safe, because it has synced its log. */
 const STOP_GRACE_MS = 2000
 /** etcd repeats some warnings many times per second while a peer is down. */
@@ -78,13 +74,8 @@ export class EtcdProcess {
   constructor(command: readonly string[], clock: Clock, logger: Logger) {
     this.#clock = clock
     this.#logger = logger
-    // `detached` gives the guard its own process group, and keeps Ctrl-C from stopping etcd before the broker.
-    const child = spawn('/bin/sh', ['-c', GUARD, 'etcd-guard', ...command], {
-      detached: true,
-      stdio: ['pipe', 'ignore', 'pipe'],
-      // Before 3.6, etcd keeps ten times as many Raft entries in memory. Unlike a flag, a variable is ignored once etcd drops it.
-      env: { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' },
-    })
+    // Before 3.6, etcd keeps ten times as many Raft entries in memory. Unlike a flag, a variable is ignored once etcd drops it.
+    const child = spawnGuarded(command, { ...etcdEnvironment(), ETCD_SNAPSHOT_COUNT: '10000' }, 'pipe')
     this.#child = child
     this.exited = new Promise(resolve => {
       child.once('error', error => resolve(error.message))
@@ -92,7 +83,7 @@ export class EtcdProcess {
         resolve(signal ?? `exit code ${String(code)}: ${this.#fatalLine ?? this.#lastLine}`),
       )
     })
-    createInterface({ input: child.stderr }).on('line', line => this.#log(line))
+    if (child.stderr) createInterface({ input: child.stderr }).on('line', line => this.#log(line))
     logger.info('started the etcd member', { event: 'etcd.member-started', etcdPid: child.pid })
   }
 

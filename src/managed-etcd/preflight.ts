@@ -1,19 +1,12 @@
 /** Checks that a voter can run an etcd member, before it changes the membership. */
-import { execFile } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import { promisify } from 'node:util'
 import { readEtcdAccess } from '../../coordination/etcd/etcd-access.ts'
-import { isSupportedVersion } from '../../coordination/etcd/etcd-versions.ts'
-import { GrapevineError, systemErrorCode } from '../../core/errors.ts'
+import { GrapevineError } from '../../core/errors.ts'
 import { votersOf } from '../config/etcd-voters.ts'
 import type { NodeConfig } from '../config/schema.ts'
-import { etcdEnvironment } from '../system/etcd-environment.ts'
+import { checkProgram } from './etcd-program.ts'
 
-const VERSION_TIMEOUT_MS = 30_000
-const HOW_TO_INSTALL =
-  'install etcd 3.4 or later (on Debian or Ubuntu: apt-get install etcd-server; elsewhere see https://etcd.io/docs/latest/install), ' +
-  'and put it on PATH or set coordination.etcd.managed.program'
 /** Object ids of the extended key usages serverAuth and clientAuth. */
 const USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
 
@@ -28,26 +21,7 @@ export async function checkVoter({ node, coordination: { etcd } }: NodeConfig, n
       'ETCD_FILES_UNUSABLE',
       `coordination.etcd.certFile: ${etcd.certFile ?? ''} ${fault}; use the files that "grapevine etcd certs DIR" creates in DIR/voters/${node.id}`,
     )
-  await checkProgram(etcd.managed.program)
-}
-
-async function checkProgram(program: string): Promise<void> {
-  const options = { env: etcdEnvironment(), timeout: VERSION_TIMEOUT_MS }
-  const { stdout } = await promisify(execFile)(program, ['--version'], options).catch((error: unknown) => {
-    const reason = systemErrorCode(error) ?? 'it fails with --version'
-    throw new GrapevineError(
-      'ETCD_NOT_FOUND',
-      `this node is a voter, but cannot run ${program} (${reason}); ${HOW_TO_INSTALL}`,
-    )
-  })
-  const version = /^etcd Version: (\S+)/m.exec(stdout)?.[1]
-  if (version === undefined)
-    throw new GrapevineError('ETCD_NOT_FOUND', `${program} is not etcd; ${HOW_TO_INSTALL}`)
-  if (!isSupportedVersion(version))
-    throw new GrapevineError(
-      'ETCD_UNSUPPORTED',
-      `${program} is etcd ${version}, which is too old; ${HOW_TO_INSTALL}`,
-    )
+  await checkProgram(etcd.managed.program, 'set coordination.etcd.managed.program')
 }
 
 function certificateFault(

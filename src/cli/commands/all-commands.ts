@@ -5,7 +5,6 @@ import { benchCommand } from './bench.ts'
 import { configCommand } from './config.ts'
 import { migrateCommand, restoreCommand } from './data.ts'
 import { devCommand } from './dev.ts'
-import { devEtcdGuardCommand } from './dev-etcd-guard.ts'
 import { devNodeCommand } from './dev-node.ts'
 import { drainCommand } from './admin/drain.ts'
 import { etcdCommand } from './etcd.ts'
@@ -74,5 +73,4 @@ export function addCommands<T>(yargs: Argv<T>): Argv<T> {
     .command(simCommand)
     .command(devNodeCommand)
     .command(promotedReplicaCommand)
-    .command(devEtcdGuardCommand)
 }

@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -7,8 +6,7 @@ import { GrapevineError } from '../../../core/errors.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
 import { onChildExit } from '../../system/child-exit.ts'
-import type { ToEtcdGuard } from './etcd-guard.ts'
-import { findOnPath } from './find-on-path.ts'
+import { checkProgram, spawnGuarded } from '../../managed-etcd/etcd-program.ts'
 import { findFreePort } from './port-check.ts'
 import { SupervisedProcess, type ProcessHandle } from '../../workers/supervised-process.ts'
 
@@ -23,25 +21,20 @@ export interface PrivateEtcd {
 
 const HEALTHY_WITHIN_MS = 30_000
 const HEALTH_CHECK_INTERVAL_MS = 50
-const STOP_GRACE_MS = 8000
+const STOP_GRACE_MS = 5000
+/** How long etcd keeps running after the `dev` process has died, so that the nodes can leave the cluster. */
+const ORPHAN_GRACE_SECONDS = 1.5
 
 /**
  * Starts etcd from PATH on free loopback ports, with its data in `root/etcd` and its log in `root/etcd.log`, and
- * restarts it if it exits. Throws ETCD_NOT_FOUND.
+ * restarts it if it exits. Throws like `checkProgram`.
  */
 export async function startPrivateEtcd(root: string, clock: Clock, logger: Logger): Promise<PrivateEtcd> {
-  const program = findOnPath('etcd')
-  if (program === undefined) {
-    throw new GrapevineError(
-      'ETCD_NOT_FOUND',
-      '--coordination etcd needs etcd on PATH; on Debian or Ubuntu: apt-get install etcd-server, elsewhere see ' +
-        'https://etcd.io/docs/latest/install, or use a running etcd with --etcd URL',
-    )
-  }
+  await checkProgram('etcd', 'use a running etcd with --etcd URL')
   const url = `http://127.0.0.1:${await findFreePort()}`
   const args = etcdArguments(join(root, 'etcd'), url)
   const logFile = join(root, 'etcd.log')
-  const supervisor = new SupervisedProcess(clock, () => spawnGuarded(program, args, logFile), {
+  const supervisor = new SupervisedProcess(clock, () => spawnEtcd(args, logFile), {
     onDied: (how, _pid, restartInMs) =>
       logger.warn('the private etcd exited; restarting it', {
         event: 'dev.etcd-exited',
@@ -78,25 +71,16 @@ function etcdArguments(dataDir: string, clientUrl: string): string[] {
   ].flat()
 }
 
-/** Runs etcd under a guard process that stops it if this process exits. Ctrl-C does not reach the guard. */
-function spawnGuarded(program: string, args: readonly string[], logFile: string): ProcessHandle {
+function spawnEtcd(args: readonly string[], logFile: string): ProcessHandle {
   const log = openSync(logFile, 'w')
-  const guard = spawn(process.execPath, [process.argv[1] ?? '', 'dev-etcd-guard'], {
-    detached: true,
-    stdio: ['ignore', log, log, 'ipc'],
-    env: { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch },
-  })
+  const env = { ...process.env, ETCD_UNSUPPORTED_ARCH: process.arch }
+  const child = spawnGuarded(['etcd', ...args], env, log, ORPHAN_GRACE_SECONDS)
   closeSync(log)
-  guard.send({ program, args } satisfies ToEtcdGuard, () => {})
   return {
-    pid: guard.pid,
-    requestStop: () => {
-      if (guard.connected) guard.send({ type: 'stop' }, () => {})
-    },
-    kill: () => {
-      guard.kill('SIGKILL')
-    },
-    onExit: listener => onChildExit(guard, listener),
+    pid: child.pid,
+    requestStop: () => void child.kill('SIGTERM'),
+    kill: () => void child.kill('SIGKILL'),
+    onExit: listener => onChildExit(child, listener),
   }
 }
 
