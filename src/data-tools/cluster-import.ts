@@ -50,18 +50,13 @@ interface ImportContext extends ClusterContext {
   checkMember(state: MemberState, worker: WorkerStore): void
 }
 
-export interface ImportReport {
+export interface ImportReport extends Omit<SettingsPlan, 'writes'> {
   /** Client sessions that the node owns; queue partitions are not counted. */
   readonly sessions: number
-  readonly queues: number
-  readonly bans: number
   /** Number of sessions and queue partitions that other nodes own, not counting the partitions of `conflictingQueues`. */
   readonly conflictingSessions: number
   /** Descriptions of the first few conflicting sessions. */
   readonly examples: readonly string[]
-  readonly conflictingQueues: readonly string[]
-  readonly hasConflictingDirectory: boolean
-  readonly conflictingMode: SettingsPlan['conflictingMode']
 }
 
 const EXAMPLES_MAX = 10
@@ -214,23 +209,10 @@ async function importRetainedMessages(context: ImportContext, { store }: WorkerS
 
 type Tally = { -readonly [Key in keyof ImportReport]: ImportReport[Key] }
 
-function newReport({
-  queues,
-  bans,
-  conflictingQueues,
-  conflictingMode,
-  hasConflictingDirectory,
-}: SettingsPlan | ImportReport): Tally {
-  return {
-    sessions: 0,
-    queues,
-    bans,
-    conflictingSessions: 0,
-    examples: [],
-    conflictingQueues,
-    conflictingMode,
-    hasConflictingDirectory,
-  }
+function newReport(plan: SettingsPlan | ImportReport): Tally {
+  const { queues, bans, conflictingQueues, conflictingMode, hasConflictingDirectory } = plan
+  const settings = { queues, bans, conflictingQueues, conflictingMode, hasConflictingDirectory }
+  return { ...settings, sessions: 0, conflictingSessions: 0, examples: [] }
 }
 
 /** Adds a session to the import's counts. `owner` is set if another node owns it. */

@@ -34,14 +34,8 @@ export async function saveBackup(
     await pipeline(counted(), createWriteStream(partial, { flags: 'wx', mode: 0o600, flush: true }))
     const { header, rows } = await withProgress(() => `the verification of ${file}`, verifyBackup(partial))
     await rename(partial, file)
-    return {
-      nodeId: header.node,
-      file,
-      workers: header.members.length,
-      takenAtMs: header.takenAtMs,
-      rows,
-      bytes,
-    }
+    const { node: nodeId, members, takenAtMs } = header
+    return { nodeId, file, workers: members.length, takenAtMs, rows, bytes }
   } catch (error) {
     await rm(partial, { force: true }).catch(() => undefined)
     throw new GrapevineError(

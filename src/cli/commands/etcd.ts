@@ -23,17 +23,15 @@ interface ConfigArguments {
   readonly config?: string | undefined
 }
 
+const required = (describe: string) => ({ type: 'string', demandOption: true, describe }) as const
+const flag = (describe: string) => ({ type: 'boolean', default: false, describe }) as const
+
 type Subcommand<Arguments = object> = CommandModule<object, ConfigArguments & Arguments>
 
 const certsCommand: Subcommand<{ dir: string }> = {
   command: 'certs <dir>',
   describe: 'Create a CA and the certificates of all nodes; existing ones are kept',
-  builder: yargs =>
-    addConfigOptions(yargs).positional('dir', {
-      type: 'string',
-      demandOption: true,
-      describe: 'the directory for the files',
-    }),
+  builder: yargs => addConfigOptions(yargs).positional('dir', required('the directory for the files')),
   handler: async argv => {
     const voters = votersOf((await managedConfig(argv)).coordination.etcd)
     const { createCertificates } = await import('../../managed-etcd/create-certificates.ts')
@@ -50,12 +48,12 @@ const initCommand: Subcommand<{ force: boolean }> = {
   command: 'init',
   describe: 'Create the etcd cluster; run it once, on one voter',
   builder: yargs =>
-    addConfigOptions(yargs).option('force', {
-      type: 'boolean',
-      default: false,
-      describe:
+    addConfigOptions(yargs).option(
+      'force',
+      flag(
         'replace an etcd whose quorum is permanently lost with an empty one; the lost voters must be wiped or off for good',
-    }),
+      ),
+    ),
   handler: async argv => {
     await submit(argv, argv.force ? 'init --force' : 'init', 'creates the etcd cluster')
     if (argv.force)
@@ -68,12 +66,7 @@ const initCommand: Subcommand<{ force: boolean }> = {
 const joinCommand: Subcommand<{ force: boolean }> = {
   command: 'join',
   describe: "Set this voter's etcd data aside, and join the other voters as a new member",
-  builder: yargs =>
-    addConfigOptions(yargs).option('force', {
-      type: 'boolean',
-      default: false,
-      describe: 'confirm that the data is set aside',
-    }),
+  builder: yargs => addConfigOptions(yargs).option('force', flag('confirm that the data is set aside')),
   handler: async argv => {
     if (!argv.force)
       throw new UsageError(
@@ -86,12 +79,7 @@ const joinCommand: Subcommand<{ force: boolean }> = {
 const removeCommand: Subcommand<{ voter: string }> = {
   command: 'remove <voter>',
   describe: 'Remove the etcd member of a node that is permanently lost or no longer a voter',
-  builder: yargs =>
-    addConfigOptions(yargs).positional('voter', {
-      type: 'string',
-      demandOption: true,
-      describe: 'the node id',
-    }),
+  builder: yargs => addConfigOptions(yargs).positional('voter', required('the node id')),
   handler: async argv => {
     const config = await managedConfig(argv)
     const { removeMember } = await import('../../managed-etcd/operator-commands.ts')
@@ -129,11 +117,7 @@ const copyCommand: Subcommand<{ from: string }> = {
   command: 'copy',
   describe: 'Copy the settings of a stopped cluster from its old etcd to a new one, managed or external',
   builder: yargs =>
-    addConfigOptions(yargs).option('from', {
-      ...TEXT,
-      demandOption: true,
-      describe: 'configuration file with the old etcd',
-    }),
+    addConfigOptions(yargs).option('from', { ...TEXT, ...required('configuration file with the old etcd') }),
   handler: async argv => {
     const { config } = await loadConfig(configSources(argv.config, argv))
     const { config: from } = await loadConfig(configSources(argv.from, {}))
