@@ -12,16 +12,6 @@ export function describeMachine(): Machine {
   }
 }
 
-/** Returns the hard limit on open files per process, or Infinity if it is unknown. */
-export function openFilesMax(): number {
-  try {
-    const hard = /^Max open files\s+\S+\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1]
-    return hard === undefined ? Number.POSITIVE_INFINITY : Number(hard)
-  } catch {
-    return Number.POSITIVE_INFINITY
-  }
-}
-
 /** The machine's busy CPU seconds since boot, including interrupts and steal time; NaN where there is no /proc. */
 export function machineCpuSeconds(): number {
   try {

@@ -1,6 +1,6 @@
 import type { LoadTiming } from './load/flow-spec.ts'
 import type { ProtocolVersion } from './load/mqtt-packets.ts'
-import { openFilesMax } from './machine.ts'
+import { openFilesMax } from '../src/listeners/open-files.ts'
 import { BrokerStartError, type BrokerPeer, type StorageSync } from './peers/broker-peer.ts'
 import type { Capabilities } from './peers/capabilities.ts'
 import { hasOpenssl } from './peers/certificate.ts'

@@ -12,6 +12,7 @@ import { SystemRandom } from '../../src/system/system-random.ts'
 import { SystemClock } from '../../src/system/system-clock.ts'
 import { serve } from '../helper-process.ts'
 import { standaloneClaims, silent } from './standalone-claims.ts'
+import { percentile } from '../report/statistics.ts'
 
 const [url = '', nodeId = '', incarnationText = ''] = process.argv.slice(2)
 const incarnation = Number(incarnationText)
@@ -114,16 +115,13 @@ async function run(request: ClaimRequest): Promise<ClaimResult> {
     await Promise.all(underWay)
   }
   const cpu = process.cpuUsage(cpuBefore)
-  latencies.sort((a, b) => a - b)
-  const at = (percentile: number): number =>
-    latencies[Math.min(latencies.length - 1, Math.floor((percentile / 100) * latencies.length))] ?? 0
   const batches = claims.stats.batches - batchesBefore.batches
   const operations = claims.stats.batchedOperations - batchesBefore.batchedOperations
   return {
     perSecond: (latencies.length / measureMs) * 1000,
-    p50: at(50),
-    p99: at(99),
-    curve: [1, 10, 25, 50, 75, 90, 95, 99, 99.9].map(percentile => [percentile, at(percentile)]),
+    p50: percentile(latencies, 50),
+    p99: percentile(latencies, 99),
+    curve: [1, 10, 25, 50, 75, 90, 95, 99, 99.9].map(percent => [percent, percentile(latencies, percent)]),
     cores: (cpu.user + cpu.system) / 1000 / measureMs,
     perBatch: batches === 0 ? 0 : operations / batches,
   }

@@ -15,7 +15,6 @@ import { LatencyRecorder } from '../load/latency-recorder.ts'
 import { BrokerFault, LoadConnection, type LoadConnectionOptions } from '../load/load-connection.ts'
 import { disconnectPacket, pingreqPacket } from '../load/mqtt-packets.ts'
 import { stampedPublish } from '../load/publish-batch.ts'
-import { createReceiveBuffer } from '../load/receive-buffer.ts'
 import { Subscriber } from '../load/subscriber.ts'
 
 /** At saturation, messages are sent while fewer deliveries than this are in flight. A broadcast keeps at least two messages in flight. */
@@ -36,7 +35,6 @@ export class Devices {
   readonly #copies: number
   readonly #ledger = new SharedLedger(1)
   readonly #latency = new LatencyRecorder()
-  readonly #receive = createReceiveBuffer()
   #senders: LoadConnection[] = []
   #subscribers: LoadConnection[] = []
   /** For `keep-alive`: per device, the sequence number and send time of each unanswered PINGREQ. */
@@ -118,7 +116,6 @@ export class Devices {
       clientId: `bench-${role}-${index}`,
       cleanSession: role === 'pub' || this.#spec.reconnectsPerSecond === undefined,
       user: userOf(this.#target, index),
-      receive: this.#receive,
       payloadBytes: devicePayloadBytes,
       onFault: fault => (this.#fault ??= fault),
     }

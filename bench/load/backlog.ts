@@ -8,7 +8,6 @@ import type { BrokerFault } from './load-connection.ts'
 import { LoadConnection, type LoadConnectionOptions } from './load-connection.ts'
 import { disconnectPacket, encodeSubscribe } from './mqtt-packets.ts'
 import { PublishBatch } from './publish-batch.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 import { Subscriber } from './subscriber.ts'
 
 /**
@@ -44,7 +43,6 @@ export async function runBacklog(spec: BacklogSpec, target: LoadTarget): Promise
 class Backlog {
   readonly #spec: BacklogSpec
   readonly #target: LoadTarget
-  readonly #receive = createReceiveBuffer()
   readonly #ledger: SequenceLedger
   #fault: BrokerFault | undefined
   #lastAt = 0
@@ -83,7 +81,6 @@ class Backlog {
       ...this.#target,
       clientId: `bench-sub-${index}`,
       cleanSession: this.#spec.kind === 'retained',
-      receive: this.#receive,
       payloadBytes: this.#spec.payloadBytes,
       onFault: fault => {
         this.#fault ??= fault

@@ -2,10 +2,9 @@ import type { Socket } from 'node:net'
 import { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 import { cpuSecondsOf, ownCpuSeconds } from './cpu-meter.ts'
 import { userOf, type LoadTarget, type LoadTiming } from './flow-spec.ts'
-import { BrokerFault } from './load-connection.ts'
+import { BrokerFault, readBuffer } from './load-connection.ts'
 import { openSocket } from './load-socket.ts'
 import { disconnectPacket, encodeConnect } from './mqtt-packets.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 
 export interface ConnectStormSpec {
   /** Clients per wave. They stay connected until the whole wave has connected. */
@@ -76,7 +75,6 @@ async function connectWave(
   wave: number,
   latency: LatencyRecorder,
 ): Promise<{ sockets: Socket[]; seconds: number }> {
-  const { bytes } = createReceiveBuffer()
   const sockets: Socket[] = []
   const start = performance.now()
   await new Promise<void>((resolve, reject) => {
@@ -86,11 +84,12 @@ async function connectWave(
       const clientId = `bench-storm-${wave}-${sockets.length}`
       let answered = false
       const socket = openSocket(target, {
-        buffer: bytes,
+        buffer: readBuffer,
         callback: () => {
           if (answered) return true
           answered = true
-          if (bytes[0] !== 0x20 || bytes[3] !== 0) reject(new BrokerFault(`${clientId}: CONNECT was refused`))
+          if (readBuffer[0] !== 0x20 || readBuffer[3] !== 0)
+            reject(new BrokerFault(`${clientId}: CONNECT was refused`))
           latency.chunkStart(performance.now())
           latency.record(openedAt)
           latency.chunkEnd()

@@ -16,7 +16,6 @@ import { LatencyRecorder } from './latency-recorder.ts'
 import { BrokerFault, type LoadConnection } from './load-connection.ts'
 import { PublishBatch } from './publish-batch.ts'
 import { Publisher } from './publisher.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 import { Subscriber } from './subscriber.ts'
 
 /** Maximum payload bytes in one publisher write, unless a single message is larger. */
@@ -38,7 +37,6 @@ export class Flow {
   readonly #timing: LoadTiming
   readonly #ledger: Ledger
   readonly #latency = new LatencyRecorder()
-  readonly #receive = createReceiveBuffer()
   #publishers: Publisher[] = []
   #fault: BrokerFault | undefined
   #isStopped = false
@@ -95,7 +93,7 @@ export class Flow {
 
   async #connect(): Promise<LoadConnection[]> {
     const { publishers, subscribers, qos, cleanSession, payloadBytes, window } = this.#spec
-    const common = { ...this.#target, receive: this.#receive, payloadBytes, onFault: this.#onFault }
+    const common = { ...this.#target, payloadBytes, onFault: this.#onFault }
     const { port } = this.#target.subscribers ?? this.#target
     const subscribed = await connectMany(
       subscribers,

@@ -2,7 +2,6 @@ import { connectMany } from './connect-many.ts'
 import type { LoadTarget } from './flow-spec.ts'
 import type { BrokerFault } from './load-connection.ts'
 import { type LoadConnection } from './load-connection.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 
 export interface IdleClientsSpec {
   clients: number
@@ -18,14 +17,12 @@ export class IdleClients {
 
   /** Resolves when every client has received its SUBACK. Throws `BrokerFault`. */
   async open(spec: IdleClientsSpec, target: LoadTarget): Promise<void> {
-    const receive = createReceiveBuffer()
     this.#connections = await connectMany(
       spec.clients,
       index => ({
         ...target,
         clientId: `bench-${spec.crowd}-${index}`,
         cleanSession: spec.cleanSession,
-        receive,
         payloadBytes: 0,
         onFault: fault => {
           this.#fault ??= fault

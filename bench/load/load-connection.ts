@@ -3,7 +3,6 @@ import { packetType } from '../../src/mqtt/wire/packet-types.ts'
 import { openSocket } from './load-socket.ts'
 import { encodeConnect, encodeSubscribe, type ProtocolVersion, type SubackBarrier } from './mqtt-packets.ts'
 import { PacketScanner, type PacketSink } from './packet-scanner.ts'
-import type { ReceiveBuffer } from './receive-buffer.ts'
 
 /** The broker misbehaved, for example by refusing a request or stalling. If this ends a load request, the run fails with its message. */
 export class BrokerFault extends Error {
@@ -13,6 +12,13 @@ export class BrokerFault extends Error {
 /** Timeout for a CONNACK or SUBACK. */
 const responseTimeoutMs = 15_000
 
+/**
+ * All sockets share one read buffer, which is safe because libuv calls back right after each read and `PacketScanner` keeps no reference
+ * to the data. A larger buffer would need fewer reads, but not stay in the CPU cache.
+ */
+export const readBuffer = Buffer.alloc(128 * 1024)
+const readView = new DataView(readBuffer.buffer, readBuffer.byteOffset, readBuffer.length)
+
 export interface LoadConnectionOptions {
   port: number
   /** The broker's self-signed certificate, if `port` is a TLS port. */
@@ -21,7 +27,6 @@ export interface LoadConnectionOptions {
   clientId: string
   cleanSession: boolean
   user?: string | undefined
-  receive: ReceiveBuffer
   /** Payload size of every PUBLISH that this connection will receive. */
   payloadBytes: number
   /** Called at most once, if the connection ends before `close`. If `open` or `subscribe` is pending, that call rejects instead. */
@@ -51,7 +56,7 @@ export class LoadConnection implements PacketSink {
     this.#options = options
     const scanner = new PacketScanner(this, options.payloadBytes)
     this.#socket = openSocket(options, {
-      buffer: options.receive.bytes,
+      buffer: readBuffer,
       callback: length => {
         this.#onRead(scanner, length)
         return true
@@ -146,10 +151,9 @@ export class LoadConnection implements PacketSink {
   }
 
   #onRead(scanner: PacketScanner, length: number): void {
-    const { bytes, view } = this.#options.receive
     this.receiver?.onChunkStart()
     try {
-      scanner.scan(bytes, view, length)
+      scanner.scan(readBuffer, readView, length)
     } catch (error) {
       this.#fail(error instanceof Error ? error.message : String(error))
       return

@@ -5,7 +5,6 @@ import { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 import { BrokerFault, type LoadConnection, type LoadReceiver } from './load-connection.ts'
 import type { SubackBarrier } from './mqtt-packets.ts'
 import { PublishBatch } from './publish-batch.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 
 const payloadBytes = 64
 
@@ -19,8 +18,7 @@ const wildcardEvery = 4
 export interface SpreadSpec {
   /** Part of every topic and client id. It must differ between runs against the same cluster. */
   prefix: string
-  /** The SUBACK barrier to request. If absent, the nodes' configured barrier applies. */
-  barrier?: SubackBarrier
+  barrier: SubackBarrier
   /** Subscriptions per second in the whole cluster. Each has a distinct filter, and every fourth has a wildcard. */
   changesPerSecond: number
   /** Delays after SUBACK, in ms, at which each of the other brokers is sent a probe (a message matching the new filter). May be empty. */
@@ -51,7 +49,6 @@ export class Spread {
   readonly #target: SpreadTarget
   readonly #timing: LoadTiming
   readonly #latency = new LatencyRecorder()
-  readonly #receive = createReceiveBuffer()
   readonly #probes: { sent: number; missed: number }[]
   /** The brokers whose probe message has not arrived yet, keyed by `subscription index × probesAfterMs.length + delay index`. */
   readonly #awaited = new Map<number, Set<number>>()
@@ -115,7 +112,7 @@ export class Spread {
   async #connect(role: 'sub' | 'pub'): Promise<LoadConnection[]> {
     const { ports } = this.#target
     return await connectMany(ports.length, index => ({
-      ...{ port: ports[index] ?? 0, version: 5, receive: this.#receive, payloadBytes },
+      ...{ port: ports[index] ?? 0, version: 5, payloadBytes },
       clientId: `${this.#spec.prefix}-${role}-${index}`,
       cleanSession: true,
       onFault: fault => {

@@ -7,7 +7,6 @@ import { LatencyRecorder, type LatencySummary } from './latency-recorder.ts'
 import { BrokerFault, LoadConnection, type LoadConnectionOptions } from './load-connection.ts'
 import { disconnectPacket, type ProtocolVersion } from './mqtt-packets.ts'
 import { PublishBatch } from './publish-batch.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 import { Subscriber } from './subscriber.ts'
 
 /** Publishes in flight while the queues are filled. */
@@ -45,7 +44,6 @@ export class Takeover {
   readonly #target: TakeoverTarget
   readonly #timing: LoadTiming
   readonly #latency = new LatencyRecorder()
-  readonly #receive = createReceiveBuffer()
   /** Each session's current broker and connection. */
   readonly #places: { broker: 0 | 1; connection: LoadConnection }[] = []
   #fault: BrokerFault | undefined
@@ -97,7 +95,7 @@ export class Takeover {
     const { ports, version } = this.#target
     const { payloadBytes } = this.#spec
     return {
-      ...{ port: ports[broker], version, receive: this.#receive, payloadBytes },
+      ...{ port: ports[broker], version, payloadBytes },
       clientId: `bench-moving-${session}`,
       cleanSession: false,
       onFault: () => {},

@@ -6,7 +6,6 @@ import { LatencyRecorder } from './latency-recorder.ts'
 import type { BrokerFault, LoadConnection } from './load-connection.ts'
 import { PublishBatch } from './publish-batch.ts'
 import { Publisher } from './publisher.ts'
-import { createReceiveBuffer } from './receive-buffer.ts'
 import { Subscriber } from './subscriber.ts'
 
 /** A load that fills a durable queue at QoS 1 without consumers, and then drains it. */
@@ -40,13 +39,12 @@ const topic = 'bench/work'
 /** Fills the queue for `measureMs`, then drains it. Throws `BrokerFault` if the broker refuses or disconnects. */
 export async function runWork(spec: WorkSpec, target: LoadTarget, timing: LoadTiming): Promise<WorkResult> {
   const { publishers, consumers, payloadBytes, window } = spec
-  const receive = createReceiveBuffer()
   const ledger = new SharedLedger(publishers)
   let fault: BrokerFault | undefined
   const onFault = (found: BrokerFault): void => {
     fault ??= found
   }
-  const common = { ...target, receive, payloadBytes, onFault, cleanSession: true }
+  const common = { ...target, payloadBytes, onFault, cleanSession: true }
   const until = async (isOver: () => boolean): Promise<void> => {
     while (!isOver()) {
       if (fault !== undefined) throw fault

@@ -23,3 +23,9 @@ export function typicalRow<T extends { metrics: Record<string, number> }>(
   const distance = (row: T) => Math.abs((row.metrics[key] ?? Number.NaN) - middle)
   return [...rows].sort((a, b) => distance(a) - distance(b))[0]
 }
+
+/** Returns the given percentile of the values; NaN if there are none. */
+export function percentile(values: readonly number[], percent: number): number {
+  const sorted = [...values].sort((a, b) => a - b)
+  return sorted[Math.min(sorted.length - 1, Math.floor((percent / 100) * sorted.length))] ?? Number.NaN
+}

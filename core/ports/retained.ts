@@ -153,7 +153,6 @@ export interface RetainedReplica {
   /** Sum of all buckets' checksums, unsigned 32 bits. */
   readonly checksum: number
   checksumOf(bucket: number): number
-  bucketOf(topic: string): number
   /** Yields the topics with an entry in the bucket. The replica may change during iteration. */
   topicsOf(bucket: number, selection?: EntrySelection): Iterable<string>
   /** Returns the topic's entry without its payload; see `read`. */

@@ -7,7 +7,7 @@ import { SimCoordinationService } from '../ports/sim-coordination-store.ts'
 import { VirtualClock } from '../ports/virtual-clock.ts'
 import { standaloneClaims } from '../../bench/coordination/standalone-claims.ts'
 import { queuedStore, type StoreCosts } from './queued-store.ts'
-import { percentile } from './regression.ts'
+import { percentile } from '../../bench/report/statistics.ts'
 
 const NODE = 'node-0'
 const WARM_UP_MS = 300

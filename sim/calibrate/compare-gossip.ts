@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { startHelper } from '../../bench/helper-process.ts'
 import type { LatencySummary } from '../../bench/load/latency-recorder.ts'
 import { startLoad } from '../../bench/load-generator.ts'
@@ -11,7 +12,7 @@ import { parseScenario, pointsOf } from '../convergence/scenario.ts'
 import { sweep } from '../convergence/sweep.ts'
 import { waitForCensus } from './wait-for-census.ts'
 import type { Comparison, Tolerance } from './comparison.ts'
-import { pause, repeated, type Lab } from './lab.ts'
+import { repeated, type Lab } from './lab.ts'
 import type { Reading } from './reading.ts'
 
 interface GossipCase {
@@ -153,12 +154,12 @@ async function realFigures(lab: Lab & Scope, nodes: number): Promise<GossipFigur
   const closed = async (): Promise<void> => {
     await load.call('spread-close')
     // Disconnecting removes the clients' subscriptions; wait for those changes to propagate.
-    await pause(1000)
+    await sleep(1000)
   }
   // Warm up, so that cold code is not measured.
   await spread('warm-up', 20, 2000)
   await closed()
-  await pause(SETTLE_MS)
+  await sleep(SETTLE_MS)
   const figures: GossipFigures[] = []
   for (const { changesPerSecond, forMs } of WINDOWS) {
     const before = await cluster.call('counts')

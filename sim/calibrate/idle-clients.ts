@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { connectMany } from '../../bench/load/connect-many.ts'
 import { cpuSecondsOf } from '../../bench/load/cpu-meter.ts'
 import type { LinkedNodes } from '../../bench/mesh/linked-nodes.ts'
@@ -5,7 +6,7 @@ import { median } from '../../bench/report/statistics.ts'
 import type { Constants } from '../constants/constants.ts'
 import { clientsOf, subscribeOnce } from './session-readings.ts'
 import type { Comparison, Tolerance } from './comparison.ts'
-import { pause, repeated, type Lab } from './lab.ts'
+import { repeated, type Lab } from './lab.ts'
 import { withPair } from './node-pair.ts'
 import type { Reading } from './reading.ts'
 import { settledRss } from './settled-rss.ts'
@@ -62,7 +63,7 @@ export async function idleClients(lab: Lab): Promise<IdleClients> {
 async function idleCost(nodes: LinkedNodes): Promise<number> {
   const cpuSeconds = (): number => nodes.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0)
   const [startMs, before] = [performance.now(), cpuSeconds()]
-  await pause(IDLE_MS)
+  await sleep(IDLE_MS)
   return (1e9 * (cpuSeconds() - before)) / (performance.now() - startMs) / nodes.length
 }
 

@@ -1,3 +1,5 @@
+import { canPin } from '../../bench/pinned-process.ts'
+
 /** The calibration environment: core pinning, measurement length and progress reporting. */
 export interface Lab {
   /** Cores to pin to: `broker` for the main process under test, `load` for its clients and, usually, its peers. Null disables pinning. */
@@ -13,6 +15,16 @@ export interface Lab {
   readonly progress: (line: string) => void
 }
 
+const WINDOW_MS = 1500
+
+/** Returns a `Lab` with unscaled counts, which pins processes to cores 0 and 1 if this machine allows it. */
+export function openLab(told: Pick<Lab, 'repetitions' | 'signal' | 'progress'>): Lab {
+  const isPinned = canPin()
+  if (!isPinned)
+    told.progress('taskset or a second core is missing: processes are not pinned, figures will vary')
+  return { ...told, cores: isPinned ? { broker: 0, load: 1 } : null, windowMs: WINDOW_MS, size: 1 }
+}
+
 /** Scales a count by the lab's size, to at least 1. */
 export function sized({ size }: Lab, count: number): number {
   return Math.max(1, Math.round(count * size))
@@ -26,8 +38,4 @@ export async function repeated<T>(
   const results: T[] = []
   for (let round = 0; round < repetitions; round++) results.push(await measure(round))
   return results
-}
-
-export async function pause(ms: number): Promise<void> {
-  await new Promise(resolve => setTimeout(resolve, ms))
 }

@@ -1,10 +1,12 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Helper, startHelper } from '../../bench/helper-process.ts'
 import { scoped } from '../../bench/scope.ts'
 import { siblingScript } from '../../bench/sibling-script.ts'
-import { pause, repeated, type Lab } from './lab.ts'
+import { repeated, type Lab } from './lab.ts'
 import type { LinkRequest, LinkApi } from './processes/link-process.ts'
 import type { Reading } from './reading.ts'
-import { lineThrough, percentile } from './regression.ts'
+import { lineThrough } from './regression.ts'
+import { percentile } from '../../bench/report/statistics.ts'
 
 /** The measured message rates, per second, from idle up to the cluster's gossip rate limit. */
 const RATES = [0, 50, 100] as const
@@ -30,7 +32,7 @@ async function withStar<T>(lab: Lab, count: number, use: (star: Star) => Promise
     const [inside, outside] = [await centre.call('addresses'), await neighbours.call('addresses')]
     await Promise.all([centre.call('link', outside), neighbours.call('link', inside)])
     // Wait for two heartbeats, so that gossipsub forms the topic's mesh.
-    await pause(6500)
+    await sleep(6500)
     return await use({ centre, neighbours, neighbourIds: outside.map(({ nodeId }) => nodeId) })
   })
 }
@@ -50,7 +52,7 @@ interface Load {
 async function loadOf({ centre, neighbours }: Star, request: LinkRequest): Promise<Load> {
   const before = [await centre.call('take'), await neighbours.call('take')] as const
   await centre.call('send', request)
-  await pause(50)
+  await sleep(50)
   const after = [await centre.call('take'), await neighbours.call('take')] as const
   const seconds = (after[0].atUs - before[0].atUs) / 1e6
   const sentAt = new Map(after[0].sent)

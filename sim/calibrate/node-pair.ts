@@ -22,17 +22,20 @@ export interface Pair {
 /**
  * Runs `use` with two real node processes and an etcd, and stops them afterwards. `barrier` applies to every SUBSCRIBE;
  * with `all`, no message is missed at the start of a cross-node flow. `batchIntervalMs` overrides the batch interval of
- * subscription changes. `copies` is the replication factor.
+ * subscription changes.
  */
 export async function withPair<T>(
   lab: Lab,
   barrier: 'local' | 'all',
   use: (pair: Pair) => Promise<T>,
-  { batchIntervalMs, copies = 2 }: { readonly batchIntervalMs?: number; readonly copies?: number } = {},
+  {
+    batchIntervalMs,
+    replicationFactor = 2,
+  }: { readonly batchIntervalMs?: number; readonly replicationFactor?: number } = {},
 ): Promise<T> {
   const { cores, windowMs } = lab
   const configuration = {
-    sessions: { inflightMax: 1000, drainTimeoutMs: 0, copies },
+    sessions: { inflightMax: 1000, drainTimeoutMs: 0, replicationFactor },
     // On a noisy machine, delayed messages must queue instead of being dropped.
     queues: { sessionMessagesMax: 1_000_000, sessionBytesMax: 2 ** 30 },
     routing: { subackBarrier: barrier, ...(batchIntervalMs === undefined ? {} : { batchIntervalMs }) },

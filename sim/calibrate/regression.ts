@@ -12,9 +12,3 @@ export function lineThrough(points: readonly (readonly [x: number, y: number])[]
     points.reduce((sum, [x]) => sum + (x - meanX) ** 2, 0)
   return { slope, intercept: meanY - slope * meanX }
 }
-
-/** Returns the given percentile of the values; NaN if there are none. */
-export function percentile(values: readonly number[], percent: number): number {
-  const sorted = [...values].sort((a, b) => a - b)
-  return sorted[Math.min(sorted.length - 1, Math.floor((percent / 100) * sorted.length))] ?? Number.NaN
-}

@@ -12,7 +12,8 @@ const BULK: FlowSpec = { ...pairs, qos: 1, cleanSession: false, window: acknowle
 export async function readReplication(lab: Lab): Promise<Reading[]> {
   const runs = await repeated(lab, async round => {
     lab.progress(`messages with and without replication, run ${round + 1} of ${lab.repetitions}`)
-    const costWith = (copies: number) => withPair(lab, 'all', pair => perMessage(pair, BULK), { copies })
+    const costWith = (replicationFactor: number) =>
+      withPair(lab, 'all', pair => perMessage(pair, BULK), { replicationFactor })
     return (await costWith(2)) - (await costWith(1))
   })
   return [

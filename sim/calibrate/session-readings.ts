@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { createHash, randomFillSync } from 'node:crypto'
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,9 +8,8 @@ import { cpuSecondsOf } from '../../bench/load/cpu-meter.ts'
 import { LoadConnection, type LoadConnectionOptions } from '../../bench/load/load-connection.ts'
 import { disconnectPacket } from '../../bench/load/mqtt-packets.ts'
 import { PublishBatch, stampBytes } from '../../bench/load/publish-batch.ts'
-import { createReceiveBuffer } from '../../bench/load/receive-buffer.ts'
 import type { StartedNode } from '../../bench/peers/grapevine.ts'
-import { pause, repeated, sized, type Lab } from './lab.ts'
+import { repeated, sized, type Lab } from './lab.ts'
 import { withPair, type Pair } from './node-pair.ts'
 import type { Reading } from './reading.ts'
 import { lineThrough } from './regression.ts'
@@ -42,7 +42,7 @@ export async function readSessions(lab: Lab): Promise<Reading[]> {
     const keep = ({ nodes: [node] }: Pair) => bytesOnDisk(lab, node)
     return {
       perMove: await withPair(lab, 'local', move, { batchIntervalMs: BATCH_INTERVAL_MS }),
-      ...(await withPair(lab, 'local', keep, { batchIntervalMs: BATCH_INTERVAL_MS, copies: 1 })),
+      ...(await withPair(lab, 'local', keep, { batchIntervalMs: BATCH_INTERVAL_MS, replicationFactor: 1 })),
     }
   })
   const crowds = `${sized(lab, GROUP_SIZE) * GROUPS} clients in ${GROUPS} groups, by regression`
@@ -152,7 +152,7 @@ async function cpuPerMigration(lab: Lab, node: StartedNode, other: StartedNode):
       await before?.close()
     })
     // Wait for the old owner to finish the migration and delete the session.
-    await pause(2 * BATCH_INTERVAL_MS)
+    await sleep(2 * BATCH_INTERVAL_MS)
   }
   for (let i = 0; i < WARM_UP_MIGRATIONS; i++) await move()
   /** Returns the CPU seconds that both nodes use during `work`, and the elapsed ms. */
@@ -161,7 +161,7 @@ async function cpuPerMigration(lab: Lab, node: StartedNode, other: StartedNode):
     await work()
     return { seconds: cpu() - before, ms: performance.now() - startMs }
   }
-  const rest = await spentBy(() => pause(REST_MS))
+  const rest = await spentBy(() => sleep(REST_MS))
   const moves = await spentBy(async () => {
     for (let i = 0; i < MEASURED_MIGRATIONS; i++) await move()
   })
@@ -189,10 +189,9 @@ async function subscribeMore(connections: readonly LoadConnection[]): Promise<vo
 
 /** Returns a factory of connection options, by group name and client index. Connection faults are ignored. */
 export function clientsOf({ port }: StartedNode, { cleanSession }: { cleanSession: boolean }) {
-  const receive = createReceiveBuffer()
   return (crowd: string) =>
     (index: number): LoadConnectionOptions => ({
-      ...{ port, version: 4, cleanSession, receive, payloadBytes: QUEUED_BYTES, onFault: () => {} },
+      ...{ port, version: 4, cleanSession, payloadBytes: QUEUED_BYTES, onFault: () => {} },
       clientId: `calibrate-${crowd}-${index}`,
     })
 }
@@ -204,7 +203,7 @@ async function settledDirectoryBytes({ dataDir }: StartedNode): Promise<number> 
     const now = directoryBytes(dataDir)
     if (now === last) break
     last = now
-    await pause(300)
+    await sleep(300)
   }
   return last
 }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { startClaimant } from '../../bench/coordination/coordination-scenarios.ts'
 import { startHelper } from '../../bench/helper-process.ts'
 import { etcd } from '../../bench/peers/etcd.ts'
@@ -5,12 +6,12 @@ import type { RunningBroker } from '../../bench/peers/broker-peer.ts'
 import { type Scope, scoped } from '../../bench/scope.ts'
 import { siblingScript } from '../../bench/sibling-script.ts'
 import { withBroker } from '../../bench/single-run.ts'
-import { pause, repeated, type Lab } from './lab.ts'
-import { residentBytes } from './process-memory.ts'
+import { repeated, type Lab } from './lab.ts'
 import type { StoreApi } from './processes/store-process.ts'
 import { SINGLE_CLAIMS } from './queued-store.ts'
 import type { Reading } from './reading.ts'
 import { lineThrough } from './regression.ts'
+import { rssKiB } from '../../bench/load/cpu-meter.ts'
 
 /** Claims in flight on a node during a reconnect storm. */
 export const STORM_CLAIMS = 1000
@@ -132,9 +133,9 @@ async function bytesPerRecord(lab: Lab & Scope, running: RunningBroker) {
       ...{ kind: 'storm', how: 'batched', underWay: STORM_CLAIMS, prefix: `fill-${fill}` },
       ...{ warmupMs: 0, measureMs: lab.windowMs },
     })
-    await pause(500)
+    await sleep(500)
     const records = await recordCount(running)
-    memory.push([records, residentBytes(running.pid)])
+    memory.push([records, 1024 * rssKiB(running.pid)])
     disk.push([records, await databaseBytes(running)])
   }
   return { memory: lineThrough(memory).slope, disk: lineThrough(disk).slope }

@@ -1,4 +1,5 @@
-import { pause, type Lab } from './lab.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Lab } from './lab.ts'
 
 const POLL_INTERVAL_MS = 500
 const POLLS_MAX = 120
@@ -11,7 +12,7 @@ export async function waitForCensus({ signal }: Lab, adminUrls: readonly string[
   for (let look = 0; look < POLLS_MAX; look++) {
     const counted = await Promise.all(adminUrls.map(adminUrl => hasFinishedCensus(adminUrl, signal)))
     if (counted.includes(true)) return
-    await pause(POLL_INTERVAL_MS)
+    await sleep(POLL_INTERVAL_MS)
     signal.throwIfAborted()
   }
   throw new Error(

@@ -1,7 +1,6 @@
 import { KeyValueState } from '../../coordination/embedded/key-value-state.ts'
 import { WatchHub } from '../../coordination/embedded/watch-hub.ts'
 import { StoreRefusal } from '../../coordination/store/store-refusal.ts'
-import { GrapevineError } from '../../core/errors.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type {
   CoordinationEntry,
@@ -13,6 +12,7 @@ import type {
   CoordinationWatch,
   CoordinationWatcher,
 } from '../../core/ports/coordination-store.ts'
+import { storeClosed } from '../../coordination/store/store-calls.ts'
 
 /** One-way latency between a `SimCoordinationStore` and the simulated service. */
 const ONE_WAY_MS = 0.5
@@ -187,12 +187,12 @@ class SimCoordinationStore implements CoordinationStore {
   #request<T>(execute: () => T): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#closed) {
-        reject(closedError())
+        reject(storeClosed())
         return
       }
       const end = (): void => {
         this.#pendingCalls.delete(end)
-        reject(closedError())
+        reject(storeClosed())
       }
       this.#pendingCalls.add(end)
       this.#clock.schedule(ONE_WAY_MS, () => {
@@ -205,8 +205,4 @@ class SimCoordinationStore implements CoordinationStore {
       })
     })
   }
-}
-
-function closedError(): GrapevineError {
-  return new GrapevineError('COORDINATION_CLOSED', 'the coordination store was closed; this node is stopping')
 }

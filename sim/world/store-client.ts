@@ -25,6 +25,7 @@ import { type NetworkConditions, type Site, STORE } from './network-conditions.t
 import { Pipe } from './pipe.ts'
 import type { ProcessClock } from './process-clock.ts'
 import type { Trace } from './trace.ts'
+import { storeClosed } from '../../coordination/store/store-calls.ts'
 
 const TIMEOUT_MS = 3000
 const RECONNECT_MS = 200
@@ -239,7 +240,7 @@ export class StoreClient implements CoordinationStore {
     const { service, availability, random, trace } = this.#context
     return new Promise((resolve, reject) => {
       if (this.#isClosed) {
-        reject(closedError())
+        reject(storeClosed())
         return
       }
       let hasFailed = false
@@ -250,7 +251,7 @@ export class StoreClient implements CoordinationStore {
         timer.cancel()
         reject(error)
       }
-      const end = (): void => fail(closedError())
+      const end = (): void => fail(storeClosed())
       const timer = this.#process.schedule(TIMEOUT_MS, () => {
         isDropped = random.fraction() < 0.5
         trace.detail(this.#site, 'coordination store request timed out')
@@ -297,10 +298,6 @@ export class StoreClient implements CoordinationStore {
   #openPipe(from: Site, to: Site): Pipe {
     return new Pipe(this.#context.clock, this.#context.conditions, from, to)
   }
-}
-
-function closedError(): GrapevineError {
-  return new GrapevineError('COORDINATION_CLOSED', 'the coordination store was closed')
 }
 
 function unavailable(why: string): GrapevineError {

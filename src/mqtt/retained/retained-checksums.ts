@@ -32,10 +32,6 @@ export class RetainedChecksums implements SettledChecksums {
     return this.#checksums[bucket] ?? 0
   }
 
-  bucketOf(topic: string): number {
-    return retainedBucket(retainedHash(topic))
-  }
-
   keepChanges(firstSecond: number, lastSecond: number): void {
     this.#recent.keep(firstSecond, lastSecond)
   }

@@ -348,10 +348,6 @@ export class RetainedMessages implements RetainedReplica {
     return this.checksums.checksumOf(bucket)
   }
 
-  bucketOf(topic: string): number {
-    return this.checksums.bucketOf(topic)
-  }
-
   topicsOf(bucket: number, selection: EntrySelection = {}): Iterable<string> {
     const { sinceMs = 0, largerThan } = selection
     const deleted = largerThan === undefined ? [...this.#tombstones.topicsOf(bucket)] : []

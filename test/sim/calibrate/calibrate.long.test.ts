@@ -5,9 +5,9 @@ import {
   lookForEtcd,
   partsWithoutEtcd,
 } from '../../../sim/calibrate/calibrate.ts'
-import { openLab } from '../../../sim/calibrate/open-lab.ts'
 import { constantMeanings, shippedConstants, type ConstantName } from '../../../sim/constants/constants.ts'
 import { parseConstants } from '../../../sim/constants/parse-constants.ts'
+import { openLab } from '../../../sim/calibrate/lab.ts'
 
 const names = Object.keys(constantMeanings) as ConstantName[]
 /** Largest plausible ratio between a measured constant and its shipped value, on any machine. */

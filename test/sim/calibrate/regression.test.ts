@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { lineThrough, percentile } from '../../../sim/calibrate/regression.ts'
+import { lineThrough } from '../../../sim/calibrate/regression.ts'
+import { percentile } from '../../../bench/report/statistics.ts'
 
 describe('lineThrough', () => {
   it('returns the slope and intercept of collinear points', () => {

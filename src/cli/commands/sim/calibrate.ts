@@ -52,7 +52,7 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
         `calibration needs a real etcd and none is on PATH: install ${found.missing}; or skip the parts that need it with --skip etcd`,
       )
     }
-    const { openLab } = await import('../../../../sim/calibrate/open-lab.ts')
+    const { openLab } = await import('../../../../sim/calibrate/lab.ts')
     const signal = untilInterrupted(new Error('stopped'))
     const lab = openLab({ repetitions, signal, progress: say })
     const today = new Date().toISOString().slice(0, 10)
