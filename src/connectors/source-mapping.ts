@@ -2,6 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { Publication } from '../../core/publication.ts'
 import type { QoS } from '../../core/qos.ts'
+import { brokerMessage } from '../mqtt/own-publications.ts'
 import { withUserProperties } from '../mqtt/wire/properties.ts'
 import { isMqttString } from '../mqtt/wire/utf8.ts'
 import { Compiler } from '../pipeline/expression.ts'
@@ -59,15 +60,7 @@ export function recordMapper(
     const topic = topicOf(scope)
     checkTopic(topic, topicLevelsMax)
     const properties = withUserProperties(undefined, scope.textHeaders)
-    return {
-      topic,
-      payload: record.value ?? EMPTY,
-      qos: qos as QoS,
-      retain,
-      properties,
-      expiresAtMs: undefined,
-      publisher: '',
-    }
+    return { ...brokerMessage(topic, '', qos as QoS, retain), payload: record.value ?? EMPTY, properties }
   }
 }
 

@@ -32,15 +32,7 @@ export function verdictOf(
 ): HookVerdict {
   if (result === undefined) return message
   if (!isPlainObject(result)) throw new Error('the result must be undefined or an object')
-  const {
-    reject,
-    drop,
-    topic = message.topic,
-    payload = message.payload,
-    retain = message.retain,
-    qos = message.qos,
-    properties,
-  } = result
+  const { reject, drop, qos = message.qos, properties } = result
   if (typeof reject === 'string' && Object.hasOwn(REJECTIONS, reject)) {
     const reasonCode = REJECTIONS[reject as keyof typeof REJECTIONS]
     return { reasonCode, detail: `rejected by the onPublish hook: ${reject}`, isPolicy: true }
@@ -49,6 +41,7 @@ export function verdictOf(
   const invalid = Object.keys(result).find(key => !FIELDS.includes(key))
   if (invalid !== undefined) throw new Error(`the result has an invalid field: ${invalid}`)
   if (qos !== message.qos) throw new Error('the result cannot change qos')
+  const { topic = message.topic, payload = message.payload, retain = message.retain } = result
   const given = publicationOf({ topic, payload, retain, properties } as OutgoingMessage, nowMs)
   const changes = {
     payload: given.payload,
@@ -79,13 +72,7 @@ function decodeProperties(message: Publication, nowMs: number): MessagePropertie
 }
 
 function byName(pairs: readonly (readonly [string, string])[]): Record<string, string | string[]> {
-  return Object.fromEntries(
-    Array.from(
-      Map.groupBy(pairs, ([name]) => name),
-      ([name, same]) => {
-        const values = same.map(([, value]) => value)
-        return [name, values.length === 1 ? (values[0] as string) : values]
-      },
-    ),
-  )
+  const values = new Map<string, string[]>(pairs.map(([name]) => [name, []]))
+  for (const [name, value] of pairs) values.get(name)?.push(value)
+  return Object.fromEntries([...values].map(([name, all]) => [name, all.length > 1 ? all : String(all)]))
 }

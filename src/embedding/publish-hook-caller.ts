@@ -4,13 +4,13 @@ import type { Metric } from '../../core/ports/operator/node-status.ts'
 import { isPublication, type HookVerdict, type PublishHook } from '../../core/ports/publish-hook.ts'
 import type { MessageOrigin, PipelineContext } from '../../core/ports/rules.ts'
 import type { Publication } from '../../core/publication.ts'
-import { localTopic, tenantOfTopic } from '../../core/tenant-names.ts'
+import { tenantOfTopic } from '../../core/tenant-names.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import { HookBusyError } from '../auth/access-hooks.ts'
 import { refusals } from '../mqtt/publish-refusals.ts'
 import { FilterIndex } from '../pipeline/filter-index.ts'
 import { networkClientId } from '../pipeline/rule-actions.ts'
-import { fullOutput, localMessage, localOrigin } from '../pipeline/tenant-view.ts'
+import { fullOutput, localMessage, localOrigin, localTopicOf } from '../pipeline/tenant-view.ts'
 import { describeThrown } from './describe-thrown.ts'
 import { hookMessageOf, verdictOf } from './hook-messages.ts'
 import type { Hooks, PublishContext } from './hooks-api.ts'
@@ -61,8 +61,7 @@ export class PublishHookCaller implements PublishHook {
   }
 
   matches(topic: string): boolean {
-    const tenant = tenantOfTopic(topic)
-    return this.#filters.next(tenant === undefined ? topic : (localTopic(tenant, topic) ?? ''), 0) === 0
+    return this.#filters.next(localTopicOf(tenantOfTopic(topic), topic), 0) === 0
   }
 
   call(origin: MessageOrigin, message: Publication): HookVerdict | Promise<HookVerdict> {
@@ -90,8 +89,8 @@ export class PublishHookCaller implements PublishHook {
       // A will cannot be retried, and a network failure fires many at once.
       if (source !== 'will') this.#pending.checkCapacity()
       const tenant = tenantOfTopic(message.topic)
-      const publisher = tenant === undefined ? origin : localOrigin(tenant, origin)
-      const local = tenant === undefined ? message : localMessage(tenant, message)
+      const publisher = localOrigin(tenant, origin)
+      const local = localMessage(tenant, message)
       const context = { clientId: networkClientId(publisher), username: publisher.username, tenant, source }
       const result = this.#hooks.onPublish?.(hookMessageOf(local, this.#context.timeline.now()), context)
       const isAsync = typeof (result as Partial<PromiseLike<unknown>> | undefined)?.then === 'function'
@@ -112,8 +111,7 @@ export class PublishHookCaller implements PublishHook {
   #judge(result: unknown, message: Publication): HookVerdict {
     const { timeline, limits } = this.#context
     const tenant = tenantOfTopic(message.topic)
-    const local = tenant === undefined ? message : localMessage(tenant, message)
-    const verdict = verdictOf(result, local, timeline.now(), limits)
+    const verdict = verdictOf(result, localMessage(tenant, message), timeline.now(), limits)
     if (!isPublication(verdict)) this.#counts[verdict === 'dropped' ? 'dropped' : 'rejected']++
     if (tenant === undefined || !isPublication(verdict)) return verdict
     const output = fullOutput(tenant, message, { message: verdict, copies: [] })

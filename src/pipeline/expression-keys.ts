@@ -1,6 +1,7 @@
 /** Schemas for configuration keys that hold expressions. They compile each value, so a mistake is reported with its key. */
 import { z } from 'zod'
-import { Compiler, faultOf } from './expression.ts'
+import { errorMessage } from '../../core/errors.ts'
+import { Compiler } from './expression.ts'
 import { isPlainObject, type Variables } from './scope.ts'
 import { payloadTemplate, textTemplate, topicTemplate, type PayloadTemplate } from './template.ts'
 
@@ -12,8 +13,11 @@ export function compiled<Schema extends z.ZodType>(
   compile: (value: z.output<Schema>) => unknown,
 ): Schema {
   return schema.superRefine((value, context) => {
-    const message = faultOf(() => compile(value))
-    if (message !== undefined) context.addIssue({ code: 'custom', message })
+    try {
+      compile(value)
+    } catch (error) {
+      context.addIssue({ code: 'custom', message: errorMessage(error) })
+    }
   })
 }
 

@@ -84,16 +84,6 @@ export class Compiler {
   }
 }
 
-/** Returns the message of the error that `compile` throws, if any. */
-export function faultOf(compile: () => unknown): string | undefined {
-  try {
-    compile()
-    return undefined
-  } catch (error) {
-    return errorMessage(error)
-  }
-}
-
 function checkCost(node: ASTNode): void {
   if ((node.op === 'call' || node.op === 'rcall') && !FUNCTIONS.includes(node.args[0]))
     throw new Error(`the function ${node.args[0]} is not available; use ${FUNCTIONS.join(', ')}`)

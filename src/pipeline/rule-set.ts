@@ -15,13 +15,14 @@ import type {
   RuleStep,
 } from '../../core/ports/rules.ts'
 import type { Publication } from '../../core/publication.ts'
-import { fullTopic, localTopic, tenantOfTopic } from '../../core/tenant-names.ts'
+import { fullTopic, tenantOfTopic } from '../../core/tenant-names.ts'
+import { brokerMessage } from '../mqtt/own-publications.ts'
 import { asBuffer } from '../mqtt/wire/utf8.ts'
 import { CompiledRule } from './compiled-rule.ts'
 import { FilterIndex } from './filter-index.ts'
 import { RuleScope } from './rule-actions.ts'
 import { userPropertiesOf } from './scope.ts'
-import { fullOutput, localMessage, localOrigin } from './tenant-view.ts'
+import { fullOutput, localMessage, localOrigin, localTopicOf } from './tenant-view.ts'
 
 export const compileRules: CompileRules = (rules, context, previous) => new RuleSet(rules, context, previous)
 
@@ -45,15 +46,19 @@ class RuleSet implements CompiledRules {
 
   run(origin: MessageOrigin, message: Publication): RuleOutput | Refusal | undefined {
     const tenant = tenantOfTopic(message.topic)
-    if (tenant !== undefined) return this.#runInTenant(tenant, origin, message)
-    const first = this.#next(message.topic, '', 0)
+    const first = this.#next(localTopicOf(tenant, message.topic), tenant ?? '', 0)
     if (first === -1) return undefined
-    return this.#runFrom(first, new RuleScope(origin, message, this.#context.clock.wallNow()), undefined)
+    const output = this.#runFrom(
+      first,
+      this.#scopeOf(tenant, localOrigin(tenant, origin), message),
+      undefined,
+    )
+    return 'reasonCode' in output ? output : fullOutput(tenant, message, output)
   }
 
   test(sample: RuleSample): DryRun {
     const steps: RuleStep[] = []
-    const scope = this.#scopeOf(sample)
+    const scope = this.#sampleScope(sample)
     const output = this.#runFrom(this.#next(scope.topic, scope.tenant, 0), scope, steps)
     if ('reasonCode' in output)
       return { outcome: 'rejected', reasonCode: output.reasonCode, message: null, copies: [], steps }
@@ -63,35 +68,15 @@ class RuleSet implements CompiledRules {
   }
 
   explain(topic: string): RuleExplanation {
-    const scope = this.#scopeOf({ topic, payload: '', qos: 0, retain: false, clientId: '', user: '' })
+    const scope = this.#sampleScope({ topic, payload: '', qos: 0, retain: false, clientId: '', user: '' })
     const rules: RuleExplanation['rules'][number][] = []
-    for (
-      let at = this.#next(scope.topic, scope.tenant, 0);
-      at !== -1;
-      at = this.#next(scope.topic, scope.tenant, at + 1)
-    ) {
+    const next = (start: number): number => this.#next(scope.topic, scope.tenant, start)
+    for (let at = next(0); at !== -1; at = next(at + 1)) {
       const rule = this.#rules[at] as CompiledRule
       rules.push({ name: rule.name, action: rule.action, where: rule.where })
       if (rule.dependsOnlyOnTopic && rule.apply(scope, []) !== undefined) break
     }
     return { routedTopic: scope.tenant === '' ? scope.topic : fullTopic(scope.tenant, scope.topic), rules }
-  }
-
-  #runInTenant(
-    tenant: string,
-    origin: MessageOrigin,
-    message: Publication,
-  ): RuleOutput | Refusal | undefined {
-    const first = this.#next(localTopic(tenant, message.topic) ?? '', tenant, 0)
-    if (first === -1) return undefined
-    const scope = new RuleScope(
-      localOrigin(tenant, origin),
-      localMessage(tenant, message),
-      this.#context.clock.wallNow(),
-      tenant,
-    )
-    const output = this.#runFrom(first, scope, undefined)
-    return 'reasonCode' in output ? output : fullOutput(tenant, message, output)
   }
 
   /** Returns the first rule from `start` on that matches the local topic and belongs to the namespace, or -1. */
@@ -110,22 +95,13 @@ class RuleSet implements CompiledRules {
     return scope
   }
 
-  #scopeOf({ topic, payload, qos, retain, clientId, user }: RuleSample): RuleScope {
-    const tenant = tenantOfTopic(topic) ?? ''
-    return new RuleScope(
-      { source: { kind: 'client' }, clientId, username: user },
-      {
-        topic: localTopic(tenant, topic) ?? topic,
-        payload: Buffer.from(payload),
-        qos,
-        retain,
-        properties: undefined,
-        expiresAtMs: undefined,
-        publisher: clientId,
-      },
-      this.#context.clock.wallNow(),
-      tenant,
-    )
+  #scopeOf(tenant: string | undefined, origin: MessageOrigin, message: Publication): RuleScope {
+    return new RuleScope(origin, localMessage(tenant, message), this.#context.clock.wallNow(), tenant)
+  }
+
+  #sampleScope({ topic, payload, qos, retain, clientId, user }: RuleSample): RuleScope {
+    const origin = { source: { kind: 'client' }, clientId, username: user }
+    return this.#scopeOf(tenantOfTopic(topic), origin, brokerMessage(topic, payload, qos, retain))
   }
 }
 

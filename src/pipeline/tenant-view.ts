@@ -7,19 +7,26 @@ import { isTooLong } from '../../core/topic.ts'
 import { withMarkersFor } from '../mqtt/bridges/loop-marker.ts'
 import { refusals } from '../mqtt/publish-refusals.ts'
 
+/** Undefined for the root namespace, in which these functions change nothing. */
+type Tenant = string | undefined
+
 /** A publisher from outside the tenant has no names here, so that it cannot pass for one of the tenant's users. */
-export function localOrigin(
-  tenant: string,
-  { source, clientId = '', username = '' }: MessageOrigin,
-): MessageOrigin {
+export function localOrigin(tenant: Tenant, origin: MessageOrigin): MessageOrigin {
+  if (tenant === undefined) return origin
+  const { source, clientId = '', username = '' } = origin
   return { source, clientId: localClientId(tenant, clientId), username: localName(tenant, username) }
 }
 
-export function localMessage(tenant: string, message: Publication): Publication {
-  return withTopic(message, localTopic(tenant, message.topic) ?? '', true)
+export function localTopicOf(tenant: Tenant, topic: string): string {
+  return tenant === undefined ? topic : (localTopic(tenant, topic) ?? '')
 }
 
-export function fullOutput(tenant: string, original: Publication, output: RuleOutput): RuleOutput | Refusal {
+export function localMessage(tenant: Tenant, message: Publication): Publication {
+  return tenant === undefined ? message : withTopic(message, localTopicOf(tenant, message.topic), true)
+}
+
+export function fullOutput(tenant: Tenant, original: Publication, output: RuleOutput): RuleOutput | Refusal {
+  if (tenant === undefined) return output
   // This cluster's bridges bind loop markers to the full topic. Those of a remote bridge that logs in to the tenant stay with the local one.
   const isMarked = withMarkersFor(original, original) !== original.properties
   const inTenant = (local: Publication): Publication =>
