@@ -4,7 +4,7 @@ import { GrapevineError } from '../../core/errors.ts'
 import type { CoordinationOperation } from '../../core/ports/coordination-store.ts'
 import { directoryLimits, type DirectoryHead } from '../../core/ports/directory.ts'
 import type { CoordinationContext } from '../coordination-context.ts'
-import { encodeRecord, isCount, isFields, parseRecord } from '../records/json-record.ts'
+import { encodeRecord, isCount, parseRecord } from '../records/json-record.ts'
 import type { CoordinationKeys } from '../records/keys.ts'
 import { isAbsent, isAtRevision, resultOf } from '../store/store-calls.ts'
 import type { RecordTexts } from './directory-cache.ts'
@@ -37,10 +37,8 @@ export function decodeDirectory(
   let head: DirectoryHead | undefined
   for (const [key, value] of entries) {
     if (key === keys.directoryHead) head = decodeHead(value)
-    else if (key.startsWith(keys.directory)) {
-      const text = decoder.decode(value)
-      if (isRecord(text)) texts.set(key.slice(keys.directory.length), text)
-    }
+    else if (key.startsWith(keys.directory) && parseRecord(value) !== undefined)
+      texts.set(key.slice(keys.directory.length), decoder.decode(value))
   }
   return { head, texts }
 }
@@ -95,13 +93,5 @@ export async function rewriteDirectory(
       await commit([{ type: 'put', key: keys.directoryHead, value: encodeRecord(head) }])
   } finally {
     await store.revokeLease(leaseId).catch(() => undefined)
-  }
-}
-
-function isRecord(text: string): boolean {
-  try {
-    return isFields(JSON.parse(text))
-  } catch {
-    return false
   }
 }

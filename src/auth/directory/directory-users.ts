@@ -55,9 +55,10 @@ export class DirectoryUsers implements UserRegistry {
   /** The user of an unknown or deleted tenant counts as disabled. */
   faultIn(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
     const tenant = this.tenants.isEnforced ? tenantOfName(client.username) : undefined
-    if (tenant === undefined) return userFault(records, client)
-    const local = this.tenants.active.has(tenant) ? localClient(tenant, client) : undefined
-    return local === undefined ? 'disabled' : userFault(records, local)
+    if (tenant !== undefined && !this.tenants.active.has(tenant)) return 'disabled'
+    const local = tenant === undefined ? client : localClient(tenant, client)
+    if (local === undefined || records.some(({ disabled }) => disabled)) return 'disabled'
+    return records.every(({ clientIds = [] }) => allowsClientId(clientIds, local)) ? undefined : 'client-id'
   }
 
   watch(listener: UserListener): () => void {
@@ -96,11 +97,6 @@ export class DirectoryUsers implements UserRegistry {
       deleted: users.filter(({ isDeleted }) => isDeleted).map(({ name }) => name),
     })
   }
-}
-
-function userFault(records: readonly UserRecord[], client: AccessClient): UserFault | undefined {
-  if (records.some(({ disabled }) => disabled)) return 'disabled'
-  return records.every(({ clientIds = [] }) => allowsClientId(clientIds, client)) ? undefined : 'client-id'
 }
 
 function allowsClientId(patterns: readonly string[], { clientId, username = '' }: AccessClient): boolean {

@@ -5,7 +5,6 @@ import {
   DirectoryRefusal,
   type Directory,
   type DirectoryChange,
-  type DirectoryHead,
   type RecordKind,
   type RoleRecord,
   type StoredRecord,
@@ -52,7 +51,7 @@ export class UserEditor implements RecordEditor<UserInput> {
     for (const [name, same] of Map.groupBy(users, user => user.name))
       if (same.length > 1) assertValid('users', name, 'the name occurs twice')
     // This write changes nothing. It validates all users against the current directory.
-    let head: DirectoryHead | undefined = await this.#directory.write(() => {
+    let head = await this.#directory.write(() => {
       cache.assertFits(changesOf(users))
       return []
     })
@@ -66,7 +65,11 @@ export class UserEditor implements RecordEditor<UserInput> {
   }
 
   async delete(name: string, options: WriteOptions): Promise<Written> {
-    return { head: await this.#directory.write(() => [deletion(this.#directory, 'users', name, options)]) }
+    const head = await this.#directory.write(() => {
+      recordToPatch(this.#directory, 'users', name, { ...options, isPatch: true })
+      return [{ kind: 'users', name }]
+    })
+    return { head }
   }
 
   #change({ name, passwordHash, roles, acl, clientIds, superuser, disabled }: NamedUser): DirectoryChange {
@@ -94,21 +97,19 @@ export class RoleEditor implements RecordEditor<RoleRecord> {
 
   async put(name: string, input: RoleRecord, options: WriteOptions): Promise<Written> {
     assertValid('roles', name, nameFault(name) ?? roleRecordFault(input))
-    const head = await this.#directory.write(() => [
-      {
-        kind: 'roles',
-        name,
-        record: { ...recordToPatch(this.#directory, 'roles', name, options), ...input },
-      },
-    ])
+    const head = await this.#directory.write(() => {
+      recordToPatch(this.#directory, 'roles', name, options)
+      return [{ kind: 'roles', name, record: input }]
+    })
     return { head }
   }
 
   async delete(name: string, options: WriteOptions): Promise<Written> {
     const { cache } = this.#directory
     const head = await this.#directory.write(() => {
+      recordToPatch(this.#directory, 'roles', name, { ...options, isPatch: true })
       const holder = cache.names('users').find(user => cache.get('users', user)?.roles?.includes(name))
-      if (holder === undefined) return [deletion(this.#directory, 'roles', name, options)]
+      if (holder === undefined) return [{ kind: 'roles', name }]
       throw new DirectoryRefusal(
         'conflict',
         `${label('users', holder)} has the ${label('roles', name)}; remove it from all users first`,
@@ -131,16 +132,6 @@ export function recordToPatch<Kind extends RecordKind>(
   if (revision === undefined || revision === (record?.revision ?? 0)) return isPatch ? record : undefined
   const what = revision === 0 ? 'already exists' : `has changed since revision ${revision}`
   throw new DirectoryRefusal('conflict', `${label(kind, name)} ${what}`)
-}
-
-function deletion(
-  directory: Directory,
-  kind: RecordKind,
-  name: string,
-  options: WriteOptions,
-): DirectoryChange {
-  recordToPatch(directory, kind, name, { ...options, isPatch: true })
-  return { kind, name }
 }
 
 function assertValid(kind: RecordKind, name: string, fault: string | undefined): void {

@@ -2,18 +2,13 @@ import { DirectoryRefusal, type DirectoryChange, type UserRecord } from '../../.
 import { localName, namesIn, tenantOfName } from '../../../core/tenant-names.ts'
 import type { TenantQuotas } from '../../../core/ports/tenants.ts'
 
-interface ExistingUsers {
-  has(name: string): boolean
-  names(): readonly string[]
-}
-
 /** Throws a `DirectoryRefusal` unless each written user and role belongs to an active tenant or to the root, and stays within it. */
 export function assertWithinTenants(
-  users: ExistingUsers,
+  existingUsers: () => readonly string[],
   tenants: ReadonlyMap<string, TenantQuotas>,
   changes: readonly (DirectoryChange & { readonly place?: string | undefined })[],
 ): void {
-  const userCounts = new Map<string, number>()
+  const usersByTenant = new Map<string, Set<string>>()
   for (const { kind, name, record, place } of changes) {
     if (kind === 'tenants' || record === undefined) continue
     const tenant = tenantOfName(name)
@@ -33,10 +28,10 @@ export function assertWithinTenants(
         `there is no tenant ${JSON.stringify(tenant)}; create it with grapevine tenants set`,
       )
     if (localName(tenant, name) === '') throw refusal('invalid', 'the name after the colon is empty')
-    if (kind !== 'users' || !quotas.usersMax || users.has(name)) continue
-    const count = (userCounts.get(tenant) ?? namesIn(tenant, users.names()).length) + 1
-    if (count > quotas.usersMax)
+    if (kind !== 'users' || !quotas.usersMax) continue
+    const users = usersByTenant.get(tenant) ?? new Set(namesIn(tenant, existingUsers()))
+    if (!users.has(name) && users.size >= quotas.usersMax)
       throw refusal('full', `the tenant may have at most ${quotas.usersMax} users (usersMax)`)
-    userCounts.set(tenant, count)
+    usersByTenant.set(tenant, users.add(name))
   }
 }

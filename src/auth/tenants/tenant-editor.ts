@@ -28,14 +28,8 @@ export class TenantEditor implements TenantEditing {
         'tenants are off; start all nodes with auth.directory and auth.tenants',
       )
     return await this.#change(name, options, current => {
-      const given = options.isPatch === true ? { ...current, ...quotas } : quotas
-      return {
-        sessionsMax: given.sessionsMax || undefined,
-        usersMax: given.usersMax || undefined,
-        retainedMax: given.retainedMax || undefined,
-        publishesPerSecond: given.publishesPerSecond || undefined,
-        tokens: current.tokens,
-      }
+      const record = { ...(options.isPatch === true ? current : { tokens: current.tokens }), ...quotas }
+      return Object.fromEntries(Object.entries(record).filter(([, value]) => value !== 0))
     })
   }
 

@@ -74,7 +74,10 @@ export async function importUsers(argv: ImportArguments): Promise<void> {
     records = await readImport(argv, new Set(existing.roles.map(({ name }) => name)))
     writes = planWrites(records, existing, overwrite)
     assertFits(existing, writes)
-    if (tenants !== undefined) assertNamespaces(existing, writes, tenants, records)
+    const changes = (['roles', 'users'] as const).flatMap(kind =>
+      writes[kind].map(({ name, ...record }) => ({ kind, name, record, place: records.placeOf(kind, name) })),
+    )
+    if (tenants) assertWithinTenants(() => existing.users.map(({ name }) => name), tenants, changes)
   } catch (error) {
     const code = error instanceof DirectoryRefusal && error.reason === 'full' ? 'DIRECTORY_FULL: ' : ''
     throw new UsageError(`${code}nothing was imported from ${file}: ${errorMessage(error)}`)
@@ -139,20 +142,6 @@ function assertFits(existing: Contents, writes: Contents): void {
     for (const record of merged.values()) bytes += jsonBytes(record) + RECORD_OVERHEAD_BYTES
   }
   if (bytes > totalBytes) throw directoryFull(`${totalBytes / 2 ** 20} MiB`)
-}
-
-function assertNamespaces(
-  existing: Contents,
-  writes: Contents,
-  tenants: Map<string, TenantView>,
-  records: ImportedRecords,
-): void {
-  const names = existing.users.map(({ name }) => name)
-  const known = new Set(names)
-  const changes = (['roles', 'users'] as const).flatMap(kind =>
-    writes[kind].map(({ name, ...record }) => ({ kind, name, record, place: records.placeOf(kind, name) })),
-  )
-  assertWithinTenants({ has: name => known.has(name), names: () => names }, tenants, changes)
 }
 
 /** Resolves with the confirmation of the last write, which covers the earlier ones. */

@@ -32,10 +32,7 @@ export function addRecordCommands<View>(
       printResult(argv, await adminClient(argv).ask<View>({ path, mark: 'revision' }), renderOne)
     })
     .command('delete <name>', `Delete a ${noun}`, withName, async argv => {
-      const written = await writeRecord(adminClient(argv), {
-        method: 'DELETE',
-        path: recordPath(kind, argv.name),
-      })
+      const written = await writeRecord(argv, 'DELETE', recordPath(kind, argv.name))
       printResult(argv, written, () => `deleted ${noun} ${printableName(argv.name)}`)
     })
 }

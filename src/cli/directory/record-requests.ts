@@ -3,8 +3,11 @@ import { directoryLimits, type RecordKind } from '../../../core/ports/directory.
 import type { Confirmation, PageView, WrittenView } from '../../admin/directory/directory-schemas.ts'
 import { nameFault } from '../../auth/directory/record-faults.ts'
 import type { AdminClient, AdminRequest } from '../admin/admin-client.ts'
+import { adminClient, type AdminArguments } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
 import { progressBar } from '../progress-bar.ts'
+
+type Method = 'PUT' | 'PATCH' | 'DELETE'
 
 /** Longer than a node waits for the coordination store and for the members' confirmations. */
 export const WRITE_TIMEOUT_MS = 30_000
@@ -37,11 +40,9 @@ export async function fetchRecords<View>(
   }
 }
 
-export async function writeRecord(
-  client: AdminClient,
-  request: Pick<AdminRequest, 'method' | 'path' | 'body'>,
-): Promise<WrittenView> {
-  const written = await client.ask<WrittenView>({ ...request, mark: 'pending', timeoutMs: WRITE_TIMEOUT_MS })
+export async function writeRecord(argv: AdminArguments, method: Method, path: string, body?: object) {
+  const request = { method, path, ...(body && { body }), mark: 'pending', timeoutMs: WRITE_TIMEOUT_MS }
+  const written = await adminClient(argv).ask<WrittenView>(request)
   reportConfirmation(written)
   return written
 }

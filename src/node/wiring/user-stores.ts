@@ -30,10 +30,7 @@ export class UserStores {
     const { directory, postgres } = config.auth
     const listeners = new UserListeners()
     this.tenants = new DirectoryTenants(this.cache, config.auth.tenants)
-    const users = {
-      has: (name: string) => this.cache.get('users', name) !== undefined,
-      names: () => this.cache.names('users'),
-    }
+    const users = () => this.cache.names('users')
     this.cache.constraint = changes => {
       if (this.tenants.isEnforced) assertWithinTenants(users, this.tenants.active, changes)
     }

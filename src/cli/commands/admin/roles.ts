@@ -4,7 +4,7 @@ import { decodeText } from '../../../../core/decode-text.ts'
 import { errorMessage } from '../../../../core/errors.ts'
 import { KEY_FILE_BYTES_MAX, readLimitedFile } from '../../../auth/auth-file.ts'
 import { roleRecordFault } from '../../../auth/directory/record-faults.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, type AdminArguments } from '../../admin/admin-options.ts'
 import { TEXT } from '../../common-options.ts'
 import { LIST, withLists } from '../../directory/list-options.ts'
 import { addRecordCommands, withName } from '../../directory/record-commands.ts'
@@ -55,11 +55,7 @@ async function setRole(argv: SetArguments): Promise<void> {
   const body = { acl: argv.file === undefined ? rulesOf(argv) : await readRules(argv.file) }
   const fault = roleRecordFault(body)
   if (fault !== undefined) throw new UsageError(fault)
-  const written = await writeRecord(adminClient(argv), {
-    method: 'PUT',
-    path: recordPath('roles', argv.name),
-    body,
-  })
+  const written = await writeRecord(argv, 'PUT', recordPath('roles', argv.name), body)
   printResult(argv, written, () => `set role ${printableName(argv.name)}`)
 }
 

@@ -61,21 +61,16 @@ async function setTenant(argv: NamedArguments, body: TenantQuotas): Promise<void
     throw new UsageError('a quota must be a whole number, 0 or more')
   const client = adminClient(argv)
   const exists = (await fetchRecords<TenantView>(client, 'tenants')).some(({ name }) => name === argv.name)
-  const written = await writeRecord(client, {
-    method: exists ? 'PATCH' : 'PUT',
-    path: recordPath('tenants', argv.name),
-    body,
-  })
+  const written = await writeRecord(argv, exists ? 'PATCH' : 'PUT', recordPath('tenants', argv.name), body)
   printResult(argv, written, () => `set tenant ${printableName(argv.name)}`)
 }
 
 async function writeToken(argv: TokenArguments): Promise<void> {
   const path = `${recordPath('tenants', argv.tenant)}/tokens/${encodeURIComponent(argv.name)}`
   const body = { role: argv.viewer === true ? 'viewer' : 'operator' }
-  const { name, token }: TokenView = await writeRecord(
-    adminClient(argv),
-    argv.delete === true ? { method: 'DELETE', path } : { method: 'PUT', path, body },
-  )
+  const write =
+    argv.delete === true ? writeRecord(argv, 'DELETE', path) : writeRecord(argv, 'PUT', path, body)
+  const { name, token }: TokenView = await write
   printResult(argv, { name, token }, () => token ?? `deleted token ${printableName(name)}`)
 }
 

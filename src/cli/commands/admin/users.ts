@@ -96,7 +96,7 @@ async function writeUser(argv: UserArguments, isNew: boolean): Promise<void> {
   }
   if (Object.values(body).every(value => value === undefined))
     throw new UsageError('specify a change, such as --disable or --role NAME')
-  const written = await writeRecord(adminClient(argv), { method: isNew ? 'PUT' : 'PATCH', path, body })
+  const written = await writeRecord(argv, isNew ? 'PUT' : 'PATCH', path, body)
   const outcome = `${isNew ? 'added' : 'updated'} user ${printableName(name)}`
   // A secret is the only text on stdout, so that a script can capture it.
   if (written.secret !== undefined && !argv.json) say(`${outcome}; its secret is not shown again`)
