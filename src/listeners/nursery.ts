@@ -12,6 +12,9 @@ const GROWTH_PERCENT_MIN = 20
  * several major collections per second under load.
  */
 const GROWTH_BYTES_MIN = 32 * 1024 * 1024
+/** The same two minimums while sessions load, when a major collection frees almost nothing. */
+const LOADING_GROWTH_PERCENT_MIN = 50
+const LOADING_GROWTH_BYTES_MIN = 96 * 1024 * 1024
 
 /** V8's young generation. `empty` runs a minor collection. */
 export interface Nursery {
@@ -23,6 +26,7 @@ export interface Nursery {
 const UNTUNED: Nursery = { isHeapMarked: false, empty: () => undefined }
 
 let isTuningAllowed = false
+let isLoading = false
 let instance: Nursery | undefined
 
 /** Exposes `gc` and allows `nursery` to set V8 flags. Both affect the whole process, so an embedded node never calls this. */
@@ -31,9 +35,24 @@ export function allowHeapTuning(): void {
   // `gc` exists only in contexts that are created after the flag is set.
   setFlagsFromString('--expose-gc')
   globalThis.gc ??= runInNewContext('gc') as NodeJS.GCFunction
+  // V8 rejects cached code that was compiled under other flags, and processes differ in which modules they have loaded by now.
+  setFlagsFromString('--no-expose-gc')
 }
 
-/** Returns the young generation. Tuning begins at the first call, when a listener opens, so it does not slow down loading sessions. */
+/** Lets the heap grow further between major collections while `load` runs. */
+export async function withLoadingHeap<T>(load: () => Promise<T>): Promise<T> {
+  if (nursery() === UNTUNED) return load()
+  isLoading = true
+  tuneHeapGrowth()
+  try {
+    return await load()
+  } finally {
+    isLoading = false
+    tuneHeapGrowth()
+  }
+}
+
+/** Returns the young generation. Tuning begins at the first call, and modules that are loaded later may miss the compile cache. */
 export function nursery(): Nursery {
   return isTuningAllowed ? (instance ??= openNursery()) : UNTUNED
 }
@@ -47,7 +66,7 @@ function openNursery(): Nursery {
       else if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) {
         isHeapMarked = false
         tuneHeapGrowth()
-      }
+      } else if (isLoading) tuneHeapGrowth()
     }
   }).observe({ entryTypes: ['gc'] })
   tuneHeapGrowth()
@@ -63,6 +82,9 @@ function openNursery(): Nursery {
 
 /** Sets the heap growth factor. It applies after the next major collection: V8 has already set the current limit. */
 function tuneHeapGrowth(): void {
-  const percent = Math.round((100 * GROWTH_BYTES_MIN) / getHeapStatistics().used_heap_size)
-  setFlagsFromString(`--heap-growing-percent=${Math.min(100, Math.max(GROWTH_PERCENT_MIN, percent))}`)
+  const usedBytes = getHeapStatistics().used_heap_size
+  const percent = isLoading
+    ? Math.max(LOADING_GROWTH_PERCENT_MIN, (100 * LOADING_GROWTH_BYTES_MIN) / usedBytes)
+    : Math.min(100, Math.max(GROWTH_PERCENT_MIN, (100 * GROWTH_BYTES_MIN) / usedBytes))
+  setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`)
 }

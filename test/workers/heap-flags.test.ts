@@ -13,6 +13,11 @@ describe('heapFlags', () => {
 })
 
 describe('remainingHeapFlags', () => {
+  it('keeps the flags of a parent with a mostly free heap, so that the child can use its compile cache', () => {
+    const given = ['--max-semi-space-size=8', '--max-old-space-size=1000']
+    assert.deepEqual(remainingHeapFlags(100 * 2 ** 20, given), given)
+  })
+
   it('gives a child process the unused part of the heap limit, but at least 128 MiB', () => {
     const given = ['--max-semi-space-size=8', '--max-old-space-size=1000']
     assert.deepEqual(remainingHeapFlags(300 * 2 ** 20, given), [given[0], '--max-old-space-size=700'])

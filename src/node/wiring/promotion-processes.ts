@@ -33,8 +33,6 @@ export type FromPromotionProcess =
 const SPARE_MS = 30_000
 const STOP_GRACE_MS = 5000
 const STDERR = 2
-/** Heap size at a child's first major collection, at most an eighth of its limit. Collecting while sessions load frees little. */
-const FIRST_COLLECTION_MIB = 160
 
 export class PromotionProcesses {
   readonly #command: readonly string[]
@@ -93,11 +91,7 @@ class PromotionProcess implements Promotion {
   readonly #clock: Clock
 
   constructor([executable = '', ...args]: readonly string[], clock: Clock) {
-    const { used_heap_size: usedBytes, heap_size_limit: limitBytes } = getHeapStatistics()
-    const flags = [
-      ...remainingHeapFlags(usedBytes),
-      `--initial-old-space-size=${Math.min(FIRST_COLLECTION_MIB, Math.ceil((limitBytes - usedBytes) / 2 ** 23))}`,
-    ]
+    const flags = remainingHeapFlags(getHeapStatistics().used_heap_size)
     // In its own process group, so that Ctrl-C reaches only the host, whose drain waits for the failover.
     const child = spawn(executable, [...flags, ...args], {
       detached: true,

@@ -10,6 +10,7 @@ import { errorMessage, GrapevineError } from '../../../core/errors.ts'
 import type { Incarnation } from '../../../core/ids.ts'
 import type { AccessRules } from '../../../core/ports/access-policy.ts'
 import type { Logger } from '../../../core/ports/logger.ts'
+import { withLoadingHeap } from '../../listeners/nursery.ts'
 import { SystemClock } from '../../system/system-clock.ts'
 import { SystemRandom } from '../../system/system-random.ts'
 import { heapShare } from '../../config/heap-share.ts'
@@ -101,7 +102,8 @@ async function run(
   })
   closers.add(() => progress.cancel())
   void host.stopRequest.then(() => broker.stop())
-  return broker.ended
+  // The process ends with the failover, so it need not keep its heap small afterwards.
+  return withLoadingHeap(() => broker.ended)
 }
 
 /** An invalid ACL file must not prevent a failover. A promoted replica serves no client, so nothing is delivered unchecked. */
