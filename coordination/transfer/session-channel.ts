@@ -10,7 +10,8 @@ import { limits } from '../../core/limits.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { PeerAddress, PeerTransport } from '../../core/ports/peer-transport.ts'
 import { RateLimit } from '../../core/rate-limit.ts'
-import { encodeRecord, parseRecord, type Fields } from '../records/json-record.ts'
+import { parseRecord, type Fields } from '../records/json-record.ts'
+import { Piggybacking } from './piggybacking.ts'
 
 /** A control frame to send; `send` adds the version. */
 export interface SessionFrame {
@@ -38,6 +39,7 @@ const VERSION = 1
 const OPENING_BRACE = 0x7b
 
 export class SessionChannel {
+  readonly piggybacking: Piggybacking
   readonly #transport: PeerTransport
   readonly #clock: Clock
   readonly #frameHandlers = new Map<string, SessionFrameHandler>()
@@ -48,6 +50,7 @@ export class SessionChannel {
   constructor(transport: PeerTransport, clock: Clock) {
     this.#transport = transport
     this.#clock = clock
+    this.piggybacking = new Piggybacking(transport, clock)
     transport.onFrame('session', (from, frame) => this.#onFrame(from, frame))
   }
 
@@ -69,16 +72,16 @@ export class SessionChannel {
     this.#bytesHandlers.set(leadingByte, handler)
   }
 
-  /** Returns false when `PeerTransport.send` does. Throws if the frame exceeds `limits.sessionFrameBytesMax`. */
-  send(nodeId: NodeId, frame: SessionFrame): boolean {
-    const bytes = encodeRecord({ v: VERSION, ...frame })
+  /** See `Piggybacking.send`. Throws if the frame exceeds `limits.sessionFrameBytesMax`. */
+  send(nodeId: NodeId, frame: SessionFrame, mayWait = false): boolean {
+    const bytes = Buffer.from(JSON.stringify({ v: VERSION, ...frame }))
     if (bytes.length > limits.sessionFrameBytesMax) throw new Error(`a ${frame.type} frame is too long`)
-    return this.#transport.send(nodeId, 'session', bytes)
+    return this.piggybacking.send(nodeId, bytes, mayWait)
   }
 
-  /** Sends a bulk frame; `bytes` includes the leading type byte. Returns false when `PeerTransport.send` does. */
-  sendBytes(nodeId: NodeId, bytes: Uint8Array): boolean {
-    return this.#transport.send(nodeId, 'session', bytes)
+  /** Sends a bulk frame; `bytes` includes the leading type byte. See `Piggybacking.send`. */
+  sendBytes(nodeId: NodeId, bytes: Uint8Array, mayWait = false): boolean {
+    return this.piggybacking.send(nodeId, bytes, mayWait)
   }
 
   #onFrame(from: PeerAddress, frame: Uint8Array): void {

@@ -57,6 +57,8 @@ const READ_WAIT_MS = 2
 const READ_WAITS_MAX = 25
 const ANSWER_MS = 1000
 const POLL_FIRST_MS = 10
+/** Applies while many sessions migrate to the node, when a tail's steps take longer and earlier polls would be wasted. */
+const BUSY_POLL_FIRST_MS = 100
 const POLL_LAST_MS = 500
 /** After this many unanswered frames, the ownership record is read in case the session has migrated again. */
 const UNANSWERED_MAX = 3
@@ -100,6 +102,7 @@ export class TransferTail implements WaitingTail {
     this.#position = subject.position
     this.#to = to
     this.#isPolling = ports.routedSenders.has(to) // do not ask yet: the new owner will report when every node routes to it
+    if (this.#isPolling && ports.channel.piggybacking.isBusy(to)) this.#pollMs = BUSY_POLL_FIRST_MS
   }
 
   /**
@@ -164,7 +167,7 @@ export class TransferTail implements WaitingTail {
       this.#unflushedSent = this.#unflushed
     }
     if (isAll && this.#phase === 'ending') writer.patch(1, 2, 1)
-    channel.sendBytes(this.#to, writer.bytes())
+    channel.sendBytes(this.#to, writer.bytes(), isAll && messages.length === 0)
     this.#scheduleRun(ANSWER_MS)
   }
 

@@ -86,7 +86,7 @@ export class SessionTransfer {
     channel.onType('offer-answer', (from, fields) => this.#onOfferAnswer(from, fields))
     sessions.tails.onRouted((clientId, { nodeId, token: { epoch, revision } }) => {
       const frame = { type: 'routed', clientId, epoch, revision, lastJoin: context.lastJoin() }
-      if (this.#routedSenders.has(nodeId)) channel.send(nodeId, frame)
+      if (this.#routedSenders.has(nodeId)) channel.send(nodeId, frame, true)
     })
     channel.onBytes(TAIL_BYTE, (from, bytes) => this.#onTail(from, bytes))
     transport.addPeerListener({
@@ -170,6 +170,7 @@ export class SessionTransfer {
     if (!isCount(id) || !isCount(owner) || !isCount(epoch) || !isCount(revision)) return false
     if (typeof clientId !== 'string' || typeof cleanStart !== 'boolean') return false
     if (owner === this.#context.ownIncarnation()) {
+      this.#context.channel.piggybacking.noteRequest(from.nodeId)
       this.onRequested(clientId)
       this.#owner.onRequest(from, id, clientId, { epoch, revision }, cleanStart)
     } else {
@@ -202,7 +203,8 @@ export class SessionTransfer {
     }
     const kept = { ...reply, state: 'kept', ...answer, lastJoin: this.#context.lastJoin() }
     if (tail.entries.length === 0 && tail.end !== 'complete') this.#context.channel.send(from.nodeId, kept)
-    else this.#tails.whenKept(() => void this.#context.channel.send(from.nodeId, kept))
+    else
+      this.#tails.whenKept(() => void this.#context.channel.send(from.nodeId, kept, tail.end === 'complete'))
     return true
   }
 

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { PIGGYBACK_MS_MAX } from '../../coordination/transfer/piggybacking.ts'
 import { SessionChannel } from '../../coordination/transfer/session-channel.ts'
 import { SimPeerNetwork, type SimPeerTransport } from '../support/simulated/sim-peer-network.ts'
 import { VirtualClock } from '../../sim/ports/virtual-clock.ts'
@@ -41,6 +42,47 @@ describe('SessionChannel', () => {
     await clock.advance(5)
     assert.deepEqual(heard, ['there: hello', 'bytes 7,8'])
     assert.ok(here.isUp('there'))
+  })
+
+  describe('a frame that may wait', () => {
+    function sendAfterRequests(requests: number): void {
+      for (let i = 0; i < requests; i++) sender.piggybacking.noteRequest('here')
+      const bytes = Uint8Array.of(1, 7)
+      sender.sendBytes('here', bytes, true)
+      bytes.fill(0)
+    }
+
+    it('is sent at once during a single migration', async () => {
+      sendAfterRequests(1)
+      await clock.advance(5)
+      assert.deepEqual(heard, ['bytes 7'])
+    })
+
+    it('is sent just before the next frame during concurrent migrations', async () => {
+      sendAfterRequests(2)
+      await clock.advance(20)
+      assert.equal(heard.length, 0)
+      sender.send('here', { type: 'greeting', text: 'next' })
+      await clock.advance(5)
+      assert.deepEqual(heard, ['bytes 7', 'there: next'])
+    })
+
+    it('is sent alone if no frame follows in time', async () => {
+      sendAfterRequests(2)
+      await clock.advance(PIGGYBACK_MS_MAX + 5)
+      assert.deepEqual(heard, ['bytes 7'])
+    })
+
+    it('is dropped with its link', async () => {
+      sendAfterRequests(2)
+      there.setMembers([])
+      await clock.advance(5)
+      there.setMembers([{ nodeId: 'here', incarnation: 1, ...here.self }])
+      await clock.advance(5000)
+      sender.send('here', { type: 'greeting', text: 'next' })
+      await clock.advance(5)
+      assert.deepEqual(heard, ['there: next'])
+    })
   })
 
   for (const [what, bytes] of [
