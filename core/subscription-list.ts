@@ -7,6 +7,7 @@
  */
 import type { SubscriptionRecord } from './ports/storage/session-journal.ts'
 import type { QoS } from './qos.ts'
+import { hasWildcard } from './topic.ts'
 
 /** A list is limited in entries and in characters, because each change rewrites all of it. */
 export const LIST_ENTRIES_MAX = 32
@@ -43,25 +44,49 @@ export function parseList(list: string): SubscriptionRecord[] {
   return subscriptions
 }
 
-export function listSize(list: string): number {
-  let separators = 0
-  for (let at = 0; at < list.length; at++) if (list.charCodeAt(at) === 0) separators++
-  return separators / 2
+/** The filters of a list, split after their common prefix. */
+export interface SplitFilters {
+  readonly prefix: string
+  /** The suffixes of the filters without wildcards. */
+  readonly exact: readonly string[]
+  readonly wildcards: readonly string[]
 }
 
-/** Returns the filters of a list that is not empty, without joining their parts. */
-export function splitFilters(list: string): {
-  readonly prefix: string
-  readonly suffixes: readonly string[]
-} {
-  const prefixEnd = list.indexOf('\0')
-  const suffixes: string[] = []
-  for (let at = prefixEnd; at !== -1;) {
-    const end = list.indexOf('\0', at + 1)
-    suffixes.push(list.slice(at + 1, end))
-    at = list.indexOf('\0', end + 1)
+/** The last result of `splitFilters`. The lists of a fleet's devices mostly differ only in their prefix, so it can usually be reused. */
+let last: SplitFilters & { readonly list: string; readonly entries: string } = {
+  list: '',
+  entries: '',
+  prefix: '',
+  exact: [],
+  wildcards: [],
+}
+
+export function listSize(list: string): number {
+  const { exact, wildcards } = splitFilters(list)
+  return exact.length + wildcards.length
+}
+
+export function splitFilters(list: string): SplitFilters {
+  if (list !== last.list) {
+    const prefix = list.slice(0, list.indexOf('\0'))
+    const entries = list.slice(prefix.length)
+    const { exact, wildcards } = entries === last.entries ? last : splitEntries(entries)
+    last = { list, entries, prefix, exact, wildcards }
   }
-  return { prefix: list.slice(0, prefixEnd), suffixes }
+  const { prefix, exact, wildcards } = last
+  return hasWildcard(prefix) ? { prefix, exact: [], wildcards: [...exact, ...wildcards] } : last
+}
+
+function splitEntries(entries: string): Omit<SplitFilters, 'prefix'> {
+  const exact: string[] = []
+  const wildcards: string[] = []
+  const fields = entries.split('\0')
+  for (let i = 1; i < fields.length; i += 2) {
+    const suffix = fields[i] as string
+    if (hasWildcard(suffix)) wildcards.push(suffix)
+    else exact.push(suffix)
+  }
+  return { exact, wildcards }
 }
 
 /** A quick test that is false for every list with a shared or queue subscription or a `fromPosition`, and for some others. */

@@ -62,6 +62,36 @@ export class CountingBloom {
     }
   }
 
+  /** Like `add` for each pair of a low and a high word, but without branches that depend on the counters, which the CPU mispredicts. */
+  addAll(lanes: Int32Array): void {
+    const counts = this.#counts
+    const set = this.#set
+    const positions = this.#positions
+    const { checksums } = this
+    let total = 0
+    for (let at = 0; at < lanes.length; at += 2) {
+      positionsOf(lanes[at] as number, lanes[at + 1] as number, this.#mask, positions)
+      let checksum = 0
+      for (let i = 0; i < HASH_POSITIONS; i++) {
+        const position = (positions[i] as number) | 0
+        const shift = (position & 1) << 2
+        const byte = counts[position >> 1] as number
+        const count = (byte >> shift) & 15
+        const increment = (count - SATURATED) >>> 31
+        const maskIfUnset = (count - 1) >> 31
+        counts[position >> 1] = byte + (increment << shift)
+        set[position >> 5] = (set[position >> 5] as number) | (1 << (position & 31))
+        checksum = (checksum + (positionChecksum(position) & maskIfUnset)) | 0
+      }
+      // All positions of a hash lie in one segment.
+      const segment = (positions[0] as number) >> SEGMENT_BITS
+      checksums[segment] = ((checksums[segment] as number) + checksum) | 0
+      total = (total + checksum) | 0
+    }
+    this.#copy = undefined
+    this.#checksum = (this.#checksum + total) >>> 0
+  }
+
   /** Removes a hash that was added earlier. Bit i of the result is set if the counter of its i-th position fell to zero. */
   remove(low: number, high: number): number {
     const counts = this.#counts

@@ -45,7 +45,7 @@ export class InitialHashes {
     const bloom = new CountingBloom(bloomBitsFor(this.count))
     let inSlice = 0
     for (const { lanes, length } of this.#groups.filter(group => group !== undefined)) {
-      addAll(bloom, lanes.subarray(0, length))
+      bloom.addAll(lanes.subarray(0, length))
       inSlice += length / 2
       if (inSlice < hashesPerSlice) continue
       inSlice = 0
@@ -53,8 +53,4 @@ export class InitialHashes {
     }
     return bloom
   }
-}
-
-function addAll(bloom: CountingBloom, lanes: Int32Array): void {
-  for (let at = 0; at < lanes.length; at += 2) bloom.add(lanes[at] as number, lanes[at + 1] as number)
 }

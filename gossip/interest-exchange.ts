@@ -6,7 +6,6 @@ import type { InterestRecords } from '../core/ports/interest-records.ts'
 import type { Logger } from '../core/ports/logger.ts'
 import { areSiblings, type PeerAddress, type PeerTransport } from '../core/ports/peer-transport.ts'
 import type {
-  ExactFilterParts,
   AppliedLevel,
   InterestListener,
   LocalIndex,
@@ -185,8 +184,12 @@ export class InterestExchange implements InterestListener, RouteBarrier {
     this.#local.start(nodeId, incarnation)
   }
 
-  added(filter: string, parts?: ExactFilterParts): void {
-    if (parts === undefined || !this.#local.addInitial(parts)) this.#local.change(filter, true)
+  added(filter: string): void {
+    this.#local.change(filter, true)
+  }
+
+  addedExact(prefix: string, suffixes: readonly string[]): boolean {
+    return this.#local.addInitial(prefix, suffixes)
   }
 
   removed(filter: string): void {

@@ -10,7 +10,7 @@ import type { Incarnation, NodeId } from '../core/ids.ts'
 import { TopicHasher } from '../core/interest-hash.ts'
 import { limits } from '../core/limits.ts'
 import type { Clock } from '../core/ports/clock.ts'
-import type { ExactFilterParts, LocalIndex } from '../core/ports/routing.ts'
+import type { LocalIndex } from '../core/ports/routing.ts'
 import { hasWildcard } from '../core/topic.ts'
 import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
 import { bloomBitsAfter, bloomBitsFor } from './bloom-sizing.ts'
@@ -156,11 +156,13 @@ export class LocalInterest {
     this.#changeHash(filter, isAdd)
   }
 
-  /** A faster way to add a filter before `load` or `start`. Returns false if `change` must be called instead. */
-  addInitial({ prefix, suffix }: ExactFilterParts): boolean {
+  /** A faster way to add filters without wildcards before `load` or `start`. Returns false if `change` must be called instead. */
+  addInitial(prefix: string, suffixes: readonly string[]): boolean {
     if (this.#initial === undefined || this.#pendingExact.size > 0) return false
-    this.#hasher.hashParts(prefix, suffix)
-    this.#initial.add(this.#hasher.low, this.#hasher.high)
+    for (const suffix of suffixes) {
+      this.#hasher.hashParts(prefix, suffix)
+      this.#initial.add(this.#hasher.low, this.#hasher.high)
+    }
     return true
   }
 

@@ -2,14 +2,17 @@
 
 export type Fields = Readonly<Record<string, unknown>>
 
+const encoder = new TextEncoder()
+const decoder = new TextDecoder('utf-8', { fatal: true })
+
 export function encodeRecord(record: object): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(record))
+  return encoder.encode(JSON.stringify(record))
 }
 
 /** Parses a JSON object or array; returns undefined for anything else. */
 export function parseRecord(value: Uint8Array): Fields | undefined {
   try {
-    const parsed: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(value))
+    const parsed: unknown = JSON.parse(decoder.decode(value))
     return isFields(parsed) ? parsed : undefined
   } catch {
     return undefined

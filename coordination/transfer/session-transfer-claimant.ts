@@ -10,7 +10,7 @@ import { limits } from '../../core/limits.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { PeerAddress } from '../../core/ports/peer-transport.ts'
 import type { ArrivingSessions } from '../../core/ports/session-ownership.ts'
-import type { TailMark } from '../../core/ports/storage/session-journal.ts'
+import type { SessionPart, TailMark } from '../../core/ports/storage/session-journal.ts'
 import type { Timeline } from '../../core/timeline.ts'
 import type { IncarnationRef } from '../records/keys.ts'
 import type { SessionChannel } from './session-channel.ts'
@@ -72,6 +72,7 @@ export class TransferClaimant {
     const { epoch, revision } = token
     const frame = { type: 'request', id, owner: incarnation, clientId, epoch, revision, cleanStart }
     if (!this.#channel.send(nodeId, frame)) return Promise.resolve('unreachable')
+    this.#channel.piggybacking.noteRequest(nodeId)
     return new Promise(settle => {
       const timer = this.#clock.schedule(silenceMaxMs, () => this.#settle(id, 'unreachable'))
       const endMs = this.#clock.now() + limits.transferMs
@@ -90,7 +91,9 @@ export class TransferClaimant {
     if (from === undefined) return
     this.#staged.delete(clientId)
     const { epoch, revision } = from.token
-    whenActivated(() => void this.#channel.send(from.nodeId, { type: 'moved', clientId, epoch, revision }))
+    whenActivated(
+      () => void this.#channel.send(from.nodeId, { type: 'moved', clientId, epoch, revision }, true),
+    )
   }
 
   /** Discards the staged state after a claim that did not use it, or before a new request. */
@@ -124,7 +127,9 @@ export class TransferClaimant {
       }
       if (index !== pending.nextFrame++) return false
       if (index === 0 && !this.#begin(pending, reader)) return false
-      while (!reader.isAtEnd) if (!this.#arrivals.stage(pending.clientId, reader.part())) return false
+      const parts: SessionPart[] = []
+      while (!reader.isAtEnd) parts.push(reader.part())
+      if (parts.length > 0 && !this.#arrivals.stage(pending.clientId, parts)) return false
       if (isLast) this.#complete(id, pending)
       else this.#extendTimeout(id, pending)
       return 'asked'

@@ -118,7 +118,11 @@ export interface LocalIndex {
    * A faster `pack` for a new subscriber's stored list, for which `isPlainList` must hold. Returns -1, having added nothing, if a filter
    * already has a subscriber or is the first wildcard filter of its shape.
    */
-  adoptList(subscriber: LocalDelivery, list: string, interest: Pick<InterestListener, 'added'>): number
+  adoptList(
+    subscriber: LocalDelivery,
+    list: string,
+    interest: Pick<InterestListener, 'added' | 'addedExact'>,
+  ): number
   /** Returns copies of the packed subscriptions, in their original order. */
   readPacked(slot: number): readonly LocalSubscription[]
   /** Reverses `pack`, frees the slot, and returns the subscriptions. */
@@ -155,7 +159,9 @@ export interface LocalIndex {
 /** Notified of every change in this node's interest that peers must learn about. */
 export interface InterestListener {
   /** Called for the first ordinary subscription to this filter on this node (0 → 1). */
-  added(filter: string, parts?: ExactFilterParts): void
+  added(filter: string): void
+  /** A faster `added` for filters without wildcards that share a prefix. Returns false if `added` must be called for each instead. */
+  addedExact?(prefix: string, suffixes: readonly string[]): boolean
   /** Called when the last ordinary subscription to this filter is removed (1 → 0). */
   removed(filter: string): void
   /**
@@ -412,10 +418,4 @@ export interface RemoteInterestStatus {
   readonly sequence: number
   readonly filters: number
   readonly known: boolean
-}
-
-/** A filter without wildcards, split after a prefix that the next filters share. It makes hashing cheaper while sessions load. */
-export interface ExactFilterParts {
-  readonly prefix: string
-  readonly suffix: string
 }

@@ -196,8 +196,8 @@ export interface DepartingSessions {
 export interface ArrivingSessions {
   /** Starts staging a session from `from`, discarding any state already staged for that client id. */
   begin(record: SessionRecord, from: StagedOrigin): void
-  /** Stages one part of the snapshot. Returns false if the part is invalid. */
-  stage(clientId: ClientId, part: SessionPart): boolean
+  /** Stages the next parts of the snapshot. Returns false if one is invalid; the session must then be discarded. */
+  stage(clientId: ClientId, parts: readonly SessionPart[]): boolean
   /** Discards the staged state, if any, after a failed claim. */
   discard(clientId: ClientId): void
   /** Calls back, never synchronously, when everything staged so far is on disk. */

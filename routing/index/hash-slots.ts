@@ -26,6 +26,22 @@ export class HashSlots {
     }
   }
 
+  /** True if an entry has one of the first `count` hashes. */
+  hasAny(hashes: Int32Array, count: number): boolean {
+    const entries = this.#entries
+    const mask = this.#mask
+    // No branch depends on these reads, so the CPU overlaps their cache misses, which dominate in a large table.
+    let occupied = 0
+    for (let n = 0; n < count; n++) occupied |= entries[((hashes[n] as number) & mask) * STRIDE + 1] as number
+    if (occupied === 0) return false
+    for (let n = 0; n < count; n++) {
+      const hash = hashes[n] as number
+      for (let i = hash & mask; entries[i * STRIDE + 1] !== 0; i = (i + 1) & mask)
+        if (entries[i * STRIDE] === hash) return true
+    }
+    return false
+  }
+
   add(hash: number, slot: number): void {
     if (++this.#size > LOAD_MAX * this.#mask) this.#resize(2 * (this.#mask + 1))
     this.#put(hash, slot + 1)

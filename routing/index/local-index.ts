@@ -158,7 +158,11 @@ export class TrieLocalIndex implements LocalIndex {
     })
   }
 
-  adoptList(subscriber: LocalDelivery, list: string, interest: Pick<InterestListener, 'added'>): number {
+  adoptList(
+    subscriber: LocalDelivery,
+    list: string,
+    interest: Pick<InterestListener, 'added' | 'addedExact'>,
+  ): number {
     const before = this.#packed.size
     const slot = this.#packed.adopt(subscriber, list, this.#ordinary, interest)
     this.#subscriptionCount += this.#packed.size - before

@@ -10,7 +10,7 @@ import { filterOfShape, shapeOf } from '../../core/filter-shape.ts'
 import { TopicHasher } from '../../core/interest-hash.ts'
 import { limits } from '../../core/limits.ts'
 import type { InterestListener, LocalDelivery, LocalSubscription } from '../../core/ports/routing.ts'
-import { splitFilters } from '../../core/subscription-list.ts'
+import { LIST_ENTRIES_MAX, splitFilters } from '../../core/subscription-list.ts'
 import { hasWildcard } from '../../core/topic.ts'
 import { HashSlots } from './hash-slots.ts'
 import {
@@ -31,6 +31,8 @@ export class PackedSubscriptions {
   readonly #records: string[] = []
   readonly #subscribers: (LocalDelivery | undefined)[] = []
   readonly #freeSlots: number[] = []
+  /** Scratch space for the hashes of one list. */
+  readonly #listHashes = new Int32Array(LIST_ENTRIES_MAX)
   readonly #holds = (slot: number, filter: string): boolean => hasHashed(this.#recordAt(slot), filter)
 
   /** `secret`: 32 random bits, so that clients cannot choose filters whose hashes collide. */
@@ -82,33 +84,30 @@ export class PackedSubscriptions {
   adopt(
     subscriber: LocalDelivery,
     list: string,
-    others: { get(filter: string): unknown },
-    interest: Pick<InterestListener, 'added'>,
+    others: { readonly size: number; get(filter: string): unknown },
+    interest: Pick<InterestListener, 'added' | 'addedExact'>,
   ): number {
-    const { prefix, suffixes } = splitFilters(list)
-    const isPrefixExact = !hasWildcard(prefix)
-    const entries = suffixes.map(suffix => {
-      // V8 joins the two strings only when the result is read, which an exact filter usually is not.
-      const filter = prefix + suffix
-      const shape = isPrefixExact && !hasWildcard(suffix) ? undefined : shapeOf(filter)
-      return { filter, prefix, suffix, shape, hash: 0 }
-    })
-    for (const entry of entries) {
-      const { filter, suffix, shape } = entry
-      if (others.get(filter) !== undefined || (shape !== undefined && !this.#shapes.has(shape))) return -1
-      this.#hasher.hashParts(prefix, suffix)
-      entry.hash = this.#hasher.high
+    const { prefix, exact, wildcards } = splitFilters(list)
+    const suffixes = wildcards.length === 0 ? exact : exact.concat(wildcards)
+    const hashes = this.#listHashes
+    if (suffixes.length > hashes.length) return -1
+    if (others.size > 0 && suffixes.some(suffix => others.get(prefix + suffix) !== undefined)) return -1
+    const shapes = wildcards.map(suffix => shapeOf(prefix + suffix))
+    if (shapes.some(shape => !this.#shapes.has(shape))) return -1
+    for (let i = 0; i < suffixes.length; i++) {
+      this.#hasher.hashParts(prefix, suffixes[i] as string)
+      hashes[i] = this.#hasher.high
     }
-    // A short loop of its own lets the CPU overlap the cache misses in a large table.
-    for (const { hash, filter } of entries) if (this.#table.find(hash, filter, this.#holds) !== -1) return -1
+    if (this.#table.hasAny(hashes, suffixes.length) && suffixes.some(suffix => this.has(prefix + suffix)))
+      return -1
     const slot = this.#freeSlots.pop() ?? this.#records.length
     this.#records[slot] = list
     this.#subscribers[slot] = subscriber
-    for (const entry of entries) {
-      this.#table.add(entry.hash, slot)
-      if (entry.shape !== undefined) this.#countShape(entry.shape, 1)
-      interest.added(entry.filter, entry.shape === undefined ? entry : undefined)
-    }
+    for (let i = 0; i < suffixes.length; i++) this.#table.add(hashes[i] as number, slot)
+    for (const shape of shapes) this.#countShape(shape, 1)
+    for (const suffix of wildcards) interest.added(prefix + suffix)
+    if (interest.addedExact?.(prefix, exact) !== true)
+      for (const suffix of exact) interest.added(prefix + suffix)
     return slot
   }
 

@@ -7,6 +7,7 @@ import type { Timer } from '../../core/ports/clock.ts'
 import type { AccessPolicy } from '../../core/ports/access-policy.ts'
 import type { RetainedIndex, RetainedJournal, RetainedPayloads } from '../../core/ports/retained.ts'
 import { printable } from '../../core/logging/printable.ts'
+import type { StoredSession } from '../../core/ports/storage/session-journal.ts'
 import type { MessageId } from '../../core/publication.ts'
 import { BufferPool } from './connection/buffer-pool.ts'
 import type { ConnectionServices } from './connection/connection-services.ts'
@@ -177,7 +178,7 @@ export class MqttBroker {
     await this.retained.restore(() => this.#assertFits())
     // The journal does not record which messages were sent, so load at least as many as a client could have had in flight.
     const { queueWindow, inflightMax } = this.#options
-    for await (const stored of this.#ports.journal.load(Math.max(queueWindow, inflightMax), true)) {
+    const restore = (stored: StoredSession): void => {
       this.#assertFits()
       this.presence?.restored(stored)
       this.sessions.restore(stored)
@@ -185,6 +186,7 @@ export class MqttBroker {
         if (id !== undefined && isFromElsewhere !== true) delivered.push(id)
       }
     }
+    await this.#ports.journal.load(restore, Math.max(queueWindow, inflightMax), true)
     return delivered
   }
 

@@ -23,8 +23,8 @@ const CONNECTS_WHILE_SHEDDING = 25
 /** Delayed CONNECTs admitted per sample once the overload has ended. */
 const CONNECTS_AFTERWARDS = 250
 const BACKGROUND_PAUSE_MS_MAX = 500
-/** Background work stays slowed for this long after urgent work. */
-const URGENT_MS = 2 * SAMPLE_INTERVAL_MS
+/** Background work stays slowed for this long after urgent work, which spans the gaps between batches of session requests. */
+const URGENT_MS = 500
 const WARNING_INTERVAL_MS = 60_000
 
 export class LoadShedder implements LoadShedding {

@@ -44,22 +44,22 @@ export interface LoadedSession {
 }
 
 export class SessionLoader {
+  readonly #onLoaded: (loaded: LoadedSession) => void
   readonly #queuedMax: number
   readonly #keepsLists: boolean
   /** The session that the last row belongs to. */
   #last: LoadedSession | undefined
 
   /** See `SessionJournal.load` for the arguments. */
-  constructor(queuedMax: number, keepsLists: boolean) {
+  constructor(onLoaded: (loaded: LoadedSession) => void, queuedMax: number, keepsLists: boolean) {
+    this.#onLoaded = onLoaded
     this.#keepsLists = keepsLists
     this.#queuedMax = queuedMax
   }
 
-  /** Yields the sessions that the page completes, which excludes its final one. Throws STORE_CORRUPT. */
-  *take(page: StorePage): Iterable<LoadedSession> {
-    // An indexed loop, because `for...of` allocates inside a generator.
-    for (let i = 0; i < page.length; i++) {
-      const { 0: key, 1: value } = page[i] as StorePage[number]
+  /** Reports the sessions that the page completes, which excludes its final one. Throws STORE_CORRUPT. */
+  take(page: StorePage): void {
+    for (const { 0: key, 1: value } of page) {
       const last = this.#last
       // Fast path that avoids `parseKey` for subscriptions, which are often most of the rows.
       const filter = last && filterOfKey(last.rows.prefix, key)
@@ -69,7 +69,7 @@ export class SessionLoader {
       }
       const parsed = parseKey(key)
       if (parsed.type === 'session') {
-        if (last !== undefined) yield completed(last)
+        this.finish()
         this.#last = beginSession(parsed, key, value)
       } else if (last?.stored.session.clientId === parsed.clientId && last.rows.slot === parsed.slot)
         this.#addRow(last, parsed, key, value)
@@ -77,9 +77,9 @@ export class SessionLoader {
     }
   }
 
-  /** Returns the final session, if any. Call after the last page. */
-  finish(): LoadedSession | undefined {
-    return this.#last && completed(this.#last)
+  /** Reports the session of the last row, if any. Call after the last page. */
+  finish(): void {
+    if (this.#last !== undefined) this.#onLoaded(completed(this.#last))
   }
 
   #addSubscriptions({ stored, rows }: LoadedSession, key: string, filter: string, value: Uint8Array): void {

@@ -42,7 +42,6 @@ import { allocate, bit, BODY_AT, bodyEnd, corrupt, hasBit, isKind, seal, unseal 
 type Loose<T> = { readonly [K in keyof T]?: T[K] | undefined }
 
 const SESSION_BYTES = 29
-const NO_MARKS = Buffer.alloc(0)
 
 /** Fields stored as JSON after the fixed part: the identity, migration and deduplication state, a `QueueMark`, the orphaned-messages flag. */
 type Marks = Pick<
@@ -57,17 +56,28 @@ export function encodeSession(
   { staged, isOver }: Pick<Loose<Marks>, 'staged' | 'isOver'> = {},
 ): Uint8Array {
   const { username, grant, departure, tails, floors, beyond, gaps, hadWills, queue } = record
-  const moves = { departure, tails, floors, beyond, gaps, hadWills, staged, isOver }
-  const found: Loose<Marks> = { username, grant, ...moves, queue }
+  const found: Loose<Marks> = {
+    username,
+    grant,
+    departure,
+    tails,
+    floors,
+    beyond,
+    gaps,
+    hadWills,
+    staged,
+    isOver,
+    queue,
+  }
   const hasMarks = Object.values(found).some(mark => mark !== undefined)
-  const marks = hasMarks ? Buffer.from(JSON.stringify(found)) : NO_MARKS
-  const bytes = allocate('session', SESSION_BYTES + marks.length)
+  const marks = hasMarks ? JSON.stringify(found) : ''
+  const bytes = allocate('session', SESSION_BYTES + Buffer.byteLength(marks))
   bytes.writeUInt8(bit(0, record.disconnectedAtMs !== undefined) | bit(1, hasMarks), 2)
   bytes.writeDoubleBE(record.token.epoch, 3)
   bytes.writeDoubleBE(record.token.revision, 11)
   bytes.writeUInt32BE(record.expiryIntervalSeconds, 19)
   bytes.writeDoubleBE(record.disconnectedAtMs ?? 0, 23)
-  bytes.set(marks, 2 + SESSION_BYTES)
+  if (hasMarks) bytes.write(marks, 2 + SESSION_BYTES)
   return seal(key, bytes)
 }
 
@@ -83,14 +93,17 @@ export function decodeSession(
     disconnectedAtMs: hasBit(flags, 0) ? bytes.readDoubleBE(23) : undefined,
   }
   if (!hasBit(flags, 1)) return { session, staged: undefined, isOver: false }
-  const { staged, isOver, ...kept } = readMarks(key, bytes.subarray(2 + SESSION_BYTES, bodyEnd(bytes)))
+  const { staged, isOver, ...kept } = readMarks(
+    key,
+    bytes.toString('utf8', 2 + SESSION_BYTES, bodyEnd(bytes)),
+  )
   return { session: { ...session, ...kept }, staged, isOver: isOver === true }
 }
 
 /** Parses the JSON fields. No schema check is needed: the checksum shows that the journal wrote these bytes. */
-function readMarks(key: string, bytes: Uint8Array): Marks {
+function readMarks(key: string, json: string): Marks {
   try {
-    return JSON.parse(new TextDecoder().decode(bytes)) as Marks
+    return JSON.parse(json) as Marks
   } catch {
     throw corrupt(key, 'its JSON fields cannot be parsed')
   }

@@ -337,12 +337,19 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.write(before === undefined ? [put] : [...before.deletes(), put])
   }
 
-  stage(clientId: ClientId, part: SessionPart): number {
+  stage(clientId: ClientId, parts: readonly SessionPart[]): number {
     const rows = this.#staged.get(clientId)
     if (rows === undefined) throw new Error(`no session ${JSON.stringify(clientId)} is staged in the journal`)
+    const subscriptions: SubscriptionRecord[] = []
+    for (const part of parts) {
+      if (part.type === 'subscription') subscriptions.push(part.subscription)
+      else this.#stagePart(rows, part)
+    }
+    return this.#writeSubscriptions(rows, rows.subscriptions.putAll(rows.prefix, subscriptions, this.#layout))
+  }
+
+  #stagePart(rows: SessionRows, part: Exclude<SessionPart, { type: 'subscription' }>): number {
     switch (part.type) {
-      case 'subscription':
-        return this.#putSubscription(rows, part.subscription)
       case 'received':
         return this.#putReceived(rows, { packetId: part.packetId, id: part.id, isFromElsewhere: true })
       case 'will':
@@ -378,12 +385,10 @@ export class StoreSessionJournal implements SessionJournal {
     return this.#writer.write(replaced === undefined ? [put] : [...replaced.deletes(), put])
   }
 
-  async *load(queuedMax = Infinity, keepsLists = false): AsyncIterable<StoredSession> {
-    const loader = new SessionLoader(queuedMax, keepsLists)
-    for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX))
-      for (const loaded of loader.take(page)) yield this.#register(loaded)
-    const last = loader.finish()
-    if (last !== undefined) yield this.#register(last)
+  async load(take: (stored: StoredSession) => void, queuedMax = Infinity, keepsLists = false): Promise<void> {
+    const loader = new SessionLoader(loaded => take(this.#register(loaded)), queuedMax, keepsLists)
+    for await (const page of pagesOf(this.#writer.reader, SESSIONS_PREFIX)) loader.take(page)
+    loader.finish()
   }
 
   #register({ stored, rows, isOver }: LoadedSession): StoredSession {

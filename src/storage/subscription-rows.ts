@@ -52,6 +52,19 @@ export class SubscriptionRows {
     return [subscription === undefined ? deleteRow(prefix, filter) : putRow(prefix, subscription)]
   }
 
+  /** Like `change` for each subscription, but writes a new session's list only once. */
+  putAll(
+    prefix: string,
+    subscriptions: readonly SubscriptionRecord[],
+    layout: SubscriptionLayout,
+  ): StoreOperation[] {
+    if (this.#size > 0)
+      return subscriptions.flatMap(added => this.change(prefix, added.filter, added, layout))
+    const distinct = [...new Map(subscriptions.map(added => [added.filter, added])).values()]
+    const batch = this.#rewrite(prefix, [], distinct, layout)
+    return this.#isList ? batch : distinct.map(added => putRow(prefix, added))
+  }
+
   /** False if the subscriptions have this layout already, or are known not to fit in it. */
   isConvertible(layout: SubscriptionLayout): boolean {
     if (layout === 'rows') return this.#isList

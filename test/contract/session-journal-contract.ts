@@ -386,13 +386,13 @@ export function sessionJournalContract(
         journal.putSession(session('c'))
         journal.enqueue('c', message(1))
         journal.beginStaged(session('c'), origin)
-        journal.stage('c', { type: 'subscription', subscription: subscription('a') })
-        journal.stage('c', { type: 'entry', entry: message(1), wasSent: false })
-        journal.stage('c', { type: 'entry', entry: { position: 2, isReleased: true }, wasSent: true })
-        journal.stage('c', { type: 'received', packetId: 5, id: undefined })
-        journal.stage('c', { type: 'received', packetId: 6, id: { incarnation: 3, number: 9 } })
-        journal.stage('c', { type: 'known', id: { incarnation: 3, number: 9 } })
-        journal.stage('c', { type: 'will', will: will() })
+        journal.stage('c', [{ type: 'subscription', subscription: subscription('a') }])
+        journal.stage('c', [{ type: 'entry', entry: message(1), wasSent: false }])
+        journal.stage('c', [{ type: 'entry', entry: { position: 2, isReleased: true }, wasSent: true }])
+        journal.stage('c', [{ type: 'received', packetId: 5, id: undefined }])
+        journal.stage('c', [{ type: 'received', packetId: 6, id: { incarnation: 3, number: 9 } }])
+        journal.stage('c', [{ type: 'known', id: { incarnation: 3, number: 9 } }])
+        journal.stage('c', [{ type: 'will', will: will() }])
       }
 
       it('keeps the staged state separate from the session with the same client id', async () => {
@@ -451,7 +451,7 @@ export function sessionJournalContract(
       it('supports repeated staging and activation, each replacing the previous session', async () => {
         for (let round = 1; round <= 5; round++) {
           journal.beginStaged(session('c'), origin)
-          journal.stage('c', { type: 'subscription', subscription: subscription(`round ${round}`) })
+          journal.stage('c', [{ type: 'subscription', subscription: subscription(`round ${round}`) }])
           journal.activateStaged(session('c'))
         }
         const all = await restored()
@@ -511,7 +511,7 @@ export function sessionJournalContract(
       journal.putSession(session('c'))
       journal.enqueue('c', message(5))
       journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 3 } })
-      journal.stage('c', { type: 'entry', entry: message(6), wasSent: false })
+      journal.stage('c', [{ type: 'entry', entry: message(6), wasSent: false }])
       journal.dequeueOrphans(bequeathed[0] ?? 0, [9])
       const found = await restored()
       const positionsOf = (stored: StoredSession): number[] =>
@@ -560,7 +560,7 @@ export function sessionJournalContract(
 
 export async function loaded(journal: SessionJournal, queuedMax?: number): Promise<StoredSession[]> {
   const sessions: StoredSession[] = []
-  for await (const stored of journal.load(queuedMax)) sessions.push(stored)
+  await journal.load(stored => sessions.push(stored), queuedMax)
   return sessions
 }
 

@@ -41,6 +41,19 @@ function positionsOfFilters(filters: Iterable<string>, bits: number): Set<number
 }
 
 describe('CountingBloom', () => {
+  it('has the same state after `addAll` as after `add` for each hash, saturated counters included', () => {
+    const hashes = Array.from(
+      { length: 3000 },
+      (_, i) => [Math.imul(Math.max(i, 20), 0x9e3779b1), Math.imul(Math.max(i, 20), 0x85ebca77)] as const,
+    )
+    const [single, bulk] = [new CountingBloom(16), new CountingBloom(16)]
+    for (const hash of hashes) single.add(...hash)
+    bulk.addAll(Int32Array.from(hashes.flat()))
+    const stateOf = (bloom: CountingBloom) => [bloom.checksum, bloom.checksums, bloom.segments([0, 1])]
+    assert.deepEqual(stateOf(bulk), stateOf(single))
+    for (const hash of hashes) assert.equal(bulk.remove(...hash), single.remove(...hash))
+  })
+
   it('shares one copy of its bitmap between large repairs, which later changes do not affect', () => {
     const bloom = new CountingBloom(22)
     const all = [...bloom.checksums.keys()]

@@ -65,7 +65,7 @@ describe('a client that sets the bridge bit in the CONNECT protocol level', () =
     await step(before)
 
     const after = new MqttHarness({}, store)
-    for await (const stored of after.journal.load()) after.broker.sessions.restore(stored)
+    await after.journal.load(stored => after.broker.sessions.restore(stored))
     after.ownership.answer = () => {
       const token = { epoch: 1, revision: 1 }
       return { status: 'claimed', token, resumableToken: token, isTransferred: false }

@@ -72,7 +72,9 @@ describe('Load shedding', () => {
     }
     assert.equal(steps, 2)
     assert.ok((await connectMany(3)).every(isConnected))
-    await sample(2, 0)
+    await sample(9, 0)
+    assert.ok(steps <= 3)
+    await sample(1, 0)
     await working
   })
 

@@ -157,7 +157,7 @@ describe('StoreSessionJournal', function () {
     await commit([{ type: 'put', key: 'session/c/0', value: Buffer.from('x') }])
     const seen: string[] = []
     await assert.rejects(async () => {
-      for await (const stored of sessionJournal(store).load()) seen.push(stored.session.clientId)
+      await sessionJournal(store).load(stored => seen.push(stored.session.clientId))
     }, isCorrupt('session/c/0'))
     assert.deepEqual(seen, ['a', 'b'])
   })

@@ -87,10 +87,33 @@ describe('The stored subscriptions of a session', function () {
     assert.equal((await keys()).length, LIST_ENTRIES_MAX + 2)
   })
 
+  it('are staged with one write per snapshot frame', async () => {
+    const frames = fc.array(fc.array(subscriptions), { maxLength: 3 })
+    const property = fc.asyncProperty(frames, fc.constantFrom('list', 'rows'), async (sent, layout) => {
+      const { journal, store, keys } = open()
+      journal.setLayout(layout)
+      const before = journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
+      for (const frame of sent)
+        journal.stage(
+          'c',
+          frame.map(part => ({ type: 'subscription', subscription: part })),
+        )
+      assert.ok(store.appended <= before + sent.length)
+      journal.activateStaged(session('c'))
+      await keys()
+      const [stored] = await loaded(sessionJournal(store))
+      const expected = new Map(sent.flat().map(part => [part.filter, part]))
+      assert.deepEqual(new Set(stored?.subscriptions), new Set(expected.values()))
+      journal.deleteSession('c')
+      assert.deepEqual(await keys(), [])
+    })
+    await fc.assert(property, { numRuns: 60 })
+  })
+
   it('are converted while the session is staged', async () => {
     const { journal, keys } = open()
     journal.beginStaged(session('c'), { nodeId: 'n', token: { epoch: 1, revision: 1 } })
-    journal.stage('c', { type: 'subscription', subscription: subscription('a') })
+    journal.stage('c', [{ type: 'subscription', subscription: subscription('a') }])
     journal.setLayout('rows').next()
     assert.deepEqual(await keys(), ['0', '~0', '~1/a'])
   })

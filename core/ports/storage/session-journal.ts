@@ -317,7 +317,7 @@ export interface SessionJournal {
    * session with the same id is unaffected.
    */
   beginStaged(record: SessionRecord, origin: StagedOrigin): number
-  stage(clientId: ClientId, part: SessionPart): number
+  stage(clientId: ClientId, parts: readonly SessionPart[]): number
   /** Does nothing if no such session is staged. */
   discardStaged(clientId: ClientId): number
   /** Atomically replaces the active session of that client id, if any, with the staged one. */
@@ -335,9 +335,9 @@ export interface SessionJournal {
   readonly committed: number
   onCommitted(listener: (upTo: number) => void): void
   /**
-   * Yields every stored session, staged session and set of orphaned messages, in no particular order. Unless a session is migrating, its
+   * Passes each stored session, staged session and set of orphaned messages to `take`, in any order. Unless a session is migrating, its
    * messages beyond the first `queuedMax` are only summarized in `rest`, except released and shared-subscription ones. Throws
    * `GrapevineError` STORE_CORRUPT naming the key. With `keepsLists`, a session that is not staged may have a `subscriptionList`.
    */
-  load(queuedMax?: number, keepsLists?: boolean): AsyncIterable<StoredSession>
+  load(take: (stored: StoredSession) => void, queuedMax?: number, keepsLists?: boolean): Promise<void>
 }

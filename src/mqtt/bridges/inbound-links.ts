@@ -31,10 +31,12 @@ export class InboundLinks {
   /** Returns a listener that passes subscription changes to `next` and to this node's summary. */
   tap(next: InterestListener): InterestListener {
     return {
-      added: (filter, parts) => {
-        next.added(filter, parts)
+      added: filter => {
+        next.added(filter)
         this.#running?.interest.own?.added(filter)
       },
+      addedExact: (prefix, suffixes) =>
+        this.#running === undefined && next.addedExact?.(prefix, suffixes) === true,
       removed: filter => {
         next.removed(filter)
         this.#running?.interest.own?.removed()

@@ -52,11 +52,14 @@ export class SessionArrivals implements ArrivingSessions {
     this.#staged.set(record.clientId, new StagedSession(record, origin))
   }
 
-  stage(clientId: ClientId, part: SessionPart): boolean {
+  stage(clientId: ClientId, parts: readonly SessionPart[]): boolean {
     const staged = this.#staged.get(clientId)
-    if (staged === undefined || !staged.accepts(part)) return false
-    this.#services.journal.stage(clientId, part)
-    staged.add(part)
+    if (staged === undefined) return false
+    for (const part of parts) {
+      if (!staged.accepts(part)) return false
+      staged.add(part)
+    }
+    this.#services.journal.stage(clientId, parts)
     return true
   }
 

@@ -59,7 +59,7 @@ describe('Migration and node failure: a session', function () {
 
   async function rowsOf(node: MigrationNode): Promise<string[]> {
     const keys: string[] = []
-    for await (const stored of node.journal.load()) keys.push(stored.session.clientId)
+    await node.journal.load(stored => keys.push(stored.session.clientId))
     return keys
   }
 

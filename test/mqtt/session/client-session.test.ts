@@ -308,7 +308,7 @@ describe('a session', () => {
     assert.equal(client.of('puback').length, 1)
 
     const after = new MqttHarness({}, store)
-    for await (const stored of after.journal.load()) after.broker.sessions.restore(stored)
+    await after.journal.load(stored => after.broker.sessions.restore(stored))
     const [unclaimed] = after.broker.sessions.unclaimed()
     assert.equal(unclaimed?.clientId, 'c')
     after.ownership.answer = () => ({
@@ -345,7 +345,7 @@ describe('a session', () => {
     await before.settle()
 
     const after = new MqttHarness({}, store)
-    for await (const stored of after.journal.load()) after.broker.sessions.restore(stored)
+    await after.journal.load(stored => after.broker.sessions.restore(stored))
     after.ownership.answer = () => ({
       status: 'claimed',
       token: { epoch: 1, revision: 9 },
@@ -367,8 +367,8 @@ describe('a session', () => {
     assert.equal(harness.broker.sessions.sessionCount, 0)
     assert.deepEqual(harness.ownership.released, [])
     await harness.settle()
-    const kept = []
-    for await (const stored of harness.journal.load()) kept.push(stored)
+    const kept: unknown[] = []
+    await harness.journal.load(stored => kept.push(stored))
     assert.deepEqual(kept, [])
   })
 })

@@ -62,8 +62,9 @@ describe('Shared-subscription messages that a session can no longer deliver', fu
     const found: string[] = []
     const store = new SimStore({ clock: cluster.clock, disk: new Map(node.disk) })
     const journal = new StoreSessionJournal(new JournalWriter(store))
-    for await (const { session, orphanSet } of journal.load())
-      found.push(`${session.clientId}${orphanSet === undefined ? '' : ' (orphans)'}`)
+    await journal.load(({ session, orphanSet }) =>
+      found.push(`${session.clientId}${orphanSet === undefined ? '' : ' (orphans)'}`),
+    )
     return found
   }
 

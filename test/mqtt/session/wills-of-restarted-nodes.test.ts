@@ -118,7 +118,7 @@ describe('The delayed will of a client that disconnected before its node crashed
     await settle()
 
     const next = new MqttHarness({}, store, false)
-    for await (const stored of next.journal.load()) next.broker.sessions.restore(stored)
+    await next.journal.load(stored => next.broker.sessions.restore(stored))
     assert.equal(next.broker.sessions.sessionCount, 1)
     await next.clock.advance(5000)
     next.broker.serve('0.0.0')
