@@ -79,4 +79,17 @@ describe('the directory of a cluster with etcd', function () {
     const b = await join('b')
     assert.deepEqual([await loginCode(b, 'user-a'), await loginCode(b, 'user-b')], [0, 0x87])
   })
+
+  it('never has both a tenant and a member that would not isolate it', async () => {
+    const a = await start(configOf('a', { etcd: etcd.url, auth: { ...auth, tenants: true } }))
+    const open = configOf('b', { etcd: etcd.url })
+    const b = await start(open)
+    assert.match(
+      (await api(a, 'PUT', 'tenants/acme', {})).error?.message ?? '',
+      /may not isolate tenants: b;/,
+    )
+    await b.stop()
+    await eventually(async () => (await api(a, 'PUT', 'tenants/acme', {})).status === 200)
+    await assert.rejects(start(open), { code: 'CONFIG_INVALID', message: /has tenants/ })
+  })
 })

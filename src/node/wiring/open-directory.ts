@@ -1,5 +1,6 @@
 import { ClusterDirectory } from '../../../coordination/directory/cluster-directory.ts'
 import { CoordinationKeys } from '../../../coordination/records/keys.ts'
+import { GrapevineError } from '../../../core/errors.ts'
 import type { NodeId } from '../../../core/ids.ts'
 import type { UserControl } from '../../../core/ports/operator/users.ts'
 import { peerFeatures } from '../../../core/ports/peer-transport.ts'
@@ -15,7 +16,7 @@ import { ClusterCensus } from '../tenants/cluster-census.ts'
 export async function openDirectory(
   { config, ports, closers }: Startup,
   stores: UserStores,
-  { coordination: { coordinationStore: store } }: NodeMembership,
+  { coordination: { coordinationStore: store }, identity }: NodeMembership,
   { broker, mesh }: OpenBroker,
 ): Promise<UserControl> {
   const { coordinator } = broker
@@ -33,10 +34,19 @@ export async function openDirectory(
   )
   closers.add(() => directory.follower.close())
   await directory.follower.start()
-  const { rows } = stores
+  const { rows, tenants } = stores
+  if (tenants.active.size > 0 && !config.auth.directory)
+    throw new GrapevineError(
+      'CONFIG_INVALID',
+      'the cluster has tenants, which this node would not isolate; set auth.directory and auth.tenants',
+    )
   rows?.start()
   closers.add(() => rows?.close())
-  const { tenants } = stores
+  const differing = (): NodeId[] => {
+    const { members } = coordinator
+    const own = members.find(({ nodeId }) => nodeId === identity.nodeId)?.access
+    return members.filter(({ access = own }) => access !== own).map(({ nodeId }) => nodeId)
+  }
   const census = new ClusterCensus({ ...ports, broker, directory, tenants })
   closers.add(() => census.stop())
   return {
@@ -45,7 +55,7 @@ export async function openDirectory(
     users: new UserEditor(directory),
     roles: new RoleEditor(directory),
     tenants: {
-      editor: new TenantEditor(directory, tenants),
+      editor: new TenantEditor(directory, tenants, differing),
       census,
       isEnforced: () => tenants.isEnforced,
       findToken: text => tenants.findToken(text),
