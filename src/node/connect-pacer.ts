@@ -20,8 +20,9 @@ export class ConnectPacer {
   }
 
   /** Returns false if the client must ask again when its `continueReading` is called. */
-  admits(client: Client): boolean {
-    if (this.#admitted === CONNECTS_PER_TURN) {
+  admits(client: Client, isPipelined: boolean): boolean {
+    // A device may publish and close without awaiting CONNACK, and a close discards a waiting CONNECT.
+    if (this.#admitted >= CONNECTS_PER_TURN && !isPipelined) {
       this.#waiting.add(client)
       return false
     }
@@ -32,7 +33,7 @@ export class ConnectPacer {
   readonly #beginTurn = (): void => {
     this.#admitted = 0
     for (const client of this.#waiting) {
-      if (this.#admitted === CONNECTS_PER_TURN) return
+      if (this.#admitted >= CONNECTS_PER_TURN) return
       this.#waiting.delete(client)
       client.continueReading()
     }

@@ -61,13 +61,13 @@ export class LoadShedder implements LoadShedding {
     if (this.#timer !== undefined) this.#urgentUntilMs = this.#clock.now() + URGENT_MS
   }
 
-  admitsConnect(client: Client): boolean {
+  admitsConnect(client: Client, isPipelined = false): boolean {
     this.#noteActivity()
     if (client === this.#admitting) {
       this.#admitting = undefined
       return true
     }
-    if (!this.#isDelayingConnects) return this.#pacer.admits(client)
+    if (!this.#isDelayingConnects) return this.#pacer.admits(client, isPipelined)
     if (!this.#delayed.has(client)) this.#connectsDelayed++
     this.#delayed.add(client)
     return false

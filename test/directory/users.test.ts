@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict'
+import { connect } from 'node:net'
+import { generate } from 'mqtt-packet'
 import { writeFile } from 'node:fs/promises'
 import { SignJWT } from 'jose'
 import { restore } from '../../src/data-tools/restore.ts'
@@ -220,5 +222,19 @@ describe('the directory of a standalone node', () => {
         clientId === 'lamp',
         clientId,
       )
+  })
+
+  it('serves a burst of devices that log in, publish and disconnect without waiting', async () => {
+    await addUser(node, 'ann', { acl: [allow('#')] })
+    const reader = await login(node, 'ann')
+    await reader.subscribe('#')
+    const devices = Array.from({ length: 300 }, () => connect(node.mqttPort, '127.0.0.1').resume())
+    await loginCode(node, 'ann', { clientId: 'accepted-last' })
+    const reading = generate({ cmd: 'publish', topic: 't', payload: 'x', qos: 0, dup: false, retain: false })
+    for (const [i, device] of devices.entries()) {
+      const credentials = { clientId: `device-${i}`, username: 'ann', password: Buffer.from(PASSWORD) }
+      device.end(Buffer.concat([generate({ cmd: 'connect', ...credentials }), reading]))
+    }
+    for (const _ of devices) await reader.take('publish')
   })
 })

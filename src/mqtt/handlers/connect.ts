@@ -57,7 +57,11 @@ type Request = ConnectRequest & { readonly connection: ConnectingConnection }
  * An in-process client skips the ban check and authentication, and is exempt from `ClientLimits` and ACLs. It still counts towards
  * `connectionsMax`.
  */
-export function handleConnect(connection: ConnectingConnection, packet: ConnectPacket): SinkAction {
+export function handleConnect(
+  connection: ConnectingConnection,
+  packet: ConnectPacket,
+  isPipelined: boolean,
+): SinkAction {
   connection.version = packet.version
   connection.isBridge = packet.isBridge
   connection.clientId = packet.clientId
@@ -67,7 +71,7 @@ export function handleConnect(connection: ConnectingConnection, packet: ConnectP
     connection.awaitWake()
     return 'retry'
   }
-  if (services.shedding?.admitsConnect(connection) === false) return 'retry'
+  if (services.shedding?.admitsConnect(connection, isPipelined) === false) return 'retry'
   services.stats.connectsReceived++
   const refuse = (reasonCode: number, detail: string, options: RefusalOptions = {}): SinkAction => {
     const { inLog = detail, ...properties } = options

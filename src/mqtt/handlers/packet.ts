@@ -123,7 +123,7 @@ function receiveConnect(
   const { connectMemory } = connection.services
   const fault =
     headerFault(bytes, start, bodyStart, packet.version) ?? connectMemory.hold(connection, end - start)
-  return fault === undefined ? handleConnect(connection, packet) : fail(connection, fault)
+  return fault === undefined ? handleConnect(connection, packet, end < bytes.length) : fail(connection, fault)
 }
 
 /** A 3.1.1 CONNACK with return code 1, "unacceptable protocol version". */
