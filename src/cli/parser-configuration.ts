@@ -6,6 +6,3 @@ export const PARSER_CONFIGURATION = {
   'parse-numbers': false,
   'parse-positional-numbers': false,
 } as const
-
-/** Settings for a command that takes a list. Every repeated flag of that command, except a boolean one, is then parsed as an array. */
-export const WITH_REPEATED_FLAGS = { ...PARSER_CONFIGURATION, 'duplicate-arguments-array': true } as const

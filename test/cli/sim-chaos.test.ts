@@ -63,7 +63,7 @@ describe('grapevine sim chaos', function () {
   })
 })
 
-describe('the duration of a simulated run', () => {
+describe('the options of a simulated run', () => {
   const given = {
     nodes: '3',
     minutes: undefined,
@@ -73,15 +73,28 @@ describe('the duration of a simulated run', () => {
     queues: false,
     connectors: false,
     json: false,
-  }
+    retained: false,
+    'power-cuts': false,
+    'replication-factor': undefined,
+    'in-sync-replicas-min': undefined,
+    copies: undefined,
+    'copies-min': undefined,
+  } as const
 
-  it('is set by --hours or --minutes, and defaults to one minute', () => {
+  it('take the replication flags under their current and former names', () => {
+    const run = runOf({ ...given, 'replication-factor': '3', 'in-sync-replicas-min': '2' })
+    assert.deepEqual([run.copies, run.copiesMin], [3, 2])
+    assert.deepEqual(runOf({ ...given, copies: '3', 'copies-min': '2' }), run)
+    assert.deepEqual([runOf(given).copies, runOf(given).copiesMin], [2, 1])
+  })
+
+  it('set the duration with --hours or --minutes, by default to one minute', () => {
     assert.equal(runOf({ ...given, hours: '2' }).minutes, 120)
     assert.equal(runOf({ ...given, minutes: '7' }).minutes, 7)
     assert.equal(runOf(given).minutes, 1)
   })
 
-  it('cannot exceed a day, or be set by both --hours and --minutes', () => {
+  it('refuse more than a day, and --hours together with --minutes', () => {
     assert.throws(() => runOf({ ...given, hours: '25' }), /hours/)
     assert.throws(() => runOf({ ...given, hours: '1', minutes: '60' }), /mutually exclusive/)
   })

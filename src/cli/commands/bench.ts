@@ -1,34 +1,20 @@
-import type { CommandModule } from 'yargs'
 import { parseQuantity } from '../../config/quantity.ts'
-import { WITH_REPEATED_FLAGS } from '../parser-configuration.ts'
 import { wholeNumber } from '../admin/admin-options.ts'
 import { say, UsageError } from '../errors.ts'
 import { benchFleet } from './bench-fleet.ts'
 import { untilInterrupted } from '../process-handlers.ts'
 import { TEXT } from '../common-options.ts'
-
-interface BenchCommandArguments {
-  readonly scenarios: readonly string[] | undefined
-  readonly seconds: string
-  readonly repeat: string
-  readonly against: string
-  readonly mqtt: string
-  readonly json: string | undefined
-  readonly html: string | undefined
-  readonly list: boolean
-  readonly sessions: string | undefined
-}
+import { defineCommand } from '../define-command.ts'
+import { withLists } from '../list-options.ts'
 
 /** Default of `--sessions`: one worker's share of a cluster with ten million clients. */
 const FLEET_SESSIONS = '125000'
 
-export const benchCommand: CommandModule<object, BenchCommandArguments> = {
+export const benchCommand = defineCommand({
   command: 'bench [scenarios..]',
   describe: 'Benchmark this broker, and compare it with others on the same core',
   builder: yargs =>
-    yargs
-      // Allow repeated arguments: `PARSER_CONFIGURATION` would keep only the last scenario name.
-      .parserConfiguration(WITH_REPEATED_FLAGS)
+    withLists(yargs, ['scenarios'])
       .positional('scenarios', {
         type: 'string',
         array: true,
@@ -36,26 +22,23 @@ export const benchCommand: CommandModule<object, BenchCommandArguments> = {
       })
       .option('sessions', {
         ...TEXT,
-        coerce: last,
         describe: `fleet only: offline sessions on the node (default: ${FLEET_SESSIONS})`,
       })
       .option('list', { type: 'boolean', default: false, describe: 'list the scenarios' })
-      .option('seconds', { ...TEXT, coerce: last, default: '3', describe: 'measured time of one run' })
+      .option('seconds', { ...TEXT, default: '3', describe: 'measured time of one run' })
       .option('repeat', {
         ...TEXT,
-        coerce: last,
         default: '3',
         describe: 'number of runs; medians are shown',
       })
       .option('against', {
         ...TEXT,
-        coerce: last,
         default: 'mosquitto,aedes',
         describe: 'brokers to compare with in the same run (mosquitto, aedes, nats, flashmq), or none',
       })
-      .option('mqtt', { ...TEXT, coerce: last, default: '3.1.1', describe: 'version: 3.1.1 or 5.0' })
-      .option('json', { ...TEXT, coerce: last, describe: 'file for the results as JSON, - for stdout' })
-      .option('html', { ...TEXT, coerce: last, describe: 'file for a report with charts' }),
+      .option('mqtt', { ...TEXT, default: '3.1.1', describe: 'version: 3.1.1 or 5.0' })
+      .option('json', { ...TEXT, describe: 'file for the results as JSON, - for stdout' })
+      .option('html', { ...TEXT, describe: 'file for a report with charts' }),
   handler: async ({ scenarios = [], list, sessions, ...argv }) => {
     if (scenarios.includes('fleet')) {
       if (scenarios.length > 1 || argv.html !== undefined)
@@ -84,9 +67,4 @@ export const benchCommand: CommandModule<object, BenchCommandArguments> = {
     )
     process.exitCode = sound ? 0 : 1
   },
-}
-
-/** Takes the last value of a repeated option, as the other commands do. */
-function last(given: string | string[]): string {
-  return Array.isArray(given) ? (given.at(-1) ?? '') : given
-}
+})

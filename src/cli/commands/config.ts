@@ -10,18 +10,9 @@ import { COMMAND_MISSING, say } from '../errors.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { CONFIG_OPTION, JSON_OPTION } from '../common-options.ts'
 import { printResult } from '../print-result.ts'
+import { defineCommand } from '../define-command.ts'
 
-interface CheckArguments {
-  readonly file: string
-  readonly json: boolean
-}
-
-interface PrintArguments {
-  readonly config?: string | undefined
-  readonly json: boolean
-}
-
-const checkCommand: CommandModule<object, CheckArguments> = {
+const checkCommand = defineCommand({
   command: 'check <file>',
   describe: 'Validate a configuration file and the files it refers to, listing every error',
   builder: yargs =>
@@ -47,9 +38,9 @@ const checkCommand: CommandModule<object, CheckArguments> = {
     }
     console.log(argv.json ? JSON.stringify({ ok: true, faults: [] }) : `${argv.file} is valid`)
   },
-}
+})
 
-const printCommand: CommandModule<object, PrintArguments> = {
+const printCommand = defineCommand({
   command: 'print',
   describe: 'Show the effective configuration, and where each value comes from',
   builder: yargs => withCommon(yargs).option('config', CONFIG_OPTION),
@@ -60,9 +51,9 @@ const printCommand: CommandModule<object, PrintArguments> = {
     if (argv.json) return
     for (const fault of resolved.crossFaults) say(`would not start: ${fault}`)
   },
-}
+})
 
-const fromMosquittoCommand: CommandModule<object, { readonly file: string }> = {
+const fromMosquittoCommand = defineCommand({
   command: 'from-mosquitto <file>',
   describe: 'Convert a mosquitto.conf to YAML; fails if the result would allow more access than Mosquitto',
   builder: yargs =>
@@ -76,7 +67,7 @@ const fromMosquittoCommand: CommandModule<object, { readonly file: string }> = {
     process.stdout.write(document.toString())
     for (const note of notes) say(note)
   },
-}
+})
 
 export const configCommand: CommandModule = {
   command: 'config',

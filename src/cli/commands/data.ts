@@ -1,7 +1,7 @@
 /** The commands that work on the data directory of a stopped node. They load their code on demand, since it includes the stores. */
 import { existsSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
-import type { Argv, CommandModule } from 'yargs'
+import type { Argv } from 'yargs'
 import { nodeFile } from '../../backup/manifest.ts'
 import { loadConfig } from '../../config/load-config.ts'
 import type { ImportReport, Progress } from '../../data-tools/cluster-import.ts'
@@ -12,15 +12,13 @@ import { progressBar } from '../progress-bar.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { withProgress } from '../waiting.ts'
 import { CONFIG_OPTION, TEXT } from '../common-options.ts'
+import { defineCommand } from '../define-command.ts'
 
 interface ConfigArguments {
   readonly config?: string | undefined
 }
 
-export const migrateCommand: CommandModule<
-  object,
-  ConfigArguments & Record<'dry-run' | 'discard-conflicts', boolean>
-> = {
+export const migrateCommand = defineCommand({
   command: 'migrate',
   describe: 'Convert the data directory of a stopped node from the embedded store to the configured etcd',
   builder: yargs =>
@@ -49,12 +47,9 @@ export const migrateCommand: CommandModule<
       `${options.isDryRun ? 'would migrate' : 'migrated'} ${config.node.id} to etcd: ${contentsOf(report)}`,
     )
   },
-}
+})
 
-export const restoreCommand: CommandModule<
-  object,
-  ConfigArguments & { file: string; 'discard-replica': boolean; trial: boolean; skip?: string | undefined }
-> = {
+export const restoreCommand = defineCommand({
   command: 'restore <file>',
   describe: 'Restore a backup into the empty data directory of a stopped node',
   builder: yargs =>
@@ -118,7 +113,7 @@ export const restoreCommand: CommandModule<
       )
     if (isDirectory) console.log(nextStep(report.remaining, argv.file))
   },
-}
+})
 
 function nextStep(remaining: readonly string[] | undefined, dir: string): string {
   if (remaining === undefined)

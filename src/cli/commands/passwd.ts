@@ -1,5 +1,4 @@
 import { randomBytes } from 'node:crypto'
-import type { CommandModule } from 'yargs'
 import { usernameFault } from '../../auth/password-file.ts'
 import { hashPassword, NEW_HASH_ITERATIONS } from '../../auth/password-hash.ts'
 import { saslPrepared } from '../../auth/scram/saslprep.ts'
@@ -7,15 +6,9 @@ import { formatVerifier, makeVerifier, SCRAM_ITERATIONS_MIN } from '../../auth/s
 import { changeUser } from '../../auth/user-file.ts'
 import { UsageError } from '../errors.ts'
 import { readPassword } from '../read-password.ts'
+import { defineCommand } from '../define-command.ts'
 
-interface PasswdArguments {
-  readonly file: string
-  readonly user: string
-  readonly delete: boolean
-  readonly scram: boolean
-}
-
-export const passwdCommand: CommandModule<object, PasswdArguments> = {
+export const passwdCommand = defineCommand({
   command: 'passwd <file> <user>',
   describe: 'Add a user to a password file, change the password, or remove the user',
   builder: yargs =>
@@ -49,7 +42,7 @@ export const passwdCommand: CommandModule<object, PasswdArguments> = {
     const wasThere = await changeUser(file, user, line)
     console.log(wasThere ? `changed the password of ${user} in ${file}` : `added ${user} to ${file}`)
   },
-}
+})
 
 function scramFault(user: string): string | undefined {
   return saslPrepared(user) === undefined ? 'the user name has characters that SCRAM prohibits' : undefined

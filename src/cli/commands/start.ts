@@ -1,4 +1,3 @@
-import type { CommandModule } from 'yargs'
 import { votersOf } from '../../config/etcd-voters.ts'
 import { originOf } from '../../config/config-reload.ts'
 import { loadConfig } from '../../config/load-config.ts'
@@ -13,12 +12,9 @@ import { runNode } from '../run-node.ts'
 import { withStoredNodeId } from '../stored-node-id.ts'
 import { withEtcdMember } from '../with-etcd-member.ts'
 import { CONFIG_OPTION } from '../common-options.ts'
+import { defineCommand } from '../define-command.ts'
 
-interface StartArguments {
-  readonly config?: string | undefined
-}
-
-export const startCommand: CommandModule<object, StartArguments> = {
+export const startCommand = defineCommand({
   command: 'start',
   describe: 'Run one node',
   // List the configuration keys only for --help: yargs formats help on every run, so listing them would slow every start.
@@ -51,4 +47,4 @@ export const startCommand: CommandModule<object, StartArguments> = {
       )
     process.exitCode = await (isVoter ? withEtcdMember(config, logger, serve) : serve())
   },
-}
+})

@@ -20,7 +20,7 @@ import { TEXT } from '../common-options.ts'
 import { say, UsageError } from '../errors.ts'
 import { printResult } from '../print-result.ts'
 import { progressBar } from '../progress-bar.ts'
-import { LIST, withLists } from './list-options.ts'
+import { LIST, withLists } from '../list-options.ts'
 import { IMPORT_FORMATS, readImport, type ImportSource } from './read-import.ts'
 import { fetchRecords, recordPath, reportConfirmation, WRITE_TIMEOUT_MS } from './record-requests.ts'
 

@@ -1,9 +1,8 @@
 import { existsSync } from 'node:fs'
-import type { CommandModule } from 'yargs'
 import { GrapevineError } from '../../../../core/errors.ts'
 import { counted } from '../../../../core/plural.ts'
 import { toHttpUrl } from '../../../config/host-port.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { backUpCluster } from '../../backup/cluster-backup.ts'
 import { saveBackup } from '../../backup/save-backup.ts'
 import { TEXT } from '../../common-options.ts'
@@ -11,14 +10,11 @@ import { say, UsageError } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
 import { printResult } from '../../print-result.ts'
 import { mebibytes } from '../../views/table.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
-interface BackupArguments extends AdminArguments {
-  readonly file: string
-  readonly all: boolean
-  readonly 'admin-urls'?: string | undefined
-}
+type BackupArguments = ArgumentsOf<typeof backupCommand>
 
-export const backupCommand: CommandModule<object, BackupArguments> = {
+export const backupCommand = defineCommand({
   command: 'backup <file>',
   describe: 'Save a consistent backup of the running node at --admin, or with --all of its whole cluster',
   builder: yargs =>
@@ -34,13 +30,13 @@ export const backupCommand: CommandModule<object, BackupArguments> = {
         describe:
           'with --all: comma-separated admin URLs of nodes whose own address is not reachable from here',
       }),
-  handler: async argv => {
+  handler: async (argv): Promise<void> => {
     if (!argv.all && argv['admin-urls'] !== undefined) throw new UsageError('--admin-urls requires --all')
     if (existsSync(argv.file))
       throw new GrapevineError('BACKUP_FAILED', `${argv.file} already exists; choose another name`)
     await (argv.all ? saveCluster(argv) : saveNode(argv))
   },
-}
+})
 
 async function saveNode(argv: BackupArguments): Promise<void> {
   const { body } = await adminClient(argv).download('/api/v1/backup', 'application/gzip')

@@ -1,4 +1,4 @@
-import type { Argv, CommandModule } from 'yargs'
+import type { Argv } from 'yargs'
 import { parseQuantity } from '../../../config/quantity.ts'
 import type { BanTarget } from '../../../../core/ports/operator/bans.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
@@ -8,6 +8,7 @@ import { UsageError } from '../../errors.ts'
 import { duration, printableName, table } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
 
 interface KickArguments extends AdminArguments {
   readonly client?: string | undefined
@@ -15,12 +16,7 @@ interface KickArguments extends AdminArguments {
   readonly address?: string | undefined
 }
 
-interface BanArguments extends KickArguments {
-  readonly for?: string | undefined
-  readonly lift: boolean
-}
-
-export const kickCommand: CommandModule<object, KickArguments> = {
+export const kickCommand = defineCommand({
   command: 'kick [client]',
   describe: 'Disconnect a client, user or address on all nodes; they can reconnect',
   builder: addTarget,
@@ -35,9 +31,9 @@ export const kickCommand: CommandModule<object, KickArguments> = {
       : `no client was disconnected: there is no session ${printableName(target.value)}; check the client id`
     printResult(argv, answer, () => outcome)
   },
-}
+})
 
-export const banCommand: CommandModule<object, BanArguments> = {
+export const banCommand = defineCommand({
   command: 'ban [client]',
   describe: 'Ban a client, user or address from the cluster; without arguments, list the bans',
   builder: yargs =>
@@ -66,9 +62,9 @@ export const banCommand: CommandModule<object, BanArguments> = {
       : `is banned${argv.for === undefined ? '' : ` for ${argv.for}`}`
     printResult(argv, answer, () => `${describe(target)} ${outcome}`)
   },
-}
+})
 
-function addTarget<T>(yargs: Argv<T>): Argv<T & KickArguments> {
+function addTarget(yargs: Argv): Argv<KickArguments> {
   return addAdminOptions(yargs)
     .positional('client', { type: 'string', describe: 'a client id' })
     .option('user', { ...TEXT, describe: 'all clients of that user' })

@@ -1,4 +1,3 @@
-import type { CommandModule } from 'yargs'
 import type {
   AppliedView,
   ConnectorsView,
@@ -9,28 +8,20 @@ import type {
 import { loadConnectors } from '../../../config/load-config.ts'
 import { connectorSchema } from '../../../connectors/connector-types.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderConnector, renderConnectors } from '../../views/connectors-view.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
 import { previewMapping, renderPreviews } from './connector-preview.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
-interface ConnectorsArguments extends AdminArguments {
-  readonly action?: string | undefined
-  readonly name?: string | undefined
-  readonly file?: string | undefined
-  readonly revision?: string | undefined
-  readonly topic?: string | undefined
-  readonly payload?: string | undefined
-  readonly 'client-id'?: string | undefined
-  readonly force?: boolean | undefined
-}
+type ConnectorsArguments = ArgumentsOf<typeof connectorsCommand>
 
 /** Timeout of all requests except `delete`. It is long because the node first queries the other nodes or connects to the destination. */
 const TIMEOUT_MS = 30_000
 
-export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
+export const connectorsCommand = defineCommand({
   command: 'connectors [action] [name]',
   describe: 'Bridges, cluster links and sinks: list, show, apply, test, resync or delete',
   builder: yargs =>
@@ -62,9 +53,9 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
         type: 'boolean',
         describe: 'let apply lower maxBytes even if stored messages will be dropped',
       }),
-  handler: async argv => {
+  handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
-    const { action = 'list', name } = argv
+    const { action, name } = argv
     const timeoutMs = TIMEOUT_MS
     if (argv.topic !== undefined) return preview(client, argv, argv.topic)
     if (action === 'apply')
@@ -122,7 +113,7 @@ export const connectorsCommand: CommandModule<object, ConnectorsArguments> = {
       )
     }
   },
-}
+})
 
 function pathOf(name: string): string {
   return `/api/v1/connectors/${encodeURIComponent(name)}`

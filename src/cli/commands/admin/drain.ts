@@ -1,27 +1,20 @@
-import type { CommandModule } from 'yargs'
 import type { DrainStatusView } from '../../../admin/routes/control-schemas.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { cancelDrain, clientOf, fetchDrain, startDrain } from '../../admin/admin-requests.ts'
 import { renderDrain, renderDrainProgress } from '../../views/drain-view.ts'
 import { say } from '../../errors.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
-
-interface DrainArguments extends AdminArguments {
-  readonly node?: string | undefined
-  readonly rate: string
-  readonly force: boolean
-  readonly cancel: boolean
-}
+import { defineCommand } from '../../define-command.ts'
 
 const RATE_MAX = 1_000_000
 const POLL_INTERVAL_MS = 250
 /** How long the command waits while no other node can take sessions. A forced drain first gets time to disconnect all its clients. */
 const STALL_TIMEOUT_MS = 5000
 
-export const drainCommand: CommandModule<object, DrainArguments> = {
+export const drainCommand = defineCommand({
   command: 'drain [node]',
   describe: 'Migrate the clients and sessions of a node to the other nodes, so that it can be stopped',
   builder: yargs =>
@@ -48,7 +41,7 @@ export const drainCommand: CommandModule<object, DrainArguments> = {
     printResult(argv, status, renderDrain)
     if (argv.cancel && status.silent !== undefined) process.exitCode = 1
   },
-}
+})
 
 /**
  * Polls until the drain ends. Returns early on Ctrl-C, or after waiting `STALL_TIMEOUT_MS` for a node that can take sessions; the drain

@@ -1,17 +1,11 @@
-import type { CommandModule } from 'yargs'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchExplanation } from '../../admin/admin-requests.ts'
 import { renderExplanation } from '../../views/explain-view.ts'
 import { UsageError } from '../../errors.ts'
 import { withRemoteGroupMembers } from '../../admin/remote-group-members.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
-
-interface ExplainArguments extends AdminArguments {
-  readonly topic?: string | undefined
-  readonly publisher: string
-  readonly qos: string
-}
+import { defineCommand } from '../../define-command.ts'
 
 /** Maximum length of percent-encoded query values. It keeps a request below Node.js's limit of 16 KiB for HTTP headers. */
 const QUERY_LENGTH_MAX = 12_000
@@ -21,7 +15,7 @@ export function isTooLongForQuery(value: string): boolean {
   return new URLSearchParams({ value }).toString().length - 'value='.length > QUERY_LENGTH_MAX
 }
 
-export const explainCommand: CommandModule<object, ExplainArguments> = {
+export const explainCommand = defineCommand({
   command: 'explain [topic]',
   describe: 'Show where a message published on this node would be routed, and why, without publishing it',
   builder: yargs =>
@@ -50,4 +44,4 @@ export const explainCommand: CommandModule<object, ExplainArguments> = {
     const explanation = await withRemoteGroupMembers(client, question, asked)
     printResult(argv, explanation, renderExplanation)
   },
-}
+})

@@ -1,16 +1,12 @@
-import type { CommandModule } from 'yargs'
 import type { ClientHistoryView } from '../../../admin/routes/history-routes.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchClientHistory } from '../../admin/admin-requests.ts'
 import { UsageError } from '../../errors.ts'
 import { dateTime, printableName, table } from '../../views/table.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface HistoryArguments extends AdminArguments {
-  readonly client?: string | undefined
-}
-
-export const historyCommand: CommandModule<object, HistoryArguments> = {
+export const historyCommand = defineCommand({
   command: 'history [client]',
   aliases: ['story'],
   describe: 'Show the recent history of a client on all nodes: connects, disconnects and their reasons',
@@ -27,7 +23,7 @@ export const historyCommand: CommandModule<object, HistoryArguments> = {
     const history = await fetchClientHistory(adminClient(argv), String(clientId))
     printResult(argv, history, render)
   },
-}
+})
 
 function render({ clientId, events, silent }: ClientHistoryView): string {
   const rows = events.map(({ atMs, nodeId, event, remote, username, detail }) => [

@@ -1,10 +1,10 @@
-import type { CommandModule } from 'yargs'
 import { fetchLeader } from '../../admin/admin-requests.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { renderLeader } from '../../views/leader-view.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
 
-export const leaderCommand: CommandModule<object, AdminArguments> = {
+export const leaderCommand = defineCommand({
   command: 'leader',
   describe: 'Show the current and previous leaders of the cluster',
   builder: yargs => addAdminOptions(yargs),
@@ -12,4 +12,4 @@ export const leaderCommand: CommandModule<object, AdminArguments> = {
     const leader = await fetchLeader(adminClient(argv))
     printResult(argv, leader, renderLeader)
   },
-}
+})

@@ -1,21 +1,15 @@
-import type { CommandModule } from 'yargs'
 import { errorMessage } from '../../../../core/errors.ts'
 import type { LogLevelView } from '../../../admin/routes/log-level-routes.ts'
 import { LOG_LEVELS, LOG_LEVEL_SECONDS_MAX } from '../../../observability/log-level.ts'
-import { addAdminOptions, adminClient, quantity, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, quantity } from '../../admin/admin-options.ts'
 import { fetchNodes } from '../../admin/admin-requests.ts'
 import { TEXT } from '../../common-options.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { dateTime, table } from '../../views/table.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface LogLevelArguments extends AdminArguments {
-  readonly level?: string | undefined
-  readonly for?: string | undefined
-  readonly all: boolean
-}
-
-export const logLevelCommand: CommandModule<object, LogLevelArguments> = {
+export const logLevelCommand = defineCommand({
   command: 'log-level [level]',
   describe: 'Show or change the log level of a running node',
   builder: yargs =>
@@ -47,7 +41,7 @@ export const logLevelCommand: CommandModule<object, LogLevelArguments> = {
     for (const worker of views.flatMap(({ silent = [] }) => silent))
       fail(`${worker} did not respond; run the command again`)
   },
-}
+})
 
 function fail(message: string): undefined {
   say(message)

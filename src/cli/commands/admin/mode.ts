@@ -1,22 +1,17 @@
-import type { CommandModule } from 'yargs'
 import type { ModeAnswerView, ModeStatusView } from '../../../admin/routes/mode-schemas.ts'
 import { GrapevineError } from '../../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchMemberClients } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { renderMode, renderModeProgress, renderPastSwitch } from '../../views/mode-view.ts'
 import { pollWithProgress } from '../../waiting.ts'
 import { printResult } from '../../print-result.ts'
-
-interface ModeArguments extends AdminArguments {
-  readonly action: string
-  readonly to?: string | undefined
-}
+import { defineCommand } from '../../define-command.ts'
 
 const POLL_INTERVAL_MS = 200
 
-export const modeCommand: CommandModule<object, ModeArguments> = {
+export const modeCommand = defineCommand({
   command: 'mode [action] [to]',
   describe: 'Show or switch how subscription changes propagate (gossip or etcd) in a running cluster',
   builder: yargs =>
@@ -35,7 +30,7 @@ export const modeCommand: CommandModule<object, ModeArguments> = {
       throw new UsageError('expected "mode get", "mode set gossip" or "mode set etcd"')
     }
   },
-}
+})
 
 async function setMode(client: AdminClient, to: 'gossip' | 'etcd', isJson: boolean): Promise<void> {
   const others = await othersOf(client)

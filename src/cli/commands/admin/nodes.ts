@@ -1,17 +1,11 @@
-import type { CommandModule } from 'yargs'
 import { fenceEarlierProcesses, fetchNodes, forgetNode } from '../../admin/admin-requests.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { UsageError } from '../../errors.ts'
 import { renderNodes } from '../../views/nodes-view.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface NodesArguments extends AdminArguments {
-  readonly action?: string | undefined
-  readonly node?: string | undefined
-  readonly force: boolean
-}
-
-export const nodesCommand: CommandModule<object, NodesArguments> = {
+export const nodesCommand = defineCommand({
   command: 'nodes [action] [node]',
   describe: 'List the members of the cluster, or forget a node that is permanently lost',
   builder: yargs =>
@@ -52,4 +46,4 @@ export const nodesCommand: CommandModule<object, NodesArguments> = {
       throw new UsageError('expected "nodes" or "nodes forget NODE" or "nodes fence"')
     }
   },
-}
+})

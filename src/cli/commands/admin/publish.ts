@@ -1,20 +1,13 @@
 import { buffer } from 'node:stream/consumers'
-import type { CommandModule } from 'yargs'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { publish } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface PublishArguments extends AdminArguments {
-  readonly topic?: string | undefined
-  readonly message?: string | undefined
-  readonly qos: string
-  readonly retain: boolean
-}
-
-export const publishCommand: CommandModule<object, PublishArguments> = {
+export const publishCommand = defineCommand({
   command: 'publish [topic] [message]',
   describe: 'Publish a message, given as an argument or on standard input',
   builder: yargs =>
@@ -47,4 +40,4 @@ export const publishCommand: CommandModule<object, PublishArguments> = {
     if (!answer.accepted) say('a node is lagging and will receive the message later')
     printResult(argv, answer, () => `published to ${printableName(topic)}`)
   },
-}
+})

@@ -1,4 +1,3 @@
-import type { CommandModule } from 'yargs'
 import type {
   RepublishView,
   QueuesView,
@@ -14,30 +13,22 @@ import {
   type AdminArguments,
 } from '../../admin/admin-options.ts'
 import { say, UsageError } from '../../errors.ts'
-import { WITH_REPEATED_FLAGS } from '../../parser-configuration.ts'
 import { renderRepublish, renderQueue, renderQueues, renderRedrive } from '../../views/queues-view.ts'
 import { counted } from '../../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
-
-/** The typed arguments of `grapevine queues`. `optionsOf` reads the remaining flags, which set queue options. */
-interface QueuesArguments extends AdminArguments {
-  readonly action?: string | undefined
-  readonly name?: string | undefined
-  readonly force?: boolean | undefined
-}
+import { defineCommand } from '../../define-command.ts'
+import { withLists } from '../../list-options.ts'
 
 /** Timeout of all actions except list, show and delete. A redrive or republish responds only when it has finished. */
 const ACTION_TIMEOUT_MS = 300_000
 
-export const queuesCommand: CommandModule<object, QueuesArguments> = {
+export const queuesCommand = defineCommand({
   command: 'queues [action] [name]',
   describe:
     'Durable queues: list, show, create, update, resize or delete; redrive dead letters to their source queues, or republish them',
   builder: yargs =>
-    addAdminOptions(yargs)
-      .parserConfiguration(WITH_REPEATED_FLAGS)
-      .middleware(keepLastValues, true)
+    withLists(addAdminOptions(yargs), ['filter'])
       .positional('action', {
         type: 'string',
         choices: ['list', 'show', 'create', 'update', 'resize', 'redrive', 'republish', 'delete'],
@@ -92,7 +83,7 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       }),
   handler: async argv => {
     const client = adminClient(argv)
-    const { action = 'list', name } = argv
+    const { action, name } = argv
     const list = (): Promise<QueuesView> => client.ask({ path: '/api/v1/queues', mark: 'queues' })
     if (action === 'list') {
       printResult(argv, await list(), renderQueues)
@@ -134,7 +125,7 @@ export const queuesCommand: CommandModule<object, QueuesArguments> = {
       printResult(argv, view, renderQueue)
     }
   },
-}
+})
 
 function printChanged(argv: AdminArguments, view: QueueView): void {
   printResult(argv, view, renderQueue)
@@ -155,12 +146,6 @@ function printMoved<View extends RepublishView | RedriveView>(
       `${counted(unreachablePartitions, 'partition')} did not respond; run the command again when all nodes are reachable`,
     )
   if (remaining + unreachablePartitions > 0) process.exitCode = 1
-}
-
-/** Reduces each repeated flag except `--filter` to its last value, as the other commands do. */
-function keepLastValues(argv: Record<string, unknown>): void {
-  for (const [name, value] of Object.entries(argv))
-    if (Array.isArray(value) && name !== 'filter' && name !== '_' && name !== '--') argv[name] = value.at(-1)
 }
 
 /** Converts flags to queue options. `--no-dead-letters` and a negated numeric flag set their option to the `removed` argument. */

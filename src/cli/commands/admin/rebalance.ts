@@ -1,21 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { CommandModule } from 'yargs'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { withProgress } from '../../waiting.ts'
 import { Rebalancer } from '../../rebalance/rebalancer.ts'
 import { requestStep, surveyCluster } from '../../rebalance/requests.ts'
 import { renderProgress, renderRebalance } from '../../rebalance/view.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
-
-interface RebalanceArguments extends AdminArguments {
-  readonly rate: string
-  readonly 'dry-run': boolean
-}
+import { defineCommand } from '../../define-command.ts'
 
 const RATE_MAX = 1_000_000
 
-export const rebalanceCommand: CommandModule<object, RebalanceArguments> = {
+export const rebalanceCommand = defineCommand({
   command: 'rebalance',
   describe: 'Move sessions and clients from fuller nodes until all are within 10 % of the mean',
   builder: yargs =>
@@ -49,4 +44,4 @@ export const rebalanceCommand: CommandModule<object, RebalanceArguments> = {
     printResult(argv, report, () => renderRebalance(report, isDryRun))
     if (!isDryRun && !report.balanced) process.exitCode = 1
   },
-}
+})

@@ -1,15 +1,11 @@
-import type { CommandModule } from 'yargs'
 import { errorMessage } from '../../../../core/errors.ts'
 import { counted } from '../../../../core/plural.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { reloadAll, reloadFiles } from '../../admin/admin-requests.ts'
 import { say } from '../../errors.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface ReloadArguments extends AdminArguments {
-  readonly all: boolean
-}
-
-export const reloadCommand: CommandModule<object, ReloadArguments> = {
+export const reloadCommand = defineCommand({
   command: 'reload',
   describe:
     'Reload the limits, log level, users, ACLs and certificates of a node; only clients that lose access are disconnected',
@@ -48,4 +44,4 @@ export const reloadCommand: CommandModule<object, ReloadArguments> = {
       process.exitCode = 1
     }
   },
-}
+})

@@ -1,4 +1,3 @@
-import type { CommandModule } from 'yargs'
 import { counted } from '../../../../core/plural.ts'
 import type {
   RetainedDeletedView,
@@ -6,30 +5,21 @@ import type {
   WholeRetainedView,
 } from '../../../admin/routes/message-schemas.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
-import {
-  fetchListing,
-  LISTING_OPTIONS,
-  listingNotes,
-  withQuery,
-  type ListingArguments,
-} from '../../admin/listing.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchListing, LISTING_OPTIONS, listingNotes, withQuery } from '../../admin/listing.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { dateTime, printable, printableName, table } from '../../views/table.ts'
 import { pollWithProgress } from '../../waiting.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
-interface RetainedArguments extends AdminArguments, ListingArguments {
-  readonly action: string
-  readonly filter?: string | undefined
-  readonly 'dry-run': boolean
-}
+type RetainedArguments = ArgumentsOf<typeof retainedCommand>
 
 const PATH = '/api/v1/retained'
 const ACTIONS = ['list', 'show', 'delete']
 const DELETE_TIMEOUT_MS = 30_000
 
-export const retainedCommand: CommandModule<object, RetainedArguments> = {
+export const retainedCommand = defineCommand({
   command: 'retained [action] [filter]',
   describe: 'List, show or delete the retained messages of the cluster',
   builder: yargs =>
@@ -41,7 +31,7 @@ export const retainedCommand: CommandModule<object, RetainedArguments> = {
       })
       .option('dry-run', { type: 'boolean', default: false, describe: 'count what delete would remove' })
       .options(LISTING_OPTIONS),
-  handler: async argv => {
+  handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
     const { action, filter } = actionOf(argv)
     if (action === 'list') {
@@ -56,7 +46,7 @@ export const retainedCommand: CommandModule<object, RetainedArguments> = {
       await deleteMatching(client, filter, argv)
     }
   },
-}
+})
 
 function actionOf(argv: RetainedArguments): Pick<RetainedArguments, 'action' | 'filter'> {
   const { action, filter } = argv

@@ -1,5 +1,4 @@
-import type { CommandModule } from 'yargs'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { fetchHolders, fetchRoutes } from '../../admin/admin-requests.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
 import type { RoutesView } from '../../../schemas/admin/routing-schemas.ts'
@@ -9,18 +8,14 @@ import { renderHolders, renderRoutes } from '../../views/routes-view.ts'
 import { isTooLongForQuery } from './explain.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
-interface RoutesArguments extends AdminArguments {
-  readonly filter?: string | undefined
-  readonly node?: string | undefined
-  readonly limit: string
-  readonly offset: string
-}
+type RoutesArguments = ArgumentsOf<typeof routesCommand>
 
 const LIMIT_MAX = 1_000_000
 const PAGE_MAX = 1000
 
-export const routesCommand: CommandModule<object, RoutesArguments> = {
+export const routesCommand = defineCommand({
   command: 'routes [filter]',
   describe: 'Show the routing table of a node, or the nodes that subscribe to a filter',
   builder: yargs =>
@@ -32,7 +27,7 @@ export const routesCommand: CommandModule<object, RoutesArguments> = {
       .option('node', { ...TEXT, describe: 'only filters of this node' })
       .option('limit', { ...TEXT, default: '100', describe: 'maximum number of filters' })
       .option('offset', { ...TEXT, default: '0', describe: 'number of filters to skip' }),
-  handler: async argv => {
+  handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.
     const filter = argv.filter ?? argv._[1]
@@ -47,7 +42,7 @@ export const routesCommand: CommandModule<object, RoutesArguments> = {
     const routes = await list(client, argv)
     printResult(argv, routes, renderRoutes)
   },
-}
+})
 
 /** Fetches up to `--limit` wildcard and shared filters, page by page. Throws NODE_UNKNOWN for an unknown `--node`. */
 async function list(client: AdminClient, { node, ...argv }: RoutesArguments): Promise<RoutesView> {

@@ -1,4 +1,3 @@
-import type { CommandModule } from 'yargs'
 import { GrapevineError } from '../../../../core/errors.ts'
 import type { DryRun, RuleSample } from '../../../../core/ports/rules.ts'
 import type { QoS } from '../../../../core/qos.ts'
@@ -8,23 +7,14 @@ import { loadRules } from '../../../config/load-config.ts'
 import { configSchema } from '../../../config/schema.ts'
 import { compileRules } from '../../../pipeline/rule-set.ts'
 import { SystemClock } from '../../../system/system-clock.ts'
-import { addAdminOptions, adminClient, wholeNumber, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, wholeNumber } from '../../admin/admin-options.ts'
 import { TEXT } from '../../common-options.ts'
 import { UsageError } from '../../errors.ts'
 import { printResult } from '../../print-result.ts'
 import { renderDryRun, renderRevision, renderRule, renderRules } from '../../views/rules-view.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
-interface RulesArguments extends AdminArguments {
-  readonly action?: string | undefined
-  readonly name?: string | undefined
-  readonly payload?: string | undefined
-  readonly file?: string | undefined
-  readonly revision?: string | undefined
-  readonly 'client-id'?: string | undefined
-  readonly user?: string | undefined
-  readonly qos?: string | undefined
-  readonly retain?: boolean | undefined
-}
+type RulesArguments = ArgumentsOf<typeof rulesCommand>
 
 const RULES = { path: '/api/v1/rules', mark: 'rules', timeoutMs: 30_000 } as const
 
@@ -37,12 +27,16 @@ const ARGUMENTS: Readonly<Record<string, readonly (keyof RulesArguments)[]>> = {
   delete: ['name'],
 }
 
-export const rulesCommand: CommandModule<object, RulesArguments> = {
+export const rulesCommand = defineCommand({
   command: 'rules [action] [name] [payload]',
   describe: 'Rules that validate, change and copy messages: list, show, apply, test or delete',
   builder: yargs =>
     addAdminOptions(yargs)
-      .positional('action', { type: 'string', choices: Object.keys(ARGUMENTS), default: 'list' })
+      .positional('action', {
+        type: 'string',
+        choices: ['list', 'show', 'apply', 'test', 'delete'],
+        default: 'list',
+      })
       .positional('name', { type: 'string', describe: 'rule name (show, delete), or topic (test)' })
       .positional('payload', { type: 'string', describe: 'payload (test)' })
       .option('file', {
@@ -54,8 +48,8 @@ export const rulesCommand: CommandModule<object, RulesArguments> = {
       .option('user', { ...TEXT, describe: 'user name of the publisher (test)' })
       .option('qos', { ...TEXT, choices: ['0', '1', '2'], describe: 'QoS of the message (test; default: 0)' })
       .option('retain', { type: 'boolean', describe: 'set the retain flag (test)' }),
-  handler: async argv => {
-    const { action = 'list', name } = argv
+  handler: async (argv): Promise<void> => {
+    const { action, name } = argv
     for (const key of Object.values(ARGUMENTS).flat())
       if (argv[key] !== undefined && ARGUMENTS[action]?.includes(key) !== true)
         throw new UsageError(`rules ${action} takes no ${key}`)
@@ -72,7 +66,7 @@ export const rulesCommand: CommandModule<object, RulesArguments> = {
     if (rule === undefined) throw new Error('there is no rule of that name; see grapevine rules')
     printResult(argv, rule, renderRule)
   },
-}
+})
 
 function printChange(argv: RulesArguments, view: RulesView): void {
   if (view.pending.length > 0) process.exitCode = 1

@@ -1,35 +1,23 @@
-import type { CommandModule } from 'yargs'
 import type { SessionDetailsView, SessionPageView } from '../../../admin/routes/control-schemas.ts'
 import { errorMessage, GrapevineError } from '../../../../core/errors.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { clientOf, fetchSession } from '../../admin/admin-requests.ts'
-import { fetchListing, LISTING_OPTIONS, withQuery, type ListingArguments } from '../../admin/listing.ts'
+import { fetchListing, LISTING_OPTIONS, withQuery } from '../../admin/listing.ts'
 import type { RemovedView } from '../../../admin/routes/client-routes.ts'
 import { UsageError } from '../../errors.ts'
 import { renderRemoval, renderSession, renderSessions } from '../../views/sessions-view.ts'
 import { printableName } from '../../views/table.ts'
 import { TEXT } from '../../common-options.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand, type ArgumentsOf } from '../../define-command.ts'
 
-interface SessionsArguments extends AdminArguments, ListingArguments {
-  readonly id?: string | undefined
-  readonly prefix?: string | undefined
-  readonly connected: boolean
-  readonly disconnected: boolean
-  readonly limited: boolean
-  readonly user?: string | undefined
-  readonly address?: string | undefined
-  readonly all: boolean
-  readonly delete: boolean
-  readonly unsubscribe?: string | undefined
-  readonly 'dry-run': boolean
-}
+type SessionsArguments = ArgumentsOf<typeof sessionsCommand>
 
 const LISTING_FLAGS = ['prefix', 'connected', 'disconnected', 'limited', 'user', 'address', 'all'] as const
 const REMOVAL_TIMEOUT_MS = 15_000
 
-export const sessionsCommand: CommandModule<object, SessionsArguments> = {
+export const sessionsCommand = defineCommand({
   command: 'sessions [id]',
   describe: 'List sessions, or show, delete or unsubscribe one session on any node',
   builder: yargs =>
@@ -64,7 +52,7 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
         default: false,
         describe: 'show what --delete or --unsubscribe would remove',
       }),
-  handler: async argv => {
+  handler: async (argv): Promise<void> => {
     const client = adminClient(argv)
     // yargs does not assign arguments after -- to positionals.
     const id = argv.id ?? argv._[1]
@@ -86,7 +74,7 @@ export const sessionsCommand: CommandModule<object, SessionsArguments> = {
     const page = await list(client, argv)
     printResult(argv, page, (view, nowMs) => renderSessions(view, nowMs, isClusterWide(argv)))
   },
-}
+})
 
 function isClusterWide({ all, user, address }: SessionsArguments): boolean {
   return all || user !== undefined || address !== undefined

@@ -1,19 +1,19 @@
-import type { CommandModule } from 'yargs'
 import type { ConnectorsView } from '../../../admin/routes/connector-views.ts'
 import type { DirectoryView } from '../../../admin/directory/directory-schemas.ts'
 import type { NodeStatusView } from '../../../admin/routes/status-schemas.ts'
 import { errorMessage } from '../../../../core/errors.ts'
 import type { ManagedEtcdStatus } from '../../../../core/ports/managed-etcd.ts'
 import { UnknownRouteError, type AdminClient } from '../../admin/admin-client.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
 import { fetchStatus } from '../../admin/admin-requests.ts'
 import { connectorWarning } from '../../views/connectors-view.ts'
 import { renderSequences } from '../../views/directory-view.ts'
 import { renderEtcd } from '../../views/etcd-view.ts'
 import { renderStatus } from '../../views/status-view.ts'
 import { printResult } from '../../print-result.ts'
+import { defineCommand } from '../../define-command.ts'
 
-export const statusCommand: CommandModule<object, AdminArguments> = {
+export const statusCommand = defineCommand({
   command: 'status',
   describe: 'Show an overview of the cluster',
   builder: yargs => addAdminOptions(yargs),
@@ -39,7 +39,7 @@ export const statusCommand: CommandModule<object, AdminArguments> = {
           .join('\n\n'),
     )
   },
-}
+})
 
 /** A separate request, because it involves every node, whereas `/api/v1/status` must respond promptly while others hang. Never rejects. */
 async function fetchConnectorWarnings(client: AdminClient): Promise<NodeStatusView['checks']> {

@@ -1,15 +1,11 @@
-import type { CommandModule } from 'yargs'
 import type { SubscribersView } from '../../../admin/routes/client-routes.ts'
-import { addAdminOptions, adminClient, type AdminArguments } from '../../admin/admin-options.ts'
-import { fetchListing, LISTING_OPTIONS, listingNotes, type ListingArguments } from '../../admin/listing.ts'
+import { addAdminOptions, adminClient } from '../../admin/admin-options.ts'
+import { fetchListing, LISTING_OPTIONS, listingNotes } from '../../admin/listing.ts'
 import { printResult } from '../../print-result.ts'
 import { printableName, table } from '../../views/table.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface SubscribersArguments extends AdminArguments, ListingArguments {
-  readonly topic: string
-}
-
-export const subscribersCommand: CommandModule<object, SubscribersArguments> = {
+export const subscribersCommand = defineCommand({
   command: 'subscribers <topic>',
   describe: 'List the clients on all nodes whose subscriptions match a topic',
   builder: yargs =>
@@ -28,7 +24,7 @@ export const subscribersCommand: CommandModule<object, SubscribersArguments> = {
     } as const
     printResult(argv, await fetchListing<SubscribersView>(adminClient(argv), listing, argv), render)
   },
-}
+})
 
 function render(view: SubscribersView): string {
   const rows = view.subscribers.map(({ clientId, nodeId = '', filter, qos, connected, denied }) => [

@@ -1,26 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import type { CommandModule } from 'yargs'
 import type { TraceSpanView } from '../../../admin/routes/trace-schemas.ts'
 import type { AdminClient } from '../../admin/admin-client.ts'
-import {
-  addAdminOptions,
-  adminClient,
-  quantity,
-  wholeNumber,
-  type AdminArguments,
-} from '../../admin/admin-options.ts'
+import { addAdminOptions, adminClient, quantity, wholeNumber } from '../../admin/admin-options.ts'
 import { readTrace, startTrace, stopTrace } from '../../admin/admin-requests.ts'
 import { say, UsageError } from '../../errors.ts'
 import { printableName } from '../../views/table.ts'
 import { renderTrace } from '../../views/trace-view.ts'
 import { counted } from '../../../../core/plural.ts'
 import { TEXT } from '../../common-options.ts'
-
-interface TraceArguments extends AdminArguments {
-  readonly filter?: string | undefined
-  readonly seconds: string
-  readonly count: string
-}
+import { defineCommand } from '../../define-command.ts'
 
 interface TraceReport {
   readonly nodeId: string
@@ -36,7 +24,7 @@ const POLL_INTERVAL_MS = 200
 /** A message's trace is considered complete after this long without a new span, provided that its `publish` span has arrived. */
 const QUIET_MS = 600
 
-export const traceCommand: CommandModule<object, TraceArguments> = {
+export const traceCommand = defineCommand({
   command: 'trace [filter]',
   describe: 'Trace live messages from publisher to subscribers, with the time of each hop',
   builder: yargs =>
@@ -66,7 +54,7 @@ export const traceCommand: CommandModule<object, TraceArguments> = {
     const report = await follow(client, { filter: String(filter), seconds, count }, argv.json)
     if (argv.json) console.log(JSON.stringify(report, null, 2))
   },
-}
+})
 
 /**
  * Collects traces until the time is up, `count` are complete, or Ctrl-C. Unless `isSilent`, prints each trace when it is complete, and

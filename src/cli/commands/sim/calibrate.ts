@@ -1,21 +1,13 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import type { CommandModule } from 'yargs'
 import { GrapevineError } from '../../../../core/errors.ts'
 import { say, UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { JSON_OPTION, TEXT } from '../../common-options.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface CalibrateArguments {
-  readonly write: string
-  readonly repeat: string
-  readonly skip: 'etcd' | undefined
-  readonly only: string | undefined
-  readonly json: boolean
-}
-
-export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
+export const calibrateCommand = defineCommand({
   command: 'calibrate',
   describe: 'Measure the cost of operations on this machine, and compare the models with real nodes',
   builder: yargs =>
@@ -69,7 +61,7 @@ export const calibrateCommand: CommandModule<object, CalibrateArguments> = {
     say(`measurements written to ${write}; pass them to other simulator commands with --constants ${write}`)
     process.exitCode = result.comparisons.every(isWithin) ? 0 : 1
   },
-}
+})
 
 /** Parses a comma-separated list of parts. Throws a UsageError that lists the valid ones. */
 function partsOf<T extends string>(text: string, known: readonly T[]): readonly T[] {

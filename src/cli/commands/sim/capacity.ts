@@ -1,28 +1,20 @@
-import { writeFile } from 'node:fs/promises'
-import type { Argv, CommandModule } from 'yargs'
 import { say } from '../../errors.ts'
 import { progressBar } from '../../progress-bar.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
 import { givenFlags, parameterOptions } from './parameter-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
-import { JSON_OPTION, TEXT } from '../../common-options.ts'
-
-interface CapacityArguments {
-  readonly sizes: string
-  readonly constants: string | undefined
-  readonly json: boolean
-  readonly html: string | undefined
-  readonly [flag: string]: unknown
-}
+import { TEXT } from '../../common-options.ts'
+import { reportOptions, writeReport } from './report-output.ts'
+import { defineCommand } from '../../define-command.ts'
 
 /** Fraction of the available memory that a run may use if `--memory-max` is 0, its default. */
 const FREE_SHARE = 0.8
 
-export const capacityCommand: CommandModule<object, CapacityArguments> = {
+export const capacityCommand = defineCommand({
   command: 'capacity',
   describe:
     'Estimate the node and etcd resources for a workload; routing structures are built at full size, the rest is calculated',
-  builder: async (yargs: Argv) => {
+  builder: async yargs => {
     const plan = await import('../../../../sim/capacity/capacity-plan.ts')
     const { flagOf } = await import('../../../../sim/parameters.ts')
     return yargs
@@ -35,9 +27,7 @@ export const capacityCommand: CommandModule<object, CapacityArguments> = {
         default: plan.defaultSizes,
         describe: 'further client counts to check against the limits, comma-separated, or none',
       })
-      .options(constantsOption)
-      .option('html', { ...TEXT, describe: 'write the report as HTML to this file' })
-      .option('json', JSON_OPTION) as Argv<CapacityArguments>
+      .options({ ...constantsOption, ...reportOptions })
   },
   handler: async argv => {
     const { capacityPlan } = await import('../../../../sim/capacity/capacity-plan.ts')
@@ -59,14 +49,8 @@ export const capacityCommand: CommandModule<object, CapacityArguments> = {
     const seconds = (performance.now() - startedAtMs) / 1000
     const peakGb = (process.resourceUsage().maxRSS * 1024) / 1e9
     const { capacityReport } = await import('../../../../sim/capacity/capacity-report.ts')
-    const report = capacityReport(run, constants)
-    if (argv.html !== undefined) {
-      const { reportPage } = await import('../../../../bench/document/report-page.ts')
-      await writeFile(argv.html, reportPage(report))
-    }
-    const { reportText } = await import('../../../../bench/document/report-text.ts')
-    console.log(argv.json ? JSON.stringify(capacityJson(run, constants), undefined, 2) : reportText(report))
+    await writeReport(argv, capacityReport(run, constants), capacityJson(run, constants))
     say(`took ${seconds.toFixed(1)} s and ${peakGb.toFixed(2)} GB of memory at peak`)
     process.exitCode = run.result.isComplete ? 0 : 1
   },
-}
+})

@@ -1,20 +1,13 @@
 import { availableParallelism } from 'node:os'
-import type { CommandModule } from 'yargs'
 import { progressBar } from '../../progress-bar.ts'
 import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
-import { runOf, runOptions, type RunArguments } from './run-options.ts'
+import { runOf, runOptions } from './run-options.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { TEXT } from '../../common-options.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface ChaosArguments extends RunArguments {
-  readonly seeds: string
-  readonly from: string
-  readonly shrink: boolean
-  readonly workers: string | undefined
-}
-
-export const chaosCommand: CommandModule<object, ChaosArguments> = {
+export const chaosCommand = defineCommand({
   command: 'chaos',
   describe: 'Inject faults into simulated clusters, one run per seed, and check the invariants',
   builder: yargs =>
@@ -58,4 +51,4 @@ export const chaosCommand: CommandModule<object, ChaosArguments> = {
     console.log(argv.json ? JSON.stringify(summary, undefined, 2) : describeSummary(summary))
     process.exitCode = summary.failed.length === 0 && !summary.isInterrupted ? 0 : 1
   },
-}
+})

@@ -1,20 +1,13 @@
 import { availableParallelism } from 'node:os'
-import type { CommandModule } from 'yargs'
 import { progressBar } from '../../progress-bar.ts'
 import { constantsOf, constantsOption } from './constants-option.ts'
-import { reportOptions, writeReport, type ReportArguments } from './report-output.ts'
+import { reportOptions, writeReport } from './report-output.ts'
 import { readScenario } from './scenario-file.ts'
 import { untilInterrupted } from '../../process-handlers.ts'
 import { TEXT } from '../../common-options.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface ConvergenceArguments extends ReportArguments {
-  readonly scenario: string | undefined
-  readonly constants: string | undefined
-  /** The flags that override fields of the scenario, as unparsed strings. */
-  readonly [field: string]: unknown
-}
-
-export const convergenceCommand: CommandModule<object, ConvergenceArguments> = {
+export const convergenceCommand = defineCommand({
   command: 'convergence',
   describe:
     'Simulate how fast subscriptions reach all nodes, by cluster size, rate, network and gossip settings',
@@ -42,7 +35,7 @@ export const convergenceCommand: CommandModule<object, ConvergenceArguments> = {
     const input: Record<string, unknown> =
       argv.scenario === undefined ? {} : await readScenario(argv.scenario)
     for (const field of Object.keys(scenarioFields)) {
-      const text = argv[field]
+      const text = (argv as Record<string, unknown>)[field]
       if (typeof text === 'string') input[field] = valueOf(field, text)
     }
     const signal = untilInterrupted()
@@ -60,7 +53,7 @@ export const convergenceCommand: CommandModule<object, ConvergenceArguments> = {
       bar.close()
     }
   },
-}
+})
 
 function kebabCase(field: string): string {
   return field.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)

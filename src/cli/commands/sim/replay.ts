@@ -1,16 +1,10 @@
-import type { CommandModule } from 'yargs'
 import { commit } from './commit.ts'
 import { wholeNumber } from './numbers.ts'
-import { runOf, runOptions, type RunArguments } from './run-options.ts'
+import { runOf, runOptions } from './run-options.ts'
 import { TEXT } from '../../common-options.ts'
+import { defineCommand } from '../../define-command.ts'
 
-interface ReplayArguments extends RunArguments {
-  readonly seed: string
-  readonly faults: string | undefined
-  readonly detail: boolean
-}
-
-export const replayCommand: CommandModule<object, ReplayArguments> = {
+export const replayCommand = defineCommand({
   command: 'replay <seed>',
   describe: 'Replay one seed and print its events in order',
   builder: yargs =>
@@ -33,7 +27,7 @@ export const replayCommand: CommandModule<object, ReplayArguments> = {
     )
     process.exitCode = result.violations.length === 0 ? 0 : 1
   },
-}
+})
 
 function indices(text: string | undefined): readonly number[] | undefined {
   if (text === undefined) return undefined

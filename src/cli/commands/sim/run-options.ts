@@ -1,23 +1,10 @@
+import type { InferredOptionTypes } from 'yargs'
 import { UsageError } from '../../errors.ts'
 import { wholeNumber } from './numbers.ts'
 import { JSON_OPTION, TEXT } from '../../common-options.ts'
+import type { ChaosOptions } from '../../../../sim/chaos/chaos-run.ts'
 
 /** Options shared by `sim chaos` and `sim replay`: a seed reproduces a run only with the same settings. */
-export interface RunArguments {
-  readonly nodes: string
-  readonly minutes: string | undefined
-  readonly hours: string | undefined
-  readonly clients: string
-  readonly operator: boolean
-  readonly copies?: string
-  readonly 'copies-min'?: string
-  readonly queues: boolean
-  readonly connectors: boolean
-  readonly retained?: boolean
-  readonly 'power-cuts'?: boolean
-  readonly json: boolean
-}
-
 export const runOptions = {
   nodes: { ...TEXT, default: '3', describe: 'brokers in the simulated cluster, 2 to 20' },
   minutes: {
@@ -36,17 +23,19 @@ export const runOptions = {
     default: false,
     describe: 'also switch the subscription mode, and drain and restart brokers, during the run',
   },
-  copies: {
+  'replication-factor': {
     ...TEXT,
-    default: '2',
+    defaultDescription: '2',
     describe:
-      'replication factor, 1 to 3; with 2, faults include the permanent loss of a broker and its disk, and with 3, of two brokers',
+      '1 to 3; with 2, faults include the permanent loss of a broker and its disk, and with 3, of two brokers',
   },
-  'copies-min': {
+  'in-sync-replicas-min': {
     ...TEXT,
-    default: '1',
+    defaultDescription: '1',
     describe: 'with 2, acknowledgements wait while no replica is in sync',
   },
+  copies: { ...TEXT, hidden: true, conflicts: 'replication-factor' },
+  'copies-min': { ...TEXT, hidden: true, conflicts: 'in-sync-replicas-min' },
   queues: {
     type: 'boolean',
     default: false,
@@ -66,52 +55,32 @@ export const runOptions = {
   'power-cuts': {
     type: 'boolean',
     default: false,
-    describe: 'add power cuts, which lose the latest writes of a machine; needs --copies 2 or 3',
+    describe: 'add power cuts, which lose the latest writes of a machine; needs --replication-factor 2 or 3',
   },
   json: JSON_OPTION,
 } as const
 
-export function runOf({
-  nodes,
-  minutes,
-  hours,
-  clients,
-  operator,
-  copies = '2',
-  'copies-min': copiesMin = '1',
-  queues,
-  connectors,
-  retained = false,
-  'power-cuts': hasPowerCuts = false,
-}: RunArguments): {
-  nodes: number
-  minutes: number
-  isRoaming: boolean
-  isOperated: boolean
-  copies: number
-  copiesMin: number
-  hasQueues: boolean
-  hasConnectors: boolean
-  hasRetained: boolean
-  hasPowerCuts: boolean
-} {
+export function runOf(argv: InferredOptionTypes<typeof runOptions>): Omit<ChaosOptions, 'seed'> {
+  const { nodes, minutes, hours, 'power-cuts': hasPowerCuts } = argv
+  const copies = argv['replication-factor'] ?? argv.copies ?? '2'
+  const copiesMin = argv['in-sync-replicas-min'] ?? argv['copies-min'] ?? '1'
   if (minutes !== undefined && hours !== undefined)
     throw new UsageError('--minutes and --hours are mutually exclusive')
   if (hasPowerCuts && copies === '1')
-    throw new UsageError('--power-cuts needs --copies 2: only a replica restores the lost writes')
+    throw new UsageError('--power-cuts needs --replication-factor 2: only a replica restores the lost writes')
   return {
     nodes: wholeNumber('nodes', nodes, 2, 20),
     minutes:
       hours === undefined
         ? wholeNumber('minutes', minutes ?? '1', 1, 600)
         : 60 * wholeNumber('hours', hours, 1, 24),
-    isRoaming: clients === 'roaming',
-    isOperated: operator,
-    copies: wholeNumber('copies', copies, 1, 3),
-    copiesMin: wholeNumber('copies-min', copiesMin, 1, Math.min(2, Number(copies))),
-    hasQueues: queues,
-    hasConnectors: connectors,
-    hasRetained: retained,
+    isRoaming: argv.clients === 'roaming',
+    isOperated: argv.operator,
+    copies: wholeNumber('replication-factor', copies, 1, 3),
+    copiesMin: wholeNumber('in-sync-replicas-min', copiesMin, 1, Math.min(2, Number(copies))),
+    hasQueues: argv.queues,
+    hasConnectors: argv.connectors,
+    hasRetained: argv.retained,
     hasPowerCuts,
   }
 }
