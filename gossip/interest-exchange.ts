@@ -202,9 +202,14 @@ export class InterestExchange implements InterestListener, RouteBarrier {
   }
 
   whenApplied(level: AppliedLevel, timeoutMs: number, done: (isApplied: boolean) => void): void {
+    if (this.#local.hasPending) this.#local.scheduleFlush()
     const sequence = this.#local.hasPending ? undefined : this.#local.sequence
     // Extend the timeout by as much as the batch interval was lengthened, so that peers get their usual time to apply the change.
     this.#tracker.wait(level, sequence, timeoutMs + (sequence === undefined ? this.#churnDelayMs : 0), done)
+  }
+
+  migrating<T>(step: () => T): T {
+    return this.#local.migrating(step)
   }
 
   isAppliedUpTo(timeMs: number): boolean {

@@ -6,10 +6,11 @@
  * and removed within one batch is never announced. The first change after a pause is published at the end of the turn, later ones once per
  * batch interval, or earlier by `repairFor`. Invariant: the announced state plus the pending changes equals the node's current filters.
  */
+import { BurstDetector } from '../core/burst-detector.ts'
 import type { Incarnation, NodeId } from '../core/ids.ts'
 import { TopicHasher } from '../core/interest-hash.ts'
 import { limits } from '../core/limits.ts'
-import type { Clock } from '../core/ports/clock.ts'
+import type { Clock, Timer } from '../core/ports/clock.ts'
 import type { LocalIndex } from '../core/ports/routing.ts'
 import { hasWildcard } from '../core/topic.ts'
 import { BloomRebuild, FILTERS_PER_TURN } from './bloom-rebuild.ts'
@@ -22,6 +23,9 @@ import type { Pattern } from './wire/pattern-codec.ts'
 import { patternKey, PatternTable } from './pattern-table.ts'
 import { WildcardSummaries } from './wildcard-summaries.ts'
 import type { Segment } from './wire/segment-codec.ts'
+
+/** Longest wait of the changes that concurrent migrations make. */
+const MIGRATION_BATCH_MS = 100
 
 /** The data that brings a peer's view of this node's interest up to one sequence. */
 export interface InterestRepair {
@@ -65,6 +69,10 @@ export class LocalInterest {
   readonly #pendingPatterns = new Map<string, Pattern>()
   #firstPendingMs = 0
   #isFlushAwaited = false
+  readonly #migrations = new BurstDetector()
+  /** True during a migration step whose changes may wait for `#migrationBatch`. */
+  #mayWait = false
+  #migrationBatch: Timer | undefined
   #isStopped = false
   #sequence = 0
   #batchChanges = 0
@@ -251,6 +259,7 @@ export class LocalInterest {
 
   stop(): void {
     this.#isStopped = true
+    this.#migrationBatch?.cancel()
     this.#summaries.stop()
     this.#rebuild = undefined
     this.#pendingExact = new Map()
@@ -259,12 +268,32 @@ export class LocalInterest {
 
   #beginChange(): void {
     if (this.#self === undefined) return // `start` applies the change
+    if (!this.hasPending) this.#firstPendingMs = this.#components.clock.now()
+    this.scheduleFlush()
+  }
+
+  /** See `RouteBarrier.migrating`. */
+  migrating<T>(step: () => T): T {
+    const nowMs = this.#components.clock.now()
+    this.#migrations.note(nowMs)
+    this.#mayWait = this.#migrations.isBusy(nowMs)
+    const result = step()
+    this.#mayWait = false
+    return result
+  }
+
+  /** Ensures that the pending changes will be published. */
+  scheduleFlush(): void {
+    if (this.#isFlushAwaited || this.#self === undefined) return
     const { clock } = this.#components
-    if (!this.hasPending) this.#firstPendingMs = clock.now()
-    if (!this.#isFlushAwaited) {
-      this.#isFlushAwaited = true
-      clock.defer(() => this.#flushAndWait())
+    if (this.#mayWait) {
+      this.#migrationBatch ??= clock.schedule(MIGRATION_BATCH_MS, () => this.scheduleFlush())
+      return
     }
+    this.#migrationBatch?.cancel()
+    this.#migrationBatch = undefined
+    this.#isFlushAwaited = true
+    clock.defer(() => this.#flushAndWait())
   }
 
   #flushAndWait(): void {

@@ -4,18 +4,15 @@
  *
  * Invariant: frames keep their order, and none is sent on a later link than the one it was meant for.
  */
+import { BurstDetector } from '../../core/burst-detector.ts'
 import type { NodeId } from '../../core/ids.ts'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
 import type { PeerTransport } from '../../core/ports/peer-transport.ts'
 
 export const PIGGYBACK_MS_MAX = 50
-/** Two session requests this close together make a link busy for `BUSY_MS`. A client that reconnects alone cannot cause that. */
-const BURST_MS = 2
-const BUSY_MS = 250
 
 interface Link {
-  requestedAtMs: number
-  busyUntilMs: number
+  readonly requests: BurstDetector
   readonly held: Uint8Array[]
   timer?: Timer | undefined
 }
@@ -30,7 +27,7 @@ export class Piggybacking {
     this.#clock = clock
     transport.addPeerListener({
       onPeerUp: ({ nodeId }) => {
-        this.#links.set(nodeId, { requestedAtMs: -Infinity, busyUntilMs: -Infinity, held: [] })
+        this.#links.set(nodeId, { requests: new BurstDetector(), held: [] })
       },
       onPeerDown: ({ nodeId }) => {
         this.#links.get(nodeId)?.timer?.cancel()
@@ -41,15 +38,11 @@ export class Piggybacking {
 
   /** Call for each session request to or from the peer. */
   noteRequest(nodeId: NodeId): void {
-    const link = this.#links.get(nodeId)
-    if (link === undefined) return
-    const nowMs = this.#clock.now()
-    if (nowMs - link.requestedAtMs < BURST_MS) link.busyUntilMs = nowMs + BUSY_MS
-    link.requestedAtMs = nowMs
+    this.#links.get(nodeId)?.requests.note(this.#clock.now())
   }
 
   isBusy(nodeId: NodeId): boolean {
-    return this.#clock.now() < (this.#links.get(nodeId)?.busyUntilMs ?? -Infinity)
+    return this.#links.get(nodeId)?.requests.isBusy(this.#clock.now()) === true
   }
 
   /** Returns false when `PeerTransport.send` does. A frame that waits counts as sent, and may be lost like any frame in transit. */

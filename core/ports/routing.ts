@@ -409,6 +409,11 @@ export interface RouteBarrier {
    * a member joins later and has applied nothing yet.
    */
   isAppliedUpTo(timeMs: number): boolean
+  /**
+   * Runs a step of a migration that changes this node's interest. While many sessions migrate, these changes may wait for a later batch,
+   * because the old owner routes to the session meanwhile. Any other change or `whenApplied` call ends the wait.
+   */
+  migrating<T>(step: () => T): T
 }
 
 /** The version of a peer's interest that is in effect here, for status displays. */

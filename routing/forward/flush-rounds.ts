@@ -3,8 +3,8 @@
  * outboxes, and answers the same request from them (FLUSH and FLUSHED in WIRE.md).
  *
  * Each local request starts a round. At most one FLUSH is outstanding per peer, and a later round covers all earlier ones. The
- * first request after a pause is sent at once; later ones are batched, for longer the more peers and requests there are. An unlinked
- * or offline peer is asked when it returns. Invariant: unless forgotten, a peer counts as flushed only by a response on
+ * first request after a pause is sent at the end of the turn; later ones are batched, for longer the more peers and requests there are.
+ * An unlinked or offline peer is asked when it returns. Invariant: unless forgotten, a peer counts as flushed only by a response on
  * the link that carried the request, about its queue as it was after the round began.
  */
 import type { NodeId } from '../../core/ids.ts'
@@ -63,7 +63,6 @@ export class FlushRounds {
    */
   whenFlushed(onProgress: Wait['onProgress']): void {
     this.#waits.push({ round: ++this.#round, onProgress, unflushed: [] })
-    if (this.#pause === undefined) this.#begin()
     this.changed()
   }
 
@@ -125,6 +124,7 @@ export class FlushRounds {
 
   #check(): void {
     this.#isCheckDue = false
+    if (this.#pause === undefined && this.#begun < this.#round) this.#begin()
     this.#checkOffline()
     let flushed = Infinity
     for (const { presence, flush } of this.#peers.values())

@@ -46,6 +46,23 @@ describe('Churn batching, which holds back subscription changes while a node mak
     await world.advance(100)
   })
 
+  it('batches the changes of concurrent migrations, but delays neither a single migration nor a SUBACK', async () => {
+    const migrate = (): void => busy.exchange.migrating(() => subscribe(busy, 1))
+    for (const count of [1, 2]) {
+      for (let i = 0; i < count; i++) migrate()
+      await world.advance(60)
+      assert.deepEqual(quiet.seen('node-0'), busy.wanted)
+    }
+    migrate()
+    await world.advance(60)
+    assert.equal(busy.exchange.isAppliedUpTo(world.clock.now()), false)
+    await world.advance(100)
+    assert.deepEqual(quiet.seen('node-0'), busy.wanted)
+    migrate()
+    // A SUBSCRIBE to a filter that a migration has just added changes nothing itself.
+    assert.ok((await subackMs(busy, 0)) < 50)
+  })
+
   it('streams the changes about every 100 ms under sustained churn, without timing out a SUBACK barrier', async () => {
     await churn(2000)
     const { stats } = busy.exchange

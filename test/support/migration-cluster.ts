@@ -175,6 +175,7 @@ export class MigrationNode {
             const isApplied = this.routeDelayMs < timeoutMs
             clock.schedule(isApplied ? this.routeDelayMs + 1 : timeoutMs, () => done(isApplied))
           },
+          migrating: step => step(),
           isAppliedUpTo: timeMs => timeMs + this.routeDelayMs < clock.now(),
         },
         forwarder: this.forwarder,

@@ -100,6 +100,10 @@ export class SessionArrivals implements ArrivingSessions {
    * true if this incarnation of the node claimed the session.
    */
   activate(clientId: ClientId, token: FencingToken, isClaimed: boolean): Session {
+    return this.#services.barrier.migrating(() => this.#activate(clientId, token, isClaimed))
+  }
+
+  #activate(clientId: ClientId, token: FencingToken, isClaimed: boolean): Session {
     const staged = this.#staged.get(clientId)
     if (staged === undefined) throw new Error(`the session ${clientId} was not staged`)
     this.#staged.delete(clientId)

@@ -252,7 +252,7 @@ export class SessionDepartures implements DepartingSessions {
       if (held.get(clientId) !== session) return
       // Read the watermarks before withdrawing the routes, because later messages do not reach this session.
       const received = this.#stillRouted.delete(session) ? this.#services.router.receivedUpTo() : []
-      session.subscriptions.unroute()
+      this.#services.barrier.migrating(() => session.subscriptions.unroute())
       done(received)
     })
   }

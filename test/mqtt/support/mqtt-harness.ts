@@ -98,6 +98,10 @@ export class SteeredBarrier implements RouteBarrier {
     else this.#clock.defer(() => done(true))
   }
 
+  migrating<T>(step: () => T): T {
+    return step()
+  }
+
   isAppliedUpTo(): boolean {
     return !this.isHeld
   }
