@@ -10,6 +10,10 @@ const AS_POSITIONS = 0
 /** Dense segment encoding: one bit per position, in 32-bit words. */
 const AS_BITMAP = 1
 
+/** Scratch space for one dense segment, which is copied as a whole: a large node's start waits for millions of words. */
+const bitmap = new Uint8Array(BITMAP_BYTES)
+const bitmapView = new DataView(bitmap.buffer)
+
 /** One segment of a Bloom filter's bitmap: 1,024 words of 32 bits, lowest position first. */
 export interface Segment {
   readonly index: number
@@ -20,9 +24,8 @@ export interface Segment {
 export function encodeSegment(writer: ByteWriter, { index, words }: Segment): void {
   writer.uint32(index)
   let count = 0
-  for (let i = 0; i < SEGMENT_WORDS && 2 + 2 * count < BITMAP_BYTES; i++) {
-    for (let word = (words[i] as number) | 0; word !== 0; word &= word - 1) count++
-  }
+  for (let i = 0; i < SEGMENT_WORDS && 2 + 2 * count < BITMAP_BYTES; i++)
+    count += bitCount(words[i] as number)
   if (2 + 2 * count < BITMAP_BYTES) {
     writer.uint8(AS_POSITIONS)
     writer.uint16(count)
@@ -32,8 +35,15 @@ export function encodeSegment(writer: ByteWriter, { index, words }: Segment): vo
     }
   } else {
     writer.uint8(AS_BITMAP)
-    for (let i = 0; i < SEGMENT_WORDS; i++) writer.uint32(words[i] as number)
+    for (let i = 0; i < SEGMENT_WORDS; i++) bitmapView.setUint32(4 * i, words[i] as number)
+    writer.raw(bitmap)
   }
+}
+
+function bitCount(word: number): number {
+  const pairs = word - ((word >>> 1) & 0x55555555)
+  const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333)
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24
 }
 
 /** Decodes a count-prefixed list. */
@@ -52,7 +62,8 @@ export function decodeSegments(reader: ByteReader): readonly Segment[] {
         words[position >>> 5] = (words[position >>> 5] as number) | (1 << (position & 31))
       }
     } else if (form === AS_BITMAP) {
-      for (let j = 0; j < SEGMENT_WORDS; j++) words[j] = reader.uint32()
+      bitmap.set(reader.raw(BITMAP_BYTES))
+      for (let j = 0; j < SEGMENT_WORDS; j++) words[j] = bitmapView.getUint32(4 * j)
     } else {
       malformed()
     }
